@@ -108,7 +108,7 @@ def to_int(text: str, *, base: int = 10) -> int | None:
 
 def link_name(path: StrPath) -> str:
     """Return the last part of the link's target (sysfs: ``driver``, ``physfn``); empty without a link."""
-    return os.path.basename(link_target(path))
+    return link_target(path).rpartition("/")[2]
 
 
 def link_target(path: StrPath) -> str:

@@ -10,6 +10,7 @@ from numaplace.model.mask import MAX_NODE
 from numaplace.model.ranges import parse_range
 from numaplace.model.topology import NumaTopology
 
+_NODES = "devices/system/node"
 _PREFIX = "node"
 _MAX_ID = (1 << 16) - 1
 
@@ -21,7 +22,7 @@ def read_topology(sysfs: Path) -> NumaTopology:
     Unreadable parts are empty (CPUs) or the defaults (distances); ids above 63 are beyond what the kubelet
     can name and are dropped. Source: Linux ``Documentation/ABI/stable/sysfs-devices-node``.
     """
-    base = sysfs / "devices/system/node"
+    base = sysfs / _NODES
     nodes = _node_ids(base)
     if not nodes:
         cpus = parse_cpulist(read_text(sysfs / "devices/system/cpu/online"))
@@ -31,6 +32,11 @@ def read_topology(sysfs: Path) -> NumaTopology:
         cpus={node: parse_cpulist(read_text(base / f"{_PREFIX}{node}/cpulist")) for node in nodes},
         distances={node: _distances(base, node, nodes) for node in nodes},
     )
+
+
+def read_nodes(sysfs: Path) -> tuple[int, ...]:
+    """Return only the ids of ``read_topology``."""
+    return _node_ids(sysfs / _NODES) or (0,)
 
 
 def parse_cpulist(text: str) -> frozenset[int]:

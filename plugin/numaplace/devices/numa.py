@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from numaplace.devices.host import read_topology
+from numaplace.devices.host import read_nodes
 
 
 @dataclass(slots=True)
@@ -22,7 +22,7 @@ class NumaCheck:
     _known: frozenset[int] = field(init=False)
 
     def __post_init__(self) -> None:
-        self._known = frozenset(read_topology(self.sysfs).nodes)
+        self._known = frozenset(read_nodes(self.sysfs))
 
     def nodes(self, device_id: str, claimed: Iterable[int | None]) -> tuple[int, ...]:
         """Return the valid ones of the ``claimed`` ids, ascending. None and negative ids say "unknown"."""

@@ -66,9 +66,9 @@ def _edits(uuid: str, minor: int | None, host: GpuHost) -> ContainerEdits:
     if cdi in host.cdi.names():
         return ContainerEdits(env=env, cdi_devices=(cdi,))
     own = f"nvidia{minor}"
-    if not exists(host.roots.devfs / own):
+    if not exists(f"{host.roots.devfs}/{own}"):
         return ContainerEdits(env=env)
-    names = (own, *(name for name in _CONTROL_NODES if exists(host.roots.devfs / name)))
+    names = (own, *(name for name in _CONTROL_NODES if exists(f"{host.roots.devfs}/{name}")))
     return ContainerEdits(env=env, device_nodes=tuple(map(DeviceNode.below_dev, names)))
 
 

@@ -29,20 +29,31 @@ class PhysicalFunction:
 class NetworkFunction:
     """A function that may be offered. One that is no VF of a visible PF is its own ``pf``.
 
-    ``names`` are those of its own network devices. ``index`` is None when the PF does not list it;
-    ``link_type`` falls back to the PF's.
+    Its own network devices, which need not be visible, are read when they are asked for: every resource
+    looks at all functions of the host, and selects few.
     """
 
     function: PciFunction
     pf: PhysicalFunction
-    names: tuple[str, ...]
-    index: int | None
-    link_type: str
 
     @property
     def address(self) -> str:
         """Its PCI address, which is its device id: Multus and sriov-cni take it so."""
         return self.function.address
+
+    @property
+    def index(self) -> int | None:
+        """``None`` when the PF does not list it."""
+        return self.pf.indexes.get(self.address)
+
+    def read_names(self) -> tuple[str, ...]:
+        """Return the names of its own network devices."""
+        function = self.function
+        return names_in(_net_folder(function.path, function.driver)) if function.is_vf else self.pf.names
+
+    def read_link_type(self) -> str:
+        """Return its own link type, else the PF's."""
+        return _link_type(_net_folder(self.function.path, self.function.driver)) or self.pf.link_type
 
 
 def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> PhysicalFunction:
@@ -51,7 +62,8 @@ def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> Physica
     A PF's network device vanishes from the host's view when it is moved into a pod's network namespace;
     the name and link type ``remembered`` from an earlier scan are kept then.
     """
-    names, link_type = _network_devices(path)
+    folder = _net_folder(path, link_name(f"{path}/driver"))
+    names, link_type = names_in(folder), _link_type(folder)
     if not names and remembered:
         names, link_type = remembered.names, remembered.link_type
     # The links are listed, not counted: numbers may have gaps.
@@ -61,12 +73,6 @@ def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> Physica
         if (match := _VIRTFN.fullmatch(name))
     }
     return PhysicalFunction(path.rpartition("/")[2], names, link_type, indexes)
-
-
-def read_network_function(function: PciFunction, pf: PhysicalFunction) -> NetworkFunction:
-    """Add to a PCI function what its PF says. Its own network device need not be visible."""
-    names, link_type = _network_devices(function.path) if function.is_vf else (pf.names, pf.link_type)
-    return NetworkFunction(function, pf, names, pf.indexes.get(function.address), link_type or pf.link_type)
 
 
 def iommu_group(function: PciFunction) -> tuple[str, bool]:
@@ -94,11 +100,14 @@ def rdma_nodes(function: PciFunction) -> tuple[str, ...]:
     return tuple(name for name in (*verbs, *mad) if name.startswith(("uverbs", "umad", "issm")))
 
 
-def _network_devices(path: str) -> tuple[tuple[str, ...], str]:
-    """Return the names of the function's network devices, and the link type of the first one, or ""."""
-    folder = f"{path}/net"
-    if link_name(f"{path}/driver") == _VIRTIO:
-        folder = next((f"{path}/{name}/net" for name in names_in(path) if name.startswith("virtio")), folder)
-    names = names_in(folder)
-    kinds = (read_int(f"{folder}/{name}/type") for name in names)
-    return names, next((_LINK_TYPES.get(kind, f"type {kind}") for kind in kinds if kind is not None), "")
+def _net_folder(path: str, driver: str) -> str:
+    """Return the folder with the function's network devices."""
+    if driver == _VIRTIO:
+        path = next((f"{path}/{name}" for name in names_in(path) if name.startswith("virtio")), path)
+    return f"{path}/net"
+
+
+def _link_type(folder: str) -> str:
+    """Return the link type of the first network device in the folder, or ""."""
+    kinds = (read_int(f"{folder}/{name}/type") for name in names_in(folder))
+    return next((_LINK_TYPES.get(kind, f"type {kind}") for kind in kinds if kind is not None), "")

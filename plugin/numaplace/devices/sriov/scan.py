@@ -13,12 +13,7 @@ from numaplace.devices.places import PciPlaces
 from numaplace.devices.roots import HostRoots
 from numaplace.devices.scan import LeftOut, Scan
 from numaplace.devices.sriov.edits import edits_of, missing_vhost_nodes
-from numaplace.devices.sriov.function import (
-    NetworkFunction,
-    PhysicalFunction,
-    read_network_function,
-    read_pf,
-)
+from numaplace.devices.sriov.function import NetworkFunction, PhysicalFunction, read_pf
 from numaplace.devices.sriov.selectors import selected_by
 from numaplace.devices.sriov.spec import SriovSpec
 from numaplace.model.device import Device
@@ -94,7 +89,7 @@ class SriovSource:
             return LeftOut(
                 function.address, "a PF whose VFs were removed: restart numaplace to offer it whole"
             )
-        card = read_network_function(function, self._pfs[function.physfn or function.address])
+        card = NetworkFunction(function, self._pfs[function.physfn or function.address])
         if not function.driver:
             return LeftOut(card.address, "no driver is bound", passing=True)
         selectors = selected_by(self._spec, card)
@@ -120,7 +115,7 @@ class SriovSource:
         if self._uplinks is None:
             # VFs are there to be given away.
             return "" if card.function.is_vf else ROUTES_UNKNOWN
-        for name in card.names:
+        for name in card.read_names():
             if device := self._uplinks.get(name):
                 through = "" if device == name else f" (through {device})"
                 return f"{name} carries the host's default route{through}"

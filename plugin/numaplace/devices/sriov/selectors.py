@@ -64,7 +64,7 @@ def _acpi_indexes(selectors: SriovSelectors, card: NetworkFunction) -> str:
 
 
 def _link_types(selectors: SriovSelectors, card: NetworkFunction) -> str:
-    return _any_of("linkTypes", card.link_type, selectors.link_types)
+    return _any_of("linkTypes", card.read_link_type(), selectors.link_types) if selectors.link_types else ""
 
 
 def _pf_names(selectors: SriovSelectors, card: NetworkFunction) -> str:
