@@ -7,6 +7,7 @@ ends when its standard input does.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 import sys
 import time
@@ -161,10 +162,9 @@ async def kubelet(folder: Path, resources: list[str]) -> None:
 
 
 class VendorPlugin(Reference):
-    """A vendor's device plugin: Allocate gives a variable, a call of ``Flip`` changes the list."""
+    """A vendor's device plugin: Allocate gives a variable, a call of ``Flip`` changes a stream's list."""
 
     def __init__(self, devices: int) -> None:
-        self._healthy = True
         self._lists = {
             healthy: pb.ListAndWatchResponse(
                 devices=[
@@ -178,7 +178,7 @@ class VendorPlugin(Reference):
             )
             for healthy in (True, False)
         }
-        self._changed: set[asyncio.Event] = set()
+        self._changed: list[asyncio.Event] = []
 
     async def Allocate(self, request: pb.AllocateRequest, context: Context) -> pb.AllocateResponse:  # noqa: N802
         return pb.AllocateResponse(
@@ -192,16 +192,15 @@ class VendorPlugin(Reference):
         self, request: pb.Empty, context: Context
     ) -> AsyncIterator[pb.ListAndWatchResponse]:
         changed = asyncio.Event()
-        self._changed.add(changed)
-        while True:
-            yield self._lists[self._healthy]
+        self._changed.append(changed)
+        for healthy in itertools.cycle((True, False)):
+            yield self._lists[healthy]
             await changed.wait()
             changed.clear()
 
     async def flip(self, request: bytes, context: object) -> bytes:
-        self._healthy = not self._healthy
-        for changed in self._changed:
-            changed.set()
+        """Change one stream's list. The request is its number, by the order of opening, as one byte."""
+        self._changed[request[0]].set()
         return b""
 
 

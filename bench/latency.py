@@ -12,6 +12,7 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import cycle, islice, permutations
 from pathlib import Path
 
 import yaml
@@ -74,24 +75,24 @@ def measure(setting: Setting, folder: Path, *, calls: int, warm_up: int) -> list
 def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
     """Return a decision with the kubelet's Pods API beside one without, in milliseconds.
 
-    Each is for a new pod, whose request has to be read among those of all pods. The last row is the call
-    that brings them, alone.
+    Each is for a new pod, whose request has to be read among those of all pods. The last row is a
+    daemon that receives them and reads nothing.
     """
     folder.mkdir()
-    known, unknown = Machine(SETTINGS[0].request), Machine(SETTINGS[0].request)
+    machines = [Machine(SETTINGS[0].request) for _ in range(3)]
     with (
-        _peers(known, folder / "with", pods_api=True) as asking,
-        _peers(unknown, folder / "without") as not_asking,
+        _peers(machines[0], folder / "with", pods_api=True) as asking,
+        _peers(machines[1], folder / "without") as not_asking,
+        _peers(machines[2], folder / "unread", pods_api=True, module="bench.unread_pods") as not_reading,
     ):
-        samples = []
-        for turn in range(warm_up + calls):
+        peers, orders = (asking, not_asking, not_reading), cycle(permutations(range(3)))
+        samples: list[list[float]] = [[], [], []]
+        for order in islice(orders, warm_up + calls):
             due = time.perf_counter() + 1 / CALLS_PER_SECOND
-            both = [(known, asking), (unknown, not_asking)]
-            seconds = {id(one[0]): _answer(*one) for one in (both if turn % 2 else reversed(both))}
-            alone = _timed(asking.pod_resources.bare_list_pods)
-            samples.append((seconds[id(known)] * 1000, seconds[id(unknown)] * 1000, alone * 1000))
+            for one in order:
+                samples[one].append(_answer(machines[one], peers[one]) * 1000)
             time.sleep(max(0.0, due - time.perf_counter()))
-    ours, reference, bare = zip(*samples[warm_up:], strict=True)
+    ours, reference, unread = (one[warm_up:] for one in samples)
     rows = [
         Row(
             f"decision with the Pods API, {SETTINGS[0].request} of 8 KiB: p{percent}",
@@ -101,8 +102,8 @@ def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
         )
         for percent in (50, 99)
     ]
-    name = "a bare ListPods, beside a decision without it: p50"
-    return [*rows, Row(name, "ms", *middle_round(bare, reference, 50, rounds=ROUNDS))]
+    name = "the same, if the reply is received and not read: p50"
+    return [*rows, Row(name, "ms", *middle_round(unread, reference, 50, rounds=ROUNDS))]
 
 
 def _answer(machine: Machine, peers: Peers) -> float:
@@ -159,7 +160,7 @@ def _timed(call: Callable[[], object]) -> float:
 
 
 @contextlib.contextmanager
-def _peers(machine: Machine, folder: Path, *, pods_api: bool = False) -> Iterator[Peers]:
+def _peers(machine: Machine, folder: Path, *, pods_api: bool = False, module: str = "numaplace") -> Iterator[Peers]:
     folder.mkdir()
     with contextlib.ExitStack() as stack:
         kubelet = Child("kubelet", folder, RESOURCE)
@@ -172,7 +173,7 @@ def _peers(machine: Machine, folder: Path, *, pods_api: bool = False) -> Iterato
         stack.callback(reference.stop)
         reference.fact()
         bare.set_pods(machine.pods())
-        daemon = Daemon(folder, _config(machine.request, folder), pods_api=pods_api)
+        daemon = Daemon(folder, _config(machine.request, folder), pods_api=pods_api, module=module)
         stack.callback(daemon.stop)
         sockets = kubelet.fact(hint=daemon.log)["sockets"]
         assert isinstance(sockets, dict)

@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import select
+import signal
 import subprocess
 import sys
 import time
@@ -18,7 +19,7 @@ from numaplace.kubelet.api.podresources_pb2 import ListPodResourcesRequest, List
 from numaplace.kubelet.api.podresources_pb2_grpc import PodResourcesListerStub
 from numaplace.kubelet.channel import RECEIVE_LIMIT_BYTES, unix_target
 
-from bench.child import CONTROL_SERVICE, PODS_SERVICE
+from bench.child import CONTROL_SERVICE
 
 ROOT = Path(__file__).resolve().parent.parent
 CLOCK_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
@@ -55,6 +56,14 @@ class Child:
         fact: dict[str, object] = json.loads(line)
         return fact
 
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
+
     def stop(self) -> None:
         assert self._process.stdin is not None
         self._process.stdin.close()
@@ -72,6 +81,7 @@ class Daemon:
         config: dict[str, object],
         *,
         pods_api: bool = False,
+        module: str = "numaplace",
         environment: Mapping[str, str] | None = None,
     ) -> None:
         file = folder / "numaplace.yaml"
@@ -86,7 +96,8 @@ class Daemon:
         with self.log.open("a") as log:
             self.spawned = time.monotonic()
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "numaplace", "run", "--config", str(file)],
+                [sys.executable, "-m", module, "run", "--config", str(file)],
+                cwd=ROOT,
                 stdin=subprocess.DEVNULL,
                 stderr=log,
                 env={**kept, **(environment or {})},
@@ -111,9 +122,6 @@ class PodResources:
 
     def __init__(self, channel: grpc.Channel) -> None:
         self._api = PodResourcesListerStub(channel)
-        self._list_pods: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(
-            f"/{PODS_SERVICE}/ListPods"
-        )
         self._replace = _raw(channel, "Replace")
         self._add = _raw(channel, "Add")
         self._allocatable = _raw(channel, "Allocatable")
@@ -122,10 +130,6 @@ class PodResources:
     def bare_list(self) -> ListPodResourcesResponse:
         """Call List; the reply is decoded by protobuf and dropped."""
         return self._api.List(ListPodResourcesRequest())
-
-    def bare_list_pods(self) -> bytes:
-        """Call ListPods; the reply is not decoded."""
-        return self._list_pods(b"")
 
     def show(self, *listings: bytes) -> None:
         """Answer List with these replies in turn."""

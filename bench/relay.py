@@ -37,7 +37,8 @@ class _Peers:
     direct: rpc.DevicePluginStub
     hop: rpc.DevicePluginStub
     relay: rpc.DevicePluginStub
-    flip: Callable[[], object]
+    flip: Callable[[int], object]
+    kubelet: Child
 
 
 def measure_relay(folder: Path, *, calls: int) -> Iterator[Row]:
@@ -53,11 +54,14 @@ def measure_relay(folder: Path, *, calls: int) -> Iterator[Row]:
         # What the calls above have left in this process would be searched while a list is waited for.
         gc.collect()
         gc.freeze()
-        changes = _list_changes(peers)
+        # This process is the kubelet now. The emulator would read each list too, on the same cores.
+        with peers.kubelet.paused():
+            changes = _list_changes(peers)
         for percent in (50, 99):
             shown, bare_hop = (percentile(one, percent) for one in changes)
             what = f"A changed list of 512 devices through the relay, beside a bare hop: p{percent}"
             yield Row(what, "ms", shown, bare_hop, max_value=MAX_LIST_MS)
+        yield Row("The first of them: no device is as in an earlier list", "ms", changes[0][0], changes[1][0])
 
 
 def _added(peers: _Peers, *, turn: int) -> tuple[float, float]:
@@ -79,7 +83,7 @@ def _added(peers: _Peers, *, turn: int) -> tuple[float, float]:
 def _list_changes(peers: _Peers) -> tuple[list[float], list[float]]:
     """Return the milliseconds from a change to the list at the end of the relay, and of the bare hop.
 
-    One stream is timed at a time. The other one is read before the next change, so that both keep step.
+    Only the one that is timed gets the change: the other would take a core away from it.
     """
     streams: list[Any] = [peers.relay.ListAndWatch(pb.Empty()), peers.hop.ListAndWatch(pb.Empty())]
     for stream in streams:
@@ -88,10 +92,9 @@ def _list_changes(peers: _Peers) -> tuple[list[float], list[float]]:
     for turn in range(2 * LIST_CHANGES):
         time.sleep(PAUSE_SECONDS)
         started = time.perf_counter()
-        peers.flip()
+        peers.flip(turn % 2)
         next(streams[turn % 2])
         took[turn % 2].append((time.perf_counter() - started) * 1000)
-        next(streams[1 - turn % 2])
     for stream in streams:
         stream.cancel()
     return took
@@ -114,11 +117,13 @@ def _peers(folder: Path) -> Iterator[_Peers]:
             "relay": {"directory": str(directory)},
             "host": {"sysfs": str(host.roots.sysfs)},
         }
+        # They end after the daemon: gRPC prints a traceback for a stream that is open at a server's end.
+        plugins = stack.enter_context(contextlib.ExitStack())
         daemon = Daemon(folder, config)
         stack.callback(daemon.stop)
         for role in ("vendor", "hop"):
             child = Child(role, folder, *([RESOURCE] if role == "vendor" else []))
-            stack.callback(child.stop)
+            plugins.callback(child.stop)
             child.fact(hint=daemon.log)
         sockets = kubelet.fact(hint=daemon.log)["sockets"]
         assert isinstance(sockets, dict)
@@ -132,5 +137,6 @@ def _peers(folder: Path) -> Iterator[_Peers]:
             rpc.DevicePluginStub(vendor),
             rpc.DevicePluginStub(opened(folder / "hop.sock")),
             rpc.DevicePluginStub(opened(Path(sockets[RESOURCE]))),
-            lambda: flip(b""),
+            lambda stream: flip(bytes([stream])),
+            kubelet,
         )
