@@ -147,6 +147,17 @@ async def test_a_plugin_that_has_missed_the_list_of_containers_gets_another(root
         assert (await runtime.create_container(container_named("later"))).resources.cpus == "1"
 
 
+async def test_the_list_of_containers_may_take_longer_than_other_answers(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else a slow node would never connect, however long its runtime is told to wait."""
+    monkeypatch.setattr("numaplace.nri.answers.LONGEST_SECONDS", 0.0)
+    runtime = runtime_at(root, Behaviour(per_message=5000), containers=5000)
+    async with runtime.running(), connected(runtime.socket, NotingPlugin()) as observer:
+        await until(lambda: len(observer.outcomes) > 1)
+    assert observer.outcomes[1] == ("Synchronize", "ok")
+
+
 async def miss_an_update(runtime: FakeRuntime, plugin: NotingPlugin) -> None:
     """Have the plugin give CPUs 0-3 to the container ``slow`` while that starts."""
     await runtime.until_connected()

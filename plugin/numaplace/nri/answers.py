@@ -30,6 +30,8 @@ from numaplace.slices import in_slices
 PLUGIN_SERVICE = "nri.pkg.api.v1alpha1.Plugin"
 LONGEST_SECONDS = 1.0
 """An answer takes at most this long, and at most half of what the runtime allows."""
+SYNCHRONIZE_SHARE = 0.9
+"""Synchronize gets nearly all that the runtime allows: without its list the connection is of no use."""
 MAX_LISTED = 100_000
 """More pods and containers than any node has: a runtime that lists more does not stop."""
 
@@ -39,12 +41,9 @@ _NOTHING = b""
 class Answers:
     """The server's side of one connection."""
 
-    def __init__(
-        self, plugin: Plugin, observer: Observer, *, longest_seconds: float = LONGEST_SECONDS
-    ) -> None:
+    def __init__(self, plugin: Plugin, observer: Observer) -> None:
         self._plugin = plugin
         self._observer = observer
-        self._longest_seconds = longest_seconds
         self.synchronized = asyncio.Event()
         self.repeated = RepeatedUpdates()
         self.runtime = Runtime("", "")
@@ -83,9 +82,8 @@ class Answers:
     async def _in_time(
         self, call: Call, method: Callable[[bytes], Awaitable[Message | None]]
     ) -> tuple[bytes, str]:
-        left = call.timeout_seconds / 2 or self._longest_seconds
         try:
-            async with asyncio.timeout(min(left, self._longest_seconds)):
+            async with asyncio.timeout(_limit_seconds(call)):
                 message = await method(call.payload)
         except TimeoutError:
             return _NOTHING, "late"
@@ -172,6 +170,14 @@ class Answers:
             await self._removed(pod_of(change.pod), container_of(change.container))
         elif change.event == Event.REMOVE_POD:
             await self._plugin.remove_pod(pod_of(change.pod))
+
+
+def _limit_seconds(call: Call) -> float:
+    if not call.timeout_seconds:
+        return LONGEST_SECONDS
+    if call.method == "Synchronize":
+        return call.timeout_seconds * SYNCHRONIZE_SHARE
+    return min(call.timeout_seconds / 2, LONGEST_SECONDS)
 
 
 def _subject(payload: bytes) -> tuple[Pod, Container, pb.ContainerRequest]:
