@@ -61,7 +61,7 @@ def compare(name: str, seen: str) -> None:
     if os.environ.get("NUMAPLACE_GUEST_REFRESH"):
         PAGE.write_text(page[: found.start()] + seen.strip() + page[found.end() :])
         return
-    assert request(seen) == request(found[0])
+    assert request(seen) == request(found[0]), seen
 
 
 def request(text: str) -> str:

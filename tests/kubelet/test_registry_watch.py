@@ -514,7 +514,10 @@ async def test_registered_plugins_keep_their_places_beside_newer_sockets(make_si
         one.close()
 
 
-async def test_sockets_that_are_made_without_end_are_called_at_a_limited_rate(make_site):
+async def test_sockets_that_are_made_without_end_are_called_at_a_limited_rate(make_site, monkeypatch):
+    # A second attempt at one socket would take the turn of another.
+    for pause in ("FIRST_PAUSE_SECONDS", "LONGEST_PAUSE_SECONDS"):
+        monkeypatch.setattr(f"numaplace.kubelet.registry.watch.{pause}", NEVER_SECONDS)
     now = [0.0]
     site = await make_site(clock=lambda: now[0])
     assert ATTEMPTS_AT_ONCE == 64
