@@ -160,7 +160,9 @@ def _timed(call: Callable[[], object]) -> float:
 
 
 @contextlib.contextmanager
-def _peers(machine: Machine, folder: Path, *, pods_api: bool = False, module: str = "numaplace") -> Iterator[Peers]:
+def _peers(
+    machine: Machine, folder: Path, *, pods_api: bool = False, module: str = "numaplace"
+) -> Iterator[Peers]:
     folder.mkdir()
     with contextlib.ExitStack() as stack:
         kubelet = Child("kubelet", folder, RESOURCE)
