@@ -82,8 +82,13 @@ async def freed_where_withheld(root, held_up, policy):
         await quiet(served)
         await until(lambda: hidden(site, VF) == {0})
         looked, go = held_up()
-        site.kubelet.end(("default", "p2"))
-        coming = asyncio.ensure_future(placed(site, "x", {VF: 1}))
+
+        async def end_and_admit():
+            # In one turn of the event loop: no List comes between the two.
+            site.kubelet.end(("default", "p2"))
+            return await placed(site, "x", {VF: 1})
+
+        coming = asyncio.ensure_future(end_and_admit())
         await looked.wait()
         yield site, served, coming, go
 
