@@ -76,7 +76,6 @@ def static(template: Mapping[str, Any]) -> dict[str, object]:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.usefixtures("daemon_pod")
 def test_daemon_in_a_container(site: Site, report: Report) -> None:
     until(

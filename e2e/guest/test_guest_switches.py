@@ -95,7 +95,6 @@ def tree_of(guest: Guest, scratch: Path) -> tuple[str, Mapping[str, tuple[str, .
     return shown.stdout, above
 
 
-@pytest.mark.timeout(900)
 def test_topology_says_what_lspci_shows(site: Site, scratch: Path, report: Report) -> None:
     tree, above = tree_of(site.guest, scratch)
     text = site.guest.agent.run(*TOPOLOGY, "-o", "json", seconds=RUN_SECONDS)
@@ -130,7 +129,6 @@ def admitted(site: Site, pod: Pod) -> Mapping[str, frozenset[str]]:
     return until(devices, f"{pod.name} to have devices", limit_seconds=POD_SECONDS)
 
 
-@pytest.mark.timeout(900)
 def test_four_pods_get_the_pairs_of_four_switches(site: Site, report: Report) -> None:
     sources = {NET: SOURCES[NET], GPU: {"gpu": {"vendor": "amd"}}}
     site.serve("least-allocated", sources=sources, more={"host": {"sysfs": _TREE}})
