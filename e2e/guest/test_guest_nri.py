@@ -17,6 +17,8 @@ from harness.waiters import until
 WHOLE = {"cpu": 1, "memory": "64Mi"}
 ALL = frozenset(range(6))
 STEPS = int(os.environ.get("NUMAPLACE_GUEST_NRI_STEPS", "12"))
+STEPS_PER_RESTART = max(3, STEPS // 12)
+SEED = int(os.environ.get("NUMAPLACE_GUEST_NRI_SEED", "7"))
 
 
 @pytest.fixture(autouse=True)
@@ -28,7 +30,7 @@ def no_pods_left(site: Site) -> Iterator[None]:
 def serve(site: Site, mode: str, **nri: object) -> None:
     """Have a daemon that containerd is connected to."""
     site.under(KubeletOptions())
-    site.serve("least-allocated", more={"nri": {"mode": mode, **nri}})
+    site.serve("least-allocated", more={"nri": {"mode": mode, **nri}, "rescanInterval": "60s"})
     wait_connected(site)
 
 
@@ -76,9 +78,10 @@ def check(site: Site, pods: Mapping[str, bool]) -> None:
     until(lambda: shared() <= {ALL - taken}, "the others to have all other CPUs", detail=shared)
 
 
+@pytest.mark.timeout(100 * STEPS)
 def test_exclusive_cpus_over_pods_and_restarts(site: Site, report: Report) -> None:
     serve(site, "exclusive")
-    chance, pods = random.Random(7), dict[str, bool]()
+    chance, pods = random.Random(SEED), dict[str, bool]()
     restarts = [
         lambda: (site.daemon.kill(), site.daemon.start()),
         lambda: site.runtime.restart(),
@@ -86,7 +89,7 @@ def test_exclusive_cpus_over_pods_and_restarts(site: Site, report: Report) -> No
     ]
     restarted = 0
     for step in range(STEPS):
-        if step > 1 and step % 3 == 1:
+        if step > 1 and step % STEPS_PER_RESTART == 1:
             if restarted % len(restarts) == 0:
                 chance.shuffle(restarts)
             restarts[restarted % len(restarts)]()
