@@ -53,7 +53,8 @@ class NetworkFunction:
 
     def read_link_type(self) -> str:
         """Return its own link type, else the PF's."""
-        return _link_type(_net_folder(self.function.path, self.function.driver)) or self.pf.link_type
+        _, link_type = _network_devices(self.function.path, self.function.driver)
+        return link_type or self.pf.link_type
 
 
 def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> PhysicalFunction:
@@ -62,8 +63,7 @@ def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> Physica
     A PF's network device vanishes from the host's view when it is moved into a pod's network namespace;
     the name and link type ``remembered`` from an earlier scan are kept then.
     """
-    folder = _net_folder(path, link_name(f"{path}/driver"))
-    names, link_type = names_in(folder), _link_type(folder)
+    names, link_type = _network_devices(path, link_name(f"{path}/driver"))
     if not names and remembered:
         names, link_type = remembered.names, remembered.link_type
     # The links are listed, not counted: numbers may have gaps.
@@ -107,7 +107,9 @@ def _net_folder(path: str, driver: str) -> str:
     return f"{path}/net"
 
 
-def _link_type(folder: str) -> str:
-    """Return the link type of the first network device in the folder, or ""."""
-    kinds = (read_int(f"{folder}/{name}/type") for name in names_in(folder))
-    return next((_LINK_TYPES.get(kind, f"type {kind}") for kind in kinds if kind is not None), "")
+def _network_devices(path: str, driver: str) -> tuple[tuple[str, ...], str]:
+    """Return the names of the function's network devices, and the link type of the first one, or ""."""
+    folder = _net_folder(path, driver)
+    names = names_in(folder)
+    kinds = (read_int(f"{folder}/{name}/type") for name in names)
+    return names, next((_LINK_TYPES.get(kind, f"type {kind}") for kind in kinds if kind is not None), "")
