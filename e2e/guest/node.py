@@ -139,7 +139,6 @@ class GuestNode:
     _created: set[str] = field(default_factory=set)
     _statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     _asked_at: float = -inf
-    _proc_folders: dict[str, str] = field(default_factory=dict)
 
     def start(self, options: KubeletOptions) -> None:
         """Start a kubelet that knows nothing of an earlier one's state."""
@@ -247,21 +246,15 @@ class GuestNode:
 
     def bound(self, pod: str) -> Bound:
         """What the kernel says of the process of the pod's first container."""
-        folder = self._proc_folder(self.container_id(pod))
-        text = self.guest.agent.read(f"{folder}/status")
-        own = [line for line in self.guest.agent.read(f"{folder}/numa_maps").splitlines() if "anon=" in line]
+        text = self.guest.agent.shell(
+            f"pid=$(grep -ls {self.container_id(pod)} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)\n"
+            "grep _allowed_list: /proc/$pid/status; grep anon= /proc/$pid/numa_maps || true"
+        )
         allowed = dict(re.findall(r"^(Cpus|Mems)_allowed_list:\s*(\S+)$", text, re.MULTILINE))
         pages: Counter[int] = Counter()
-        for node, count in re.findall(r" N(\d+)=(\d+)", " ".join(own)):
+        for node, count in re.findall(r" N(\d+)=(\d+)", text):
             pages[int(node)] += int(count)
         return Bound(parse_cpulist(allowed["Cpus"]), parse_cpulist(allowed["Mems"]), pages)
-
-    def _proc_folder(self, container: str) -> str:
-        """That of the container's process. It is looked for once: that takes an emulated machine long."""
-        if container not in self._proc_folders:
-            found = self.guest.agent.shell(f"grep -ls {container} /proc/[0-9]*/cgroup | head -n 1")
-            self._proc_folders[container] = found.strip().removesuffix("/cgroup")
-        return self._proc_folders[container]
 
     def container_id(self, pod: str) -> str:
         """The pod's first container. A kubelet that has just started has to look at its pods first."""
@@ -275,7 +268,7 @@ class GuestNode:
 
     def runs(self, container: str) -> bool:
         """Whether there is a process of the container."""
-        return container in self.guest.agent.read(f"{self._proc_folder(container)}/cgroup")
+        return bool(self.guest.agent.shell(f"grep -ls {container} /proc/[0-9]*/cgroup || true"))
 
     def clear(self) -> None:
         """Delete every pod and wait until the kubelet has forgotten them."""
