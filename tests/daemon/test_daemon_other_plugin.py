@@ -94,10 +94,10 @@ async def test_the_other_plugin_may_return_after_a_restart_of_the_kubelet(site: 
         # This time it does not.
         await site.kubelet.restart()
         await site.registered(VF)
-        # The time counts from when the daemon sees the new kubelet.
-        while not registrations(site, GPU):
-            served.clock.skip(RETURN_SECONDS)
-            await served.listed(1)
+        # The time counts from when the daemon sees the new kubelet: the first calls may be the poller's.
+        calls = site.kubelet.api_calls["GetAllocatableResources"]
+        await until(lambda: site.kubelet.api_calls["GetAllocatableResources"] > calls + 3)
+        served.clock.skip(RETURN_SECONDS)
         await site.registered(GPU)
 
 
