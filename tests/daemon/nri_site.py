@@ -14,9 +14,13 @@ from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
 from numaplace.kubelet.emulator import Admission, PodSpec
 from numaplace.model.names import ResourceName
 from numaplace.nri.fake import FakeRuntime
+from numaplace.nri.fake_connection import Behaviour
 from numaplace.nri.values import Container, ContainerState, Pod, Resources
 
 SHARES_PER_CPU = 1024
+
+PATIENT_RUNTIME = Behaviour(request_timeout_seconds=30.0)
+"""On a busy machine, thousands of containers are not read within a real runtime's 2 s."""
 
 
 @dataclass

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from daemon_site import GPU, MACHINE, VF, build_site, pod, until
-from nri_site import Node, page
+from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.devices.host import parse_cpulist
 from numaplace.doctor.state_page import read_state
@@ -26,10 +26,10 @@ HOME = {0: frozenset(range(8)), 1: frozenset(range(8, 16))}
 
 
 @pytest.fixture
-async def node(root: Path) -> AsyncIterator[Node]:
+async def node(root: Path, request: pytest.FixtureRequest) -> AsyncIterator[Node]:
     """The kubelet leaves CPUs and memory alone."""
     site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
-    runtime = FakeRuntime(root / "nri.sock")
+    runtime = FakeRuntime(root / "nri.sock", getattr(request, "param", None))
     async with site.kubelet, runtime.running():
         yield Node(site, runtime)
 
@@ -293,6 +293,7 @@ async def test_settings_that_do_not_fit_the_node_cost_no_device(node: Node) -> N
         await node.site.admit("pod", {VF: 1})
 
 
+@pytest.mark.parametrize("node", [PATIENT_RUNTIME], indirect=True)
 async def test_cpusets_that_overlap_at_the_start(node: Node) -> None:
     """Somebody else's doing: nothing is put on top, and it is said once."""
     runtime = node.runtime

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 from daemon_site import GPU, VF, Served, Site, http_anywhere, pod, until
-from nri_site import Node, page
+from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.kubelet.emulator import ContainerSpec, Faults
 from numaplace.nri.fake import FakeRuntime
@@ -18,8 +18,8 @@ RESULTS = "numaplace_nri_containers_total"
 
 
 @pytest.fixture
-async def node(site: Site) -> AsyncIterator[Node]:
-    runtime = FakeRuntime(site.root / "nri.sock")
+async def node(site: Site, request: pytest.FixtureRequest) -> AsyncIterator[Node]:
+    runtime = FakeRuntime(site.root / "nri.sock", getattr(request, "param", None))
     async with runtime.running():
         yield Node(site, runtime)
 
@@ -217,6 +217,7 @@ async def test_the_kubelets_checkpoint_shows_devices_while_it_does_not_answer(no
     assert again.resources.cpus == beside(node, "pod")
 
 
+@pytest.mark.parametrize("node", [PATIENT_RUNTIME], indirect=True)
 async def test_ten_thousand_containers_of_others(node: Node) -> None:
     """At the start, with cpusets that overlap: nothing is changed, and nobody is in the way."""
     node.runtime.pods["p"] = Pod("p", "default", "many")

@@ -152,7 +152,7 @@ async def test_the_list_of_containers_may_take_longer_than_other_answers(
 ) -> None:
     """Else a slow node would never connect, however long its runtime is told to wait."""
     monkeypatch.setattr("numaplace.nri.answers.LONGEST_SECONDS", 0.0)
-    runtime = runtime_at(root, Behaviour(per_message=5000), containers=5000)
+    runtime = runtime_at(root, Behaviour(request_timeout_seconds=30.0, per_message=5000), containers=5000)
     async with runtime.running(), connected(runtime.socket, NotingPlugin()) as observer:
         await until(lambda: len(observer.outcomes) > 1)
     assert observer.outcomes[1] == ("Synchronize", "ok")

@@ -27,13 +27,12 @@ class Behaviour:
     """What differs between runtimes.
 
     ``own_calls``: each event has a call of its own (since NRI v0.12), not ``StateChange``. ``per_message`` is
-    how many pods, and how many containers, one ``Synchronize`` lists. A real runtime waits 2 s for an
-    answer; this one waits longer unless told, since tests run on busy machines.
+    how many pods, and how many containers, one ``Synchronize`` lists.
     """
 
     runtime: Runtime = CONTAINERD
     registration_timeout_seconds: float = 5.0
-    request_timeout_seconds: float = 30.0
+    request_timeout_seconds: float = 2.0
     own_calls: bool = True
     per_message: int = 1000
 
