@@ -68,6 +68,7 @@ e2e-vendors: $(STAMP)
 check: $(STAMP)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
+	$(BIN)/python tests/docs/line_length.py
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	proto/generate.sh --check

@@ -146,3 +146,9 @@ def kep_rows() -> Iterator[Any]:
 @pytest.mark.parametrize("row", list(kep_rows()))
 def test_concepts_show_the_worked_examples(row: str) -> None:
     assert row in (ROOT / "docs/concepts.md").read_text().splitlines()
+
+
+def test_the_index_names_every_document() -> None:
+    index = (ROOT / "docs/README.md").read_text()
+    linked = set(re.findall(r"\]\(([\w-]+\.md)", index))
+    assert linked == {path.name for path in (ROOT / "docs").glob("*.md")} - {"README.md"}

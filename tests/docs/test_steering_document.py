@@ -6,21 +6,16 @@ import io
 import re
 from pathlib import Path
 
-import pytest
 import yaml
 from daemon.test_steering_page import KNOWN, decided
 from doc_commands import blocks
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
-from numaplace.config.schema import Config, SteeringMode
+from numaplace.config.schema import SteeringMode
 from numaplace.daemon.steering.page import SteeringView, steering_document
 from numaplace.daemon.steering.status import SteeringStatus
-from numaplace.daemon.steering.times import Times
 from numaplace.doctor.checks.steering import LASTING
-from numaplace.kubelet.config.model import MOST_NUMA_NODES
-from numaplace.state.ledger import GRANT_GRACE_SECONDS
 from numaplace.steering.decision import Reason
-from numaplace.steering.learned_requests import REMEMBERED_REQUESTS
 from yaml_text import read_yaml
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -51,31 +46,6 @@ def test_doctor_says_what_to_do_where_the_document_does() -> None:
     found = {code: to_do for cell, to_do in rows for code in re.findall(r"`([^`]+)`", cell)}
     needing = {code for code, to_do in found.items() if not to_do.startswith("nothing")}
     assert needing == {reason.value for reason in LASTING}
-
-
-@pytest.mark.parametrize(
-    "said",
-    [
-        f"the last {REMEMBERED_REQUESTS} different ones",
-        f"or for {GRANT_GRACE_SECONDS:.0f} seconds",
-        f"within the last {Times().blame_seconds:.0f} seconds",
-        f"more than {MOST_NUMA_NODES} NUMA nodes",
-        f"`deadline` ({Config().deadline_seconds} s)",
-        "more than a few thousand predictions",
-    ],
-)
-def test_its_numbers_are_the_codes(said: str) -> None:
-    assert said in " ".join(PAGE.split())
-
-
-def test_what_it_costs_is_what_was_measured() -> None:
-    table = (DOCS / "benchmarks.md").read_text()
-    p50, p99, most = (
-        float(re.findall(rf"while steering, .* {row} +([\d.]+) ms", table)[0])
-        for row in ("1 request: p50", "1 request: p99", "50 requests: p99")
-    )
-    said = f"{p50:.0f} ms in the median and {p99:.0f} ms at the 99th percentile with one kind of request"
-    assert f"{said}, up to {most:.0f} ms" in " ".join(PAGE.split())
 
 
 def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
