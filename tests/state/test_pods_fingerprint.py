@@ -1,20 +1,7 @@
 import pytest
 from numaplace.managers.pod import Container, Pod, container_of
-from numaplace.model.xxh64 import xxh64
 from numaplace.slices import at_once
 from numaplace.state.pods_fingerprint import fingerprint, has_exclusive_resources
-
-
-@pytest.mark.parametrize(
-    ("data", "seed", "expected"),
-    [
-        (b"", 0, 0xEF46DB3751D8E999),
-        (b"a", 0, 0xD24EC4F1A98C6E5B),
-        (b"Nobody inspects the spammish repetition", 0, 0xFBCEA83C8A378BF1),
-    ],
-)
-def test_the_hash_is_xxh64(data, seed, expected):
-    assert xxh64(data, seed) == expected
 
 
 @pytest.mark.parametrize(

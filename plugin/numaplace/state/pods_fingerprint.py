@@ -10,9 +10,10 @@ from collections.abc import Generator, Iterable
 from enum import StrEnum
 from functools import lru_cache
 
+from xxhash import xxh64_intdigest
+
 from numaplace.managers.pod import Container, Pod, QosClass
 from numaplace.model.names import PodKey, is_memory
-from numaplace.model.xxh64 import xxh64
 
 VERSION = "pfp0v001"
 MOST_PODS = 4096
@@ -32,13 +33,13 @@ def fingerprint(pods: Iterable[PodKey]) -> Generator[None, None, str]:
         hashes.append(_hash(pod))
         yield
     joined = b"".join(one.to_bytes(8, "little") for one in sorted(hashes))
-    return f"{VERSION}{xxh64(joined):016x}"
+    return f"{VERSION}{xxh64_intdigest(joined):016x}"
 
 
 @lru_cache(maxsize=MOST_PODS)
 def _hash(pod: PodKey) -> int:
     namespace, name = pod
-    return xxh64(name.encode(), xxh64(namespace.encode()))
+    return xxh64_intdigest(name.encode(), xxh64_intdigest(namespace.encode()))
 
 
 def has_exclusive_resources(pod: Pod, *, guaranteed: bool | None = None) -> bool:
