@@ -112,6 +112,9 @@ async def test_a_device_in_use_outlives_a_restart_that_cannot_see_it(site: Site,
         await served.listed(2)
         await served.rescan(VF, times=6)
         await site.kubelet.wait_until(lambda: held not in site.kubelet.published(VF))
+        async with site.plugin(VF) as stub:
+            with pytest.raises(aio.AioRpcError, match="unknown device ids"):
+                await stub.Allocate(request_of(held), timeout=10)
 
 
 async def test_nothing_is_dropped_until_a_list_shows_pods_again(
@@ -143,6 +146,9 @@ async def test_allocate_answers_for_a_vanished_device_and_refuses_a_stranger(sit
         assert gone not in {one.id for one in served.service(VF).devices().devices}
         reply = await stub.Allocate(request_of(gone), timeout=10)
         assert reply.container_responses[0].envs["PCIDEVICE_INTEL_COM_VF"] == gone
+        # The device is now in use, so a scan publishes it again. The pod's next container may reuse it.
+        await served.rescan(VF, times=1)
+        assert await stub.Allocate(request_of(gone), timeout=10) == reply
         with pytest.raises(aio.AioRpcError, match=r"unknown device ids: 0000:ff:1f\.7") as refused:
             await stub.Allocate(request_of(gone, "0000:ff:1f.7"), timeout=10)
         assert refused.value.code() is StatusCode.NOT_FOUND

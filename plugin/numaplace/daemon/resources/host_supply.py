@@ -118,8 +118,8 @@ class HostSupply:
         change = self._inventory.update(
             scan, in_use=in_use, now_seconds=self._context.clock(), never_seen=frozenset(self._never_seen)
         )
-        self._never_seen &= change.inventory.tracked.keys()
         self._take(change)
+        self._never_seen &= change.inventory.tracked.keys()
         self._complete = not (scan.failed or look.trouble)
         self._log.changed(scan, change, complete=self._complete)
 
@@ -217,10 +217,13 @@ class HostSupply:
 
     def _take(self, change: InventoryChange) -> None:
         before, self._inventory = self._inventory, change.inventory
+        # A placeholder for a held device has no container edits: it must not replace the scanned device.
         for device_id in change.added:
-            self._gone.pop(device_id, None)
+            if device_id not in self._never_seen:
+                self._gone.pop(device_id, None)
         for device_id in change.removed:
-            self._gone[device_id] = before.tracked[device_id].device
+            if device_id not in self._never_seen:
+                self._gone[device_id] = before.tracked[device_id].device
         while len(self._gone) > max(MAX_GONE, len(change.removed)):
             del self._gone[next(iter(self._gone))]
         first, self._looked = not self._looked, True
@@ -229,8 +232,6 @@ class HostSupply:
             self._put(change.inventory.devices)
 
     def _find(self, device_id: DeviceId) -> Device | None:
-        if device_id in self._never_seen:
-            # What a container gets with it is not known: it would start without the device.
-            return None
-        tracked = self._inventory.tracked.get(device_id)
+        # With a placeholder, the container would start without the device.
+        tracked = None if device_id in self._never_seen else self._inventory.tracked.get(device_id)
         return tracked.device if tracked else self._gone.get(device_id)
