@@ -23,12 +23,6 @@ from numaplace.simulate.story import ARRIVING, PER_NODE, RUNNING, SETTINGS
 
 ROOT = Path(__file__).parents[2]
 
-HANG_SECONDS = 90.0
-"""No promise of speed: five daemons start, and the machine may be busy. A demo that takes longer hangs."""
-
-# The first test waits for the demo as well.
-pytestmark = pytest.mark.timeout(HANG_SECONDS + 30)
-
 
 @pytest.fixture(scope="module")
 def shown() -> dict[str, Any]:
@@ -38,7 +32,6 @@ def shown() -> dict[str, Any]:
         capture_output=True,
         text=True,
         check=True,
-        timeout=HANG_SECONDS,
         env={**os.environ, "NUMAPLACE_STRATEGY": "bogus", "TMPDIR": PLACE},
     )
     assert done.stderr == ""

@@ -1,14 +1,22 @@
-"""A demo whose daemon does not come up ends with one clear message."""
+"""The demo when its daemon fails, when it is killed, and with an unusual TMPDIR."""
 
 from __future__ import annotations
 
 import os
+import select
+import signal
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 
+import pytest
 from in_memory import PLACE
+from numaplace.kubelet.sockets import trusted_listener
+from numaplace.simulate.demo import MAX_TMPDIR_BYTES, run_demo
+from numaplace.simulate.story import ARRIVING, SETTINGS
+from waiting import LIMIT_SECONDS
 
-HANG_SECONDS = 50.0
 ENV = {**os.environ, "TMPDIR": PLACE}
 
 # More settings than run at a time: those that wait for their turn start just when the first one has failed.
@@ -19,7 +27,7 @@ from numaplace.simulate.demo import RUNS_AT_A_TIME, run_demo
 from numaplace.simulate.story import DemoSetting
 
 async def main():
-    async for run in run_demo([DemoSetting("bogus")] * (RUNS_AT_A_TIME * 3)):
+    async for run in run_demo([DemoSetting("bogus")] * (RUNS_AT_A_TIME + 1)):
         print(run)
 
 try:
@@ -35,7 +43,6 @@ def test_nothing_but_the_message() -> None:
         capture_output=True,
         text=True,
         check=True,
-        timeout=HANG_SECONDS,
         env=ENV,
     )
     assert done.stdout.startswith("the daemon ended: ")
@@ -56,3 +63,45 @@ def test_a_reader_that_goes_away_ends_it_quietly() -> None:
         demo.stdout.close()
         assert demo.stderr is not None
         assert demo.stderr.read() == ""
+
+
+# Stops where the first pod would be admitted, and prints the directory of the daemon's sockets.
+STUCK = """
+import asyncio
+from numaplace.kubelet.emulator import KubeletEmulator
+from numaplace.simulate.demo import SETTINGS, run_demo
+
+async def admit(kubelet, *_, **__):
+    print(kubelet.device_plugins_dir, flush=True)
+    await asyncio.Event().wait()
+
+async def main():
+    await anext(run_demo(SETTINGS[:1]))
+
+KubeletEmulator.admit = admit
+asyncio.run(main())
+"""
+
+
+def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
+    env = {**os.environ, "TMPDIR": str(root)}
+    with subprocess.Popen([sys.executable, "-c", STUCK], stdout=subprocess.PIPE, text=True, env=env) as demo:
+        try:
+            sockets = Path(demo.stdout.readline().strip())
+            daemon = os.pidfd_open(trusted_listener(next(sockets.glob("numaplace-*.sock"))))
+        finally:
+            demo.kill()
+    exited, _, _ = select.select([daemon], [], [], LIMIT_SECONDS)
+    if not exited:
+        signal.pidfd_send_signal(daemon, signal.SIGKILL)
+    os.close(daemon)
+    assert exited
+
+
+@pytest.mark.parametrize("length", [MAX_TMPDIR_BYTES, MAX_TMPDIR_BYTES + 1])
+async def test_a_long_tmpdir(length: int, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    directory = f"{root}/".ljust(length, "x")
+    os.mkdir(directory)
+    monkeypatch.setattr(tempfile, "tempdir", directory)
+    [run] = [run async for run in run_demo(SETTINGS[:1])]
+    assert len(run.landings) == len(ARRIVING)

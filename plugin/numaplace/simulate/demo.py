@@ -8,13 +8,14 @@ through PodResources List. What is not: the machine, and chance, which has a see
 from __future__ import annotations
 
 import asyncio
+import os
 import tempfile
 from collections import Counter
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.errors import PeerError
+from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.emulator import Admission, Call, KubeletEmulator
 from numaplace.kubelet.podresources.client import PodResources, connect
 from numaplace.model.names import PodKey, ResourceName
@@ -34,9 +35,10 @@ from numaplace.simulate.story import (
     machine,
 )
 
-START_SECONDS = 60.0
-"""Only a daemon that hangs takes this long: an exit is noticed at once."""
-CALL_SECONDS = 5.0
+HANG_SECONDS = 120.0
+"""Limit of each wait. Only a daemon that hangs takes this long: an exit is noticed at once."""
+MAX_TMPDIR_BYTES = 28
+"""Below a longer directory, the daemon's socket paths exceed the 107 bytes that Linux allows."""
 RUNS_AT_A_TIME = 2
 """A run mostly waits for its daemon's start, which keeps one core busy."""
 
@@ -83,8 +85,20 @@ async def run_demo(settings: Sequence[DemoSetting] = SETTINGS) -> AsyncGenerator
 
 async def _run_in_turn(setting: DemoSetting, places: asyncio.Semaphore) -> DemoRun:
     async with places:
-        with tempfile.TemporaryDirectory(prefix="numaplace-") as name:
+        with tempfile.TemporaryDirectory(prefix="numaplace-", dir=_short_tmpdir()) as name:
             return await _run(setting, Path(name))
+
+
+def _short_tmpdir() -> str:
+    """Return the first writable temporary directory that is short enough for socket paths."""
+    candidates = (tempfile.gettempdir(), "/tmp", "/var/tmp", "/dev/shm")  # noqa: S108 - for mkdtemp
+    for directory in candidates:
+        if len(os.fsencode(directory)) <= MAX_TMPDIR_BYTES and os.access(directory, os.W_OK | os.X_OK):
+            return directory
+    raise InputError(
+        f'TMPDIR "{candidates[0]}" is too long for socket paths, and /tmp is not writable: '
+        f"set TMPDIR to a directory of at most {MAX_TMPDIR_BYTES} bytes"
+    )
 
 
 async def _run(setting: DemoSetting, root: Path) -> DemoRun:
@@ -110,7 +124,7 @@ async def _registered(
 ) -> None:
     """Wait for the registration; ``PeerError`` when that takes too long, and at once when the daemon ends."""
     registered = asyncio.create_task(
-        kubelet.wait_registered(resource, count=count, timeout_seconds=START_SECONDS)
+        kubelet.wait_registered(resource, count=count, timeout_seconds=HANG_SECONDS)
     )
     ended = asyncio.create_task(daemon.wait_line(lambda _: False, timeout_seconds=None))
     try:
@@ -168,13 +182,13 @@ async def reason_of(resource: ResourceName, admission: Admission, daemon: Daemon
 
     if not any(map(asked_about, admission.calls)):
         return NOT_ASKED
-    line = await daemon.wait_line(decision, timeout_seconds=CALL_SECONDS)
+    line = await daemon.wait_line(decision, timeout_seconds=HANG_SECONDS)
     return str(line["why"])
 
 
 async def _held(client: PodResources) -> _Held:
     held: _Held = Counter()
-    for pod in await client.list(timeout_seconds=CALL_SECONDS):
+    for pod in await client.list(timeout_seconds=HANG_SECONDS):
         for block in (block for container in pod.containers for block in container.devices):
             held.update({(block.resource, node, pod.key[1]): len(block.ids) for node in block.nodes})
     return held
@@ -183,7 +197,7 @@ async def _held(client: PodResources) -> _Held:
 async def _read_back(
     client: PodResources, key: PodKey
 ) -> tuple[tuple[int, ...], dict[ResourceName, tuple[str, ...]]]:
-    pods = {pod.key: pod for pod in await client.list(timeout_seconds=CALL_SECONDS)}
+    pods = {pod.key: pod for pod in await client.list(timeout_seconds=HANG_SECONDS)}
     nodes: set[int] = set()
     devices: dict[ResourceName, tuple[str, ...]] = {}
     for container in pods[key].containers:

@@ -18,6 +18,18 @@ LogLine = Mapping[str, object]
 
 STOP_SECONDS = 5.0
 
+_MAIN = """
+import os, runpy, signal, threading
+
+def exit_with_parent():
+    os.read(0, 1)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+threading.Thread(target=exit_with_parent, daemon=True).start()
+runpy.run_module("numaplace", run_name="__main__")
+"""
+"""``python -m numaplace`` that dies with its parent: even SIGKILL closes the parent's end of stdin."""
+
 
 class DaemonProcess:
     """A running ``numaplace run``; ``lines`` holds its log so far."""
@@ -95,12 +107,12 @@ async def running_daemon(config: Path) -> AsyncIterator[DaemonProcess]:
     environment = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
     process = await asyncio.create_subprocess_exec(
         sys.executable,
-        "-m",
-        "numaplace",
+        "-c",
+        _MAIN,
         "run",
         "--config",
         str(config),
-        stdin=asyncio.subprocess.DEVNULL,
+        stdin=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
         env=environment,
     )

@@ -1,0 +1,23 @@
+"""Wait for a condition instead of a fixed time."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Any
+
+LIMIT_SECONDS = 60.0
+"""Only a hang takes this long, even on a busy machine."""
+
+
+async def until(
+    condition: Callable[[], Any], what: str = "the condition", *, limit_seconds: float = LIMIT_SECONDS
+) -> Any:
+    """Poll the condition and return its first true value. Pauses grow, so that long waits cost little CPU."""
+    started = time.monotonic()
+    while not (value := condition()):
+        waited = time.monotonic() - started
+        assert waited < limit_seconds, f"timed out after {limit_seconds} s waiting for {what}"
+        await asyncio.sleep(min(0.005 + waited / 10, 0.05))
+    return value
