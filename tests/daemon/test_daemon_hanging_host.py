@@ -145,11 +145,11 @@ async def test_looks_that_hang_hold_up_no_reload(site: Site, hang: Callable[[], 
 async def test_a_look_that_takes_too_long_is_a_failed_one_and_is_logged_once(
     site: Site, hang: Callable[[], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("numaplace.daemon.resources.host_look.LOOK_LIMIT_SECONDS", 0.05)
-    async with site.serving(wait=False, rescanInterval="1s") as served:
-        await site.registered()
+    async with site.serving() as served:
         hang()
-        await until(lambda: served.log.events("device scan hangs"))
-        await until(lambda: served.count("numaplace_device_scan_failed", resource=GPU) == 1)
+        # A sound scan may miss so short a limit, too: it applies only once the GPUs' scan really hangs.
+        monkeypatch.setattr("numaplace.daemon.resources.host_look.LOOK_LIMIT_SECONDS", 0.05)
+        await served.rescan(GPU, times=3)
+        assert served.count("numaplace_device_scan_failed", resource=GPU) == 1
         assert len(site.kubelet.allocatable(GPU)) == SIZES[GPU], "nothing is taken away"
-        assert len(served.log.events("device scan hangs")) == 1
+        assert [line["resource"] for line in served.log.events("device scan hangs")].count(GPU) == 1

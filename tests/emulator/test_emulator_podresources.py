@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -164,9 +165,10 @@ async def test_errors_and_delays(kubelet: KubeletEmulator, api: Any) -> None:
 
 
 async def test_the_kubelets_rate_limit(kubelet: KubeletEmulator, api: Any) -> None:
-    kubelet.faults = Faults(rate_limit=KUBELET_RATE_LIMIT)
-    calls = [api.List(pb.ListPodResourcesRequest()) for _ in range(100)]
+    """The bucket does not refill here: a busy machine sends fewer than the kubelet's 100 calls per second."""
+    kubelet.faults = Faults(rate_limit=replace(KUBELET_RATE_LIMIT, per_second=1e-6))
+    calls = [api.List(pb.ListPodResourcesRequest()) for _ in range(2 * KUBELET_RATE_LIMIT.burst)]
     results = await asyncio.gather(*calls, return_exceptions=True)
     refused = [one for one in results if isinstance(one, aio.AioRpcError)]
     assert {one.code().name for one in refused} == {"RESOURCE_EXHAUSTED"}
-    assert len(results) - len(refused) >= KUBELET_RATE_LIMIT.burst
+    assert len(results) - len(refused) == KUBELET_RATE_LIMIT.burst
