@@ -150,3 +150,11 @@ def test_names_and_messages_have_the_length_that_the_api_server_takes() -> None:
     event = event_object(note, node_name=NODE, at=datetime.now(UTC))
     assert len(event_name(note)) == 253
     assert len(event["message"]) == 1024
+
+
+async def test_retry_after_is_added_to_the_pause(api, client):
+    api.refuse_once["events"], api.retry_after = 429, "20"
+    async with Sent(client).running() as sent:
+        sent.sender.put(NOTE)
+        await until(lambda: sent.results == ["sent"])
+    assert sent.sleeps == [21.0]

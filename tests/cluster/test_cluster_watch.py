@@ -219,3 +219,32 @@ async def test_a_list_that_is_too_large_in_any_pages_is_a_failure(
         async with watching(client) as seen:
             await until(lambda: seen.failures)
     assert seen.failures[0].code == "TOO_LARGE"
+
+
+@pytest.mark.parametrize(
+    ("header", "delay"),
+    [("7", 7), ("", 0), ("-1", 0), ("nan", 0), ("Fri, 01 May 2026 00:00:00 GMT", 0), ("9" * 5000, 600)],
+    ids=lambda value: str(value)[:8],
+)
+async def test_retry_after_is_added_to_the_pause(api, client, header, delay):
+    api.refuse["watch"], api.retry_after = 429, header
+    async with watching(client) as seen:
+        await until(lambda: len(seen.pauses) >= 5)
+    assert seen.pauses[:2] == [delay + 1, delay + 2]
+    assert seen.calls.count(("list", "OK")) == 1, "an overloaded server gets no further list"
+
+
+@pytest.mark.parametrize("in_stream", [False, True])
+@pytest.mark.parametrize("status", [400, 500, 504])
+async def test_a_watch_that_keeps_failing_leads_to_a_consistent_list(api, client, status, in_stream):
+    """As with "Too large resource version" after a restore of etcd."""
+    if in_stream:
+        api.watched = lambda *_: iter([{"type": "ERROR", "object": {"kind": "Status", "code": status}}])
+    else:
+        api.refuse["watch"] = status
+    async with watching(client) as seen:
+        await until(lambda: seen.failures)
+        api.put(pod_json("missed"))
+        await until(lambda: seen.names == {"missed"} and len(api.requests) >= 5)
+    assert ["watch" in query for _, _, query in api.requests[:5]] == [False, True, True, True, False]
+    assert "resourceVersion" not in api.requests[4][2]

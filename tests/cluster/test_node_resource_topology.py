@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any
 
 import pytest
 from cluster_tools import NODE
 from numaplace.cluster.client import ApiClient
+from numaplace.cluster.configz import fetch_node_uid
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import (
     NO_DEFINITION,
@@ -118,3 +120,49 @@ async def test_a_cluster_that_does_not_know_the_kind(
     with pytest.raises(PeerError) as caught:
         await target.write(content())
     assert caught.value.code == NO_DEFINITION
+
+
+@pytest.fixture
+def owned(api, client):
+    register_node(api, "uid-1")
+    return NodeResourceTopology(client, NODE, lambda: NOW, partial(fetch_node_uid, client, NODE))
+
+
+def register_node(api, uid):
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"metadata": {"name": NODE, "uid": uid}}
+
+
+def owners(api):
+    return [owner["uid"] for owner in api.objects.by_path[PATH]["metadata"]["ownerReferences"]]
+
+
+async def test_the_node_owns_the_object_also_after_it_was_deleted(api, owned):
+    await owned.write(content())
+    node = {"apiVersion": "v1", "kind": "Node", "name": NODE, "uid": "uid-1"}
+    assert api.objects.by_path[PATH]["metadata"]["ownerReferences"] == [node]
+    api.objects.by_path.clear()
+    await owned.write(content(3))
+    assert owners(api) == ["uid-1"]
+    api.objects.by_path.clear()
+    register_node(api, "uid-2")
+    await owned.write(content(2))
+    assert owners(api) == ["uid-2"]
+
+
+async def test_an_existing_object_gets_its_owner(api, owned):
+    before = [{"kind": "Namespace", "uid": "other"}, {"kind": "Node", "uid": "uid-0"}]
+    api.objects.create(OBJECTS, {"metadata": {"name": NODE, "ownerReferences": before}})
+    await owned.write(content())
+    assert owners(api) == ["other", "uid-1"]
+
+
+async def test_the_object_is_written_where_owners_may_not_be_changed(api, owned):
+    api.objects.create(OBJECTS, {"metadata": {"name": NODE}})
+    replace = api.objects.replace
+    api.objects.replace = lambda path, item: (
+        (403, {}) if item["metadata"]["ownerReferences"] else replace(path, item)
+    )
+    await owned.write(content())
+    await owned.write(content(3))
+    assert api.objects.by_path[PATH]["zones"][0]["resources"][0]["available"] == "3"
+    assert [method for method, _, _ in api.requests].count("PUT") == 3, "the change is tried once"

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any
 
 from daemon_site import GPU, GPUS_PER_NODE, VF, Served, Site, http_anywhere, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import OBJECTS
+from numaplace.daemon.cluster import topology_publisher
 from numaplace.slices import at_once
 from numaplace.state.pods_fingerprint import fingerprint
 from test_daemon_cluster import NODE, created, env_of, known
@@ -124,13 +126,30 @@ async def test_it_is_off_by_default(site: Site, api: FakeApiServer) -> None:
     assert not api.objects.by_path
 
 
-async def test_the_object_is_written_once_more_after_a_change(site: Site, api: FakeApiServer) -> None:
-    """Pods that found no place are tried again only when it changes."""
-    async with publishing(site, api) as served:
+async def test_a_resource_in_no_zone_makes_the_fingerprint_cover_all_pods(site, api):
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"metadata": {"uid": "node-uid"}}
+    created(api, "fuse", {"example.com/fuse": 1}, phase="Succeeded")
+    created(api, "sleeper", {}, phase="Succeeded")
+    async with publishing(site, api):
+        await until(lambda: shows(api, "fuse", "sleeper"))
+        assert attributes(api)[f"{FINGERPRINT}Method"] == "all"
+        api.delete("default", "fuse")
         await until(lambda: shows(api))
-        before = served.count("numaplace_node_resource_topology_writes_total", result="written")
-        written = api.objects.by_path[PATH]["metadata"]["annotations"]
-        await until(
-            lambda: served.count("numaplace_node_resource_topology_writes_total", result="written") > before
-        )
-        assert api.objects.by_path[PATH]["metadata"]["annotations"] != written
+        assert attributes(api)[f"{FINGERPRINT}Method"] == "with-exclusive-resources"
+    assert api.objects.by_path[PATH]["metadata"]["ownerReferences"][0]["uid"] == "node-uid"
+
+
+async def test_a_change_is_written_three_times_and_then_only_verified(site, api, monkeypatch):
+    """The repeats make a scheduler retry its unschedulable pods."""
+    times = partial(topology_publisher.PublisherTimes, settle=0.01, least=0, again=(0.01, 0.01), verify=0.02)
+    monkeypatch.setattr(topology_publisher, "PublisherTimes", times)
+
+    def calls():
+        return " ".join(method for method, path, _ in api.requests if path.startswith(OBJECTS))
+
+    async with publishing(site, api):
+        await until(lambda: shows(api) and calls().endswith("GET GET GET"))
+        api.requests.clear()
+        del api.objects.by_path[PATH]
+        await until(lambda: shows(api) and calls().endswith("GET GET GET"))
+        assert calls().partition("POST")[2].count("PUT") == 2

@@ -1,7 +1,16 @@
+from dataclasses import replace
+
 import pytest
+from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Container, Pod, container_of
 from numaplace.slices import at_once
-from numaplace.state.pods_fingerprint import fingerprint, has_exclusive_resources
+from numaplace.state.pods_fingerprint import (
+    FingerprintMethod,
+    counted_pods,
+    exclusive_requests,
+    fingerprint,
+    has_exclusive_resources,
+)
 
 
 @pytest.mark.parametrize(
@@ -42,3 +51,28 @@ def test_which_pods_have_exclusive_resources(amounts, guaranteed, expected):
     """As ``AreExclusiveForPod`` of the scheduler plugin says, a device count of 0 included."""
     pod = Pod("uid", "default", "p", (container(**amounts),))
     assert has_exclusive_resources(pod, guaranteed=guaranteed) is expected
+
+
+@pytest.mark.parametrize(
+    ("kind", "amounts", "method", "counted"),
+    [
+        ("APP", {"vendor__gpu": "1"}, "with-exclusive-resources", ["gpu", "p"]),
+        ("SIDECAR", {"vendor__gpu": "1"}, "with-exclusive-resources", ["gpu", "p"]),
+        ("APP", {"vendor__gpu": "1", "vendor__fuse": "1"}, "with-exclusive-resources", ["gpu", "p"]),
+        ("APP", {"cpu": "1", "memory": "1Gi", "vendor__fuse": "1"}, "with-exclusive-resources", ["gpu", "p"]),
+        ("APP", {"cpu": "1"}, "with-exclusive-resources", ["gpu"]),
+        ("APP", {"vendor__fuse": "1"}, "all", ["gpu", "idle", "p"]),
+        ("INIT", {"vendor__gpu": "1"}, "all", ["gpu", "idle", "p"]),
+    ],
+)
+def test_all_pods_count_while_versions_of_the_scheduler_disagree(kind, amounts, method, counted):
+    """``vendor/fuse`` is in no zone."""
+    main = replace(container(**amounts), kind=ContainerKind[kind])
+    specs = {
+        "gpu": [(container(vendor__gpu="1"),)],
+        "idle": [(container(),)],
+        "p": [(main,)] if kind == "APP" else [(container(),), (main,)],
+    }
+    pods = {("ns", name): exclusive_requests(Pod(name, "ns", name, *spec)) for name, spec in specs.items()}
+    found = counted_pods(pods, FingerprintMethod.EXCLUSIVE, in_zones={"cpu", "memory", "vendor/gpu"})
+    assert found == (method, [("ns", name) for name in counted])

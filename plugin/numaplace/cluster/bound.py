@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from numaplace.cluster.objects import KnownPod
 from numaplace.managers.device_manager import PodUid
 from numaplace.model.names import PodKey
-from numaplace.state.pods_fingerprint import has_exclusive_resources
+from numaplace.state.pods_fingerprint import UNREADABLE, ExclusiveRequests, exclusive_requests
 
 
 @dataclass(frozen=True, slots=True)
 class BoundPod:
-    """``pending``: none of its containers runs yet. ``exclusive``: it requests exclusive resources."""
+    """``pending``: none of its containers runs yet."""
 
     uid: PodUid
     pending: bool
-    exclusive: bool
+    exclusive: ExclusiveRequests
 
 
 class BoundPods:
@@ -34,7 +34,7 @@ class BoundPods:
             exclusive = seen.exclusive
         else:
             pod = known.read()
-            exclusive = pod is None or has_exclusive_resources(pod, guaranteed=known.guaranteed)
+            exclusive = UNREADABLE if pod is None else exclusive_requests(pod, guaranteed=known.guaranteed)
         now = BoundPod(known.uid, known.pending, exclusive)
         changed = self.pods.get(known.key) != now
         self.pods[known.key] = now

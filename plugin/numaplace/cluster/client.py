@@ -35,9 +35,26 @@ TOO_LARGE: Final = "TOO_LARGE"
 CONFLICT: Final = "409"
 """An object of this name exists already (POST), or it has changed since it was read (PUT)."""
 
+MAX_RETRY_AFTER_SECONDS: Final = 600
+
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})
 _AWAY = (OSError, EOFError, h11.RemoteProtocolError)
 """``OSError`` is TLS and time limits, too."""
+
+
+class StatusError(PeerError):
+    """A response with an error status. ``retry_after_seconds`` is its ``Retry-After``, or 0."""
+
+    def __init__(self, message: str, *, status: int, retry_after: bytes) -> None:
+        super().__init__(message, code=str(status))
+        # Like client-go, ignore the header's other form, a date.
+        seconds = float(retry_after) if retry_after.isdigit() else 0.0
+        self.retry_after_seconds = min(seconds, MAX_RETRY_AFTER_SECONDS)
+
+
+def retry_after_seconds(error: PeerError) -> float:
+    """Return the delay that the server requested. Callers add their back-off, which has jitter."""
+    return error.retry_after_seconds if isinstance(error, StatusError) else 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +191,8 @@ class ApiClient:
         with suppress(*_AWAY):
             async with asyncio.timeout(self._limits.refusal_seconds):
                 body = await connection.body(limit_bytes=self._limits.refusal_bytes)
-        raise PeerError(f"{message.method} {message.path}: {status} {_reason(body)}", code=str(status))
+        text = f"{message.method} {message.path}: {status} {_reason(body)}"
+        raise StatusError(text, status=status, retry_after=connection.retry_after)
 
     async def _take_kept(self) -> Connection | None:
         while self._kept:

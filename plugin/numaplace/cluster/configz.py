@@ -1,4 +1,4 @@
-"""What the API server says of a node's kubelet: its configuration (its own ``/configz``) and its version."""
+"""Read a node from the API server: its UID, and its kubelet's version and configuration (``/configz``)."""
 
 from __future__ import annotations
 
@@ -30,6 +30,14 @@ class _Node(msgspec.Struct):
     status: _Status
 
 
+class _Metadata(msgspec.Struct):
+    uid: str = ""
+
+
+class _Identity(msgspec.Struct):
+    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
+
+
 async def fetch_configz(client: ApiClient, node_name: str) -> Mapping[str, Any]:
     """Return the KubeletConfiguration as JSON values, flags and drop-in files included.
 
@@ -55,3 +63,13 @@ async def fetch_kubelet_version(client: ApiClient, node_name: str) -> str:
         return decode(body, _Node).status.node_info.kubelet_version
     except ValueError as exc:
         raise PeerError(f"GET {path}: the answer is not a node with a kubelet's version") from exc
+
+
+async def fetch_node_uid(client: ApiClient, node_name: str) -> str:
+    """Return ``metadata.uid`` of the node. Needs ``get`` on ``nodes``; ``PeerError``."""
+    path = f"/api/v1/nodes/{quote(node_name, safe='')}"
+    body = await client.request("GET", path, limit_bytes=MAX_BYTES)
+    try:
+        return decode(body, _Identity).metadata.uid
+    except ValueError as exc:
+        raise PeerError(f"GET {path}: the response is not a node") from exc

@@ -64,6 +64,8 @@ class Connection:
         self._opened_at = asyncio.get_running_loop().time()
         self.answering = False
         """Whether anything of the last request's response has arrived."""
+        self.retry_after = b""
+        """The ``Retry-After`` header of the last response."""
 
     async def send(self, request: h11.Request, body: bytes) -> None:
         """Send a request; its headers say how long the body is."""
@@ -76,6 +78,7 @@ class Connection:
         for _ in range(MAX_INTERIM_ANSWERS):
             event = await self._event()
             if isinstance(event, h11.Response):
+                self.retry_after = dict(event.headers).get(b"retry-after", b"")
                 return event.status_code
         raise h11.RemoteProtocolError("too many interim responses")
 

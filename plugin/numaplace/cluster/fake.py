@@ -25,7 +25,7 @@ class FakeApiServer:
 
     ``kubelets`` are the configurations of the nodes' kubelets. ``refuse`` has a status per refused call:
     ``list``, ``watch``, ``events``, ``configz``, ``objects``; ``refuse_once``: for the
-    next one only. ``connections`` are the open ones.
+    next one only. ``retry_after`` is the header of these responses. ``connections`` are the open ones.
     """
 
     def __init__(self) -> None:
@@ -36,6 +36,7 @@ class FakeApiServer:
         self.authorizations: list[str | None] = []
         self.refuse: dict[str, int] = {}
         self.refuse_once: dict[str, int] = {}
+        self.retry_after = ""
         self.kubelets: dict[str, Object] = {}
         self.objects = FakeObjects()
         self.connections: set[socket.socket] = set()
@@ -252,6 +253,8 @@ class _Handler(BaseHTTPRequestHandler):
     def _answer(self, status: int, body: Object) -> None:
         text = json.dumps(body).encode()
         self.send_response(status)
+        if status >= 400 and self.api.retry_after:
+            self.send_header("Retry-After", self.api.retry_after)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()

@@ -7,7 +7,7 @@ make a scheduler change its mind every few seconds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -36,9 +36,10 @@ NO_DEFINITION = "NO_DEFINITION"
 """``PeerError.code`` when the cluster does not know the kind of object."""
 
 RECENT = timedelta(minutes=3)
-"""Producers write at least once a minute. One that has not written for so long has gone."""
+"""Other producers write at least once a minute. One that has not written for so long has gone."""
 
 _UNKNOWN = "an unknown client"
+_FORBIDDEN = "403"
 _NOT_FOUND = "404"
 _MAX_BYTES = 4 << 20
 
@@ -104,12 +105,22 @@ class _Found(msgspec.Struct):
 
 @dataclass(slots=True)
 class NodeResourceTopology:
-    """Writes the object of one node. ``wall`` gives the time with a zone."""
+    """Writes the object of one node. ``wall`` gives the time with a zone.
+
+    ``find_node_uid`` makes the node the object's owner, so that the object is deleted with the node.
+    """
 
     client: ApiClient
     node_name: str
     wall: Callable[[], datetime]
+    find_node_uid: Callable[[], Awaitable[str]] | None = None
     _present: _Found | None = field(default=None, init=False)
+    _node_uid: str = field(default="", init=False)
+
+    async def is_intact(self) -> bool:
+        """Return whether the object still has the content of the last write. ``PeerError``."""
+        found = await self._found()
+        return found is not None and self._present is not None and found.has(_fields_of(self._present))
 
     async def write(self, content: Content) -> None:
         """Create or replace the object.
@@ -123,6 +134,7 @@ class NodeResourceTopology:
             if present is None:
                 present = await self._found()
                 self._check_producers(present)
+                await self._find_owner()
             self._present = await self._put(present, fields)
         except PeerError as error:
             if error.code not in (CONFLICT, _NOT_FOUND):
@@ -135,7 +147,8 @@ class NodeResourceTopology:
             if now is not None and not (present is not None and now.has(_fields_of(present))):
                 other = _other_writer(now)
                 raise PeerError(other.manager if other else _UNKNOWN, code=OTHER_PRODUCER) from error
-            # Somebody has changed its labels, or deleted it.
+            # Somebody has changed its labels, or deleted it, perhaps with its node.
+            await self._find_owner()
             self._present = await self._put(now, fields)
 
     async def _found(self) -> _Found | None:
@@ -145,6 +158,22 @@ class NodeResourceTopology:
             if error.code == _NOT_FOUND:
                 return None
             raise
+
+    async def _find_owner(self) -> None:
+        """Read the node's UID. A deleted node stays the owner: a new object must not outlive it either."""
+        if self.find_node_uid is None:
+            return
+        try:
+            self._node_uid = await self.find_node_uid()
+        except PeerError as error:
+            if error.code not in (_FORBIDDEN, _NOT_FOUND):
+                raise
+
+    def _owners(self, present: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        if not self._node_uid or any(owner.get("uid") == self._node_uid for owner in present):
+            return present
+        node = {"apiVersion": "v1", "kind": "Node", "name": self.node_name, "uid": self._node_uid}
+        return [*(owner for owner in present if owner.get("kind") != "Node"), node]
 
     def _check_producers(self, found: _Found | None) -> None:
         """Refuse to take over an object that somebody else keeps up to date."""
@@ -158,6 +187,7 @@ class NodeResourceTopology:
         body = {"apiVersion": API_VERSION, "kind": "NodeResourceTopology", "metadata": metadata, **fields}
         if present is None:
             metadata["labels"] = {"app.kubernetes.io/managed-by": MANAGER}
+            metadata["ownerReferences"] = self._owners([])
             try:
                 return _read(await self.client.request("POST", OBJECTS, body=body))
             except PeerError as error:
@@ -170,8 +200,15 @@ class NodeResourceTopology:
         metadata["annotations"] = (meta.annotations or {}) | written_at
         if meta.labels:
             metadata["labels"] = meta.labels
-        if meta.owner_references:
-            metadata["ownerReferences"] = meta.owner_references
+        owners = meta.owner_references or []
+        metadata["ownerReferences"] = self._owners(owners)
+        try:
+            return _read(await self.client.request("PUT", self._path, body=body))
+        except PeerError as error:
+            if error.code != _FORBIDDEN or metadata["ownerReferences"] == owners:
+                raise
+        # With OwnerReferencesPermissionEnforcement (OpenShift), changing owners needs permission to delete.
+        self._node_uid, metadata["ownerReferences"] = "", owners
         return _read(await self.client.request("PUT", self._path, body=body))
 
     @property

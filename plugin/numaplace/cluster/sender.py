@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Final
 from urllib.parse import quote
 
-from numaplace.cluster.client import CONFLICT, UNAVAILABLE, ApiClient
+from numaplace.cluster.client import CONFLICT, UNAVAILABLE, ApiClient, retry_after_seconds
 from numaplace.cluster.events import Note, event_object
 from numaplace.errors import PeerError
 from numaplace.model.pacing import Backoff, TokenBucket
@@ -105,7 +105,7 @@ class EventSender:
                     old = self._clocks.monotonic() - since > GIVEN_UP_AFTER_SECONDS
                     if old or error.code not in _PASSING:
                         return FAILED
+                await self._clocks.sleep(retry_after_seconds(error) + backoff.pause())
             else:
                 self._refusals = 0
                 return SENT
-            await self._clocks.sleep(backoff.pause())

@@ -4,7 +4,9 @@
   not reach etcd. After 410 Gone it is a consistent one, since the cache was what was too old.
 - The cache may answer with everything at once, whatever limit is asked for. So a list that is too large for
   us is asked for again, page by page, from etcd.
-- A watch goes on where it or a bookmark left off; only 410 Gone leads to a new list.
+- A watch resumes from its last event or bookmark. 410 Gone leads to a new list, and so do several watches in
+  a row that deliver nothing: a server may be unable to serve a version without saying 410, as after a
+  restore of etcd.
 - After each failure a longer pause, with jitter: the nodes of a cluster must not reconnect all at once.
   Without permission to watch the pauses are longest: it may be granted later. One refusal proves
   nothing: a server that has just started refuses all clients until it has loaded its roles.
@@ -16,7 +18,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from numaplace.cluster.client import MAX_REASON_LENGTH, TOO_LARGE, ApiClient
+from numaplace.cluster.client import MAX_REASON_LENGTH, TOO_LARGE, UNAVAILABLE, ApiClient, retry_after_seconds
 from numaplace.cluster.objects import read_change, read_page
 from numaplace.cluster.pods import Listing, PodStore
 from numaplace.errors import PeerError
@@ -28,6 +30,10 @@ GONE = "410"
 OK = "OK"
 DECODE = "DECODE"
 NOT_PERMITTED = frozenset({"401", "403"})
+
+MAX_EMPTY_WATCHES = 3
+_NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
+"""Failures to open a watch that a new list would not cure."""
 
 REST = 4.0
 """A pause of so many times its duration follows the handling of an event: it takes a fifth of the time."""
@@ -89,6 +95,7 @@ class PodWatch:
         self._version = ""
         self._from_cache = True
         self._pages = 0
+        self._empty_watches = 0
 
     async def run(self) -> None:
         clock = asyncio.get_running_loop().time
@@ -99,21 +106,25 @@ class PodWatch:
         refused = False
         while True:
             began, refused_before, refused = clock(), refused, False
+            delay = 0.0
             try:
                 if not self._version:
                     await self._list()
                 await self._watch()
             except PeerError as error:
-                refused = error.code in NOT_PERMITTED
+                refused, delay = error.code in NOT_PERMITTED, retry_after_seconds(error)
                 if error.code == GONE:
                     # Not an error: a watch that resumes too late has to list again.
                     self._version, self._from_cache = "", False
                 elif not refused or refused_before:
                     self._observer.failed(error)
+            if self._empty_watches >= MAX_EMPTY_WATCHES:
+                self._version, self._from_cache = "", False
             # A server that ends each watch at once is treated like one that refuses it.
             if clock() - began > times.longest_pause:
                 backoff.reset()
-            await self._sleep(backoff.pause(longest_seconds=times.not_permitted_pause if refused else None))
+            pause = backoff.pause(longest_seconds=times.not_permitted_pause if refused else None)
+            await self._sleep(delay + pause)
 
     async def _list(self) -> None:
         try:
@@ -125,7 +136,7 @@ class PodWatch:
             self._observer.called("list", DECODE)
             raise PeerError(f"the list of pods cannot be read: {error}", code=DECODE) from error
         listing.complete()
-        self._version, self._from_cache = version, True
+        self._version, self._from_cache, self._empty_watches = version, True, 0
         self._observer.called("list", OK)
 
     async def _listing(self) -> tuple[str, Listing]:
@@ -164,14 +175,18 @@ class PodWatch:
         try:
             async with self._client.lines(PODS, query, silence_seconds=self._times.silence) as lines:
                 began = True
+                self._empty_watches += 1
                 self._observer.called("watch", OK)
                 self._observer.connected()
                 async for line in lines:
                     began_at = clock()
                     self._take(line)
+                    self._empty_watches = 0
                     # What somebody does to a pod many times a second must leave decisions their time.
                     await asyncio.sleep(REST * (clock() - began_at))
         except PeerError as error:
+            if not began and error.code not in _NOT_ABOUT_THE_VERSION:
+                self._empty_watches += 1
             if not began or error.code in (GONE, DECODE):
                 self._observer.called("watch", error.code)
             raise

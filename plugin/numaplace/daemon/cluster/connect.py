@@ -45,7 +45,7 @@ def cluster_part(
         client,
         node_name,
         events=config.events,
-        counted=config.pods_fingerprint if config.node_resource_topology else None,
+        counted=config.node_resource_topology,
         metrics=metrics,
         log=log,
         clock=clock,

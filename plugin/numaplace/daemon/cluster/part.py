@@ -34,7 +34,7 @@ from numaplace.placement.reasons import Placement
 from numaplace.state.attribution import Specs
 from numaplace.state.node_state import NodeState
 from numaplace.state.placed_pods import PlacedPodsLog
-from numaplace.state.pods_fingerprint import FingerprintMethod
+from numaplace.state.pods_fingerprint import ExclusiveRequests
 
 _CANNOT_WATCH = "pods cannot be watched; will retry, decisions use PodResources alone"
 _WATCH_ADVICE = "allow list and watch of pods, or set cluster.enabled: false"
@@ -51,7 +51,7 @@ REPEAT_SECONDS = 600.0
 class ClusterPart:
     """What is known from the API server. ``tasks`` are to be run, by name, while the node is served.
 
-    ``node_name`` is the name of the Kubernetes node. ``counted``: which pods are counted, if any are.
+    ``node_name`` is the name of the Kubernetes node. ``counted``: whether to track the pods for schedulers.
     ``peers`` knows the other nodes' daemons.
     """
 
@@ -61,7 +61,7 @@ class ClusterPart:
         node_name: str,
         *,
         events: bool,
-        counted: FingerprintMethod | None,
+        counted: bool,
         metrics: Metrics,
         log: EventLog,
         clock: Callable[[], float],
@@ -75,9 +75,8 @@ class ClusterPart:
             on_refused=lambda pod: self._on_refused(
                 (pod.namespace, pod.name), frozenset(pod.effective_limits)
             ),
-            on_bound=None if counted is None else lambda: self.on_bound(),
+            on_bound=(lambda: self.on_bound()) if counted else None,
         )
-        self._counted = counted
         self.on_bound: Callable[[], None] = lambda: None
         """Called when ``counted`` may have changed."""
         self._on_change = Paced(lambda: None)
@@ -143,14 +142,11 @@ class ClusterPart:
         return self._connected or (until is not None and self._clock() - until < SHORT_BREAK_SECONDS)
 
     @property
-    def counted(self) -> tuple[PodKey, ...] | None:
-        """The pods that schedulers count on this node; ``None`` while the pods are not watched."""
-        if self._counted is None or not self.watching:
+    def counted(self) -> Mapping[PodKey, ExclusiveRequests] | None:
+        """The pods that schedulers may count on this node; ``None`` while the pods are not watched."""
+        if not self.watching:
             return None
-        everything = self._counted is FingerprintMethod.ALL
-        return tuple(
-            key for key, pod in self._store.bound.items() if not pod.pending and (everything or pod.exclusive)
-        )
+        return {key: pod.exclusive for key, pod in self._store.bound.items() if not pod.pending}
 
     def notify(
         self,

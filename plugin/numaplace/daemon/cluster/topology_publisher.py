@@ -8,6 +8,7 @@ in a task of its own.
 from __future__ import annotations
 
 import asyncio
+import random
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,6 +17,8 @@ from functools import partial
 from typing import Protocol
 
 from numaplace.allocation.zones import OwnZones
+from numaplace.cluster.client import retry_after_seconds
+from numaplace.cluster.configz import fetch_node_uid
 from numaplace.cluster.node_resource_topology import (
     NO_DEFINITION,
     OTHER_PRODUCER,
@@ -37,7 +40,7 @@ from numaplace.model.names import Amounts
 from numaplace.model.observation import Observation
 from numaplace.model.pacing import Backoff
 from numaplace.slices import in_slices
-from numaplace.state.pods_fingerprint import fingerprint
+from numaplace.state.pods_fingerprint import counted_pods, fingerprint
 from numaplace.state.unaccounted import is_unaccounted
 from numaplace.state.zones import zones_of
 from numaplace.threads import in_thread
@@ -73,16 +76,18 @@ class Lists(Protocol):
 class PublisherTimes:
     """Seconds. A change is written after ``settle``: an admission takes several steps.
 
-    ``least`` lies between two writes. A scheduler with pods that found no place compares its books with the
-    object every few seconds, and tries these pods again when the object changes: so it is written again
-    ``again`` seconds after a change, and then every ``repeat`` seconds. That shows another producer, too. A
-    kubelet whose configuration is not known is asked for it again after ``ask_again``.
+    ``least`` lies between two writes. A scheduler compares its cache with the object every few seconds, but
+    retries unschedulable pods only when an object changes. So a change is followed by one more write after
+    each of the pauses ``again``. Then the object is only read, about every ``verify`` seconds, to notice a
+    deletion or another producer. The content is computed at least every ``refresh`` seconds. A kubelet whose
+    configuration is not known is asked for it again after ``ask_again``.
     """
 
     settle: float = 0.2
     least: float = 1.0
-    again: float = 7.0
-    repeat: float = 50.0
+    again: tuple[float, ...] = (7.0, 50.0)
+    verify: float = 600.0
+    refresh: float = 50.0
     list_timeout: float = 2.0
     first_retry: float = 2.0
     longest_retry: float = 300.0
@@ -117,7 +122,12 @@ class TopologyPublisher:
     ) -> None:
         self._config = config
         self._cluster = cluster
-        self._target = NodeResourceTopology(cluster.client, cluster.node_name, lambda: datetime.now(UTC))
+        self._target = NodeResourceTopology(
+            cluster.client,
+            cluster.node_name,
+            lambda: datetime.now(UTC),
+            partial(fetch_node_uid, cluster.client, cluster.node_name),
+        )
         self._context = context
         self._times = times or PublisherTimes()
         self._trouble = TroubleLog(
@@ -134,6 +144,7 @@ class TopologyPublisher:
         self._memory: Mapping[int, Amounts] = {}
         self._written: Content | None = None
         self._due_at = 0.0
+        self._repeats = 0
         self._problem = "it has not been written yet"
         self._advice = self._other_producer = ""
 
@@ -160,7 +171,9 @@ class TopologyPublisher:
 
     async def run(self) -> None:
         times, clock = self._times, self._context.clock
-        retries = Backoff(first_seconds=times.first_retry, longest_seconds=times.longest_retry)
+        retries = Backoff(
+            first_seconds=times.first_retry, longest_seconds=times.longest_retry, chance=random.random
+        )
         await self._context.node.first_list.wait()
         while True:
             await asyncio.sleep(times.settle)
@@ -173,13 +186,13 @@ class TopologyPublisher:
                 if error.code == OTHER_PRODUCER:
                     # For good: who is right cannot be found out here.
                     await asyncio.Event().wait()
-                await asyncio.sleep(retries.pause())
+                await asyncio.sleep(retry_after_seconds(error) + retries.pause())
                 continue
             retries.reset()
             await asyncio.sleep(max(0.0, times.least - times.settle - (clock() - began)))
             if settled:
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(max(0.0, self._due_at - clock())):
+                    async with asyncio.timeout(min(times.refresh, max(0.0, self._due_at - clock()))):
                         await self._changed.wait()
 
     async def _round(self) -> bool:
@@ -197,13 +210,12 @@ class TopologyPublisher:
         settled = not is_unaccounted(state, self._cluster.specs)
         own = context.own()
         attributes = self._policy(own)
-        pods = self._cluster.counted if settled else None
-        if pods is not None:
-            attributes |= {
-                FINGERPRINT: await in_slices(fingerprint(pods)),
-                METHOD: self._config.cluster.pods_fingerprint.value,
-            }
         zones = zones_of(snapshot, memory=self._memory, ledger=own.zones if own else None)
+        bound = self._cluster.counted if settled else None
+        if bound is not None:
+            in_zones = {resource for zone in zones.values() for resource in zone}
+            method, pods = counted_pods(bound, self._config.cluster.pods_fingerprint, in_zones=in_zones)
+            attributes |= {FINGERPRINT: await in_slices(fingerprint(pods)), METHOD: method.value}
         await self._write(Content(state.topology, zones, attributes))
         self._succeeded()
         return settled
@@ -220,14 +232,20 @@ class TopologyPublisher:
         self._kubelet = await self._context.find_kubelet()
 
     async def _write(self, content: Content) -> None:
-        now, before = self._context.clock(), self._written
-        if before == content and now < self._due_at:
+        times, now = self._times, self._context.clock()
+        unchanged = self._written == content
+        if unchanged and now < self._due_at:
             return
-        self._written = None
-        await self._target.write(content)
-        self._written = content
-        self._due_at = now + (self._times.repeat if before == content else self._times.again)
-        self._context.metrics.topology_written(TopologyWrite.WRITTEN)
+        if not (unchanged and self._repeats == len(times.again) and await self._target.is_intact()):
+            self._written = None
+            await self._target.write(content)
+            self._written = content
+            self._repeats = self._repeats + 1 if unchanged and self._repeats < len(times.again) else 0
+            self._context.metrics.topology_written(TopologyWrite.WRITTEN)
+        if self._repeats < len(times.again):
+            self._due_at = now + times.again[self._repeats]
+        else:
+            self._due_at = now + times.verify * (0.5 + random.random())  # noqa: S311 - jitter
 
     def _policy(self, own: OwnZones | None) -> dict[str, str]:
         """Return how the node aligns. Nothing if that is not known: schedulers take it for not at all."""
