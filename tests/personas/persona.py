@@ -167,7 +167,7 @@ class Persona:
                 task.cancel()
             problems = await asyncio.gather(*tasks, return_exceptions=True)
         await self._stop_server(end.termination)
-        await self._pause(end.termination.linger_seconds)
+        await asyncio.sleep(end.termination.linger_seconds * self._pace)
         self.exited = end.exit
         self.changed.notify()
         for problem in problems:

@@ -57,6 +57,9 @@ class VendorService(rpc.DevicePluginServicer):
         self.resource = resource
         self.options = pb.DevicePluginOptions(get_preferred_allocation_available=vendor.prefer is not None)
         self.allocate_hook: AllocateHook | None = None
+        self.choosing = asyncio.Event()
+        """While it is cleared, GetPreferredAllocation does not return, and other calls do."""
+        self.choosing.set()
         self.calls: list[Call] = []
         self.lists_sent = 0
         self.changed = Signal()
@@ -150,6 +153,7 @@ class VendorService(rpc.DevicePluginServicer):
         self, request: pb.PreferredAllocationRequest, context: Context
     ) -> pb.PreferredAllocationResponse:
         await self.enter("GetPreferredAllocation", request)
+        await self.choosing.wait()
         if (prefer := self.vendor.prefer) is None:
             return pb.PreferredAllocationResponse()
         try:

@@ -307,6 +307,10 @@ class Node:
         return self._steerer
 
     @property
+    def relay(self) -> Relay | None:
+        return self._relay
+
+    @property
     def pods(self) -> PodSpecs:
         return self._pods
 

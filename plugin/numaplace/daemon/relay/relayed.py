@@ -222,12 +222,27 @@ class RelayedResource:
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId] | None:
-        """Return the plugin's choice, unchecked; ``None`` if it does not choose. ``PeerError`` as above."""
-        current = self._current
-        if current is None or not self.options.get_preferred_allocation_available:
+        """Return the plugin's choice, unchecked; ``None`` if it does not choose, is unavailable, or hangs.
+
+        ``available`` reaches the plugin in this order. A restarting plugin is waited for, on the budget that
+        Allocate would otherwise use. ``PeerError`` if the call fails; DEADLINE_EXCEEDED if it is late.
+        """
+        if not self.options.get_preferred_allocation_available:
             return None
-        # AMD's plugin ends when it is asked about a device that it does not know.
-        return await current.preferred(available, must_include, size) if current.has(available) else None
+        try:
+            vendor = await self._ready(available)
+        except PeerError:
+            return None
+        # AMD's plugin exits when it is asked about a device that it does not know.
+        if vendor.hangs or not vendor.has(available) or not vendor.options.get_preferred_allocation_available:
+            return None
+        try:
+            choice = await vendor.preferred(available, must_include, size)
+        except PeerError as error:
+            self._report.choice_failed(self.name, vendor.socket.name, error)
+            raise
+        self._report.chose(self.name)
+        return choice
 
     @property
     def _serves(self) -> bool:

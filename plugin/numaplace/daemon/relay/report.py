@@ -9,6 +9,7 @@ from enum import Enum
 from numaplace.daemon.relay.vendor import Vendor
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
+from numaplace.errors import PeerError, cut
 from numaplace.metrics.labels import VendorRegistrationResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
@@ -19,6 +20,7 @@ LINES_PER_SECOND = 0.1
 """Of names that plugins make up: they fill no log."""
 MAX_TROUBLES = 256
 MAX_NAME = 100
+MAX_ERROR = 300
 AGAIN = "a vendor's device plugin answers again"
 
 
@@ -28,6 +30,8 @@ class Trouble(Enum):
     UNREACHABLE = "cannot be reached"
     SLOW = "keeps a pod waiting; the kubelet admits no other one meanwhile"
     HANGS = "hangs"
+    CHOICE_LATE = "responds too late to GetPreferredAllocation"
+    CHOICE_FAILED = "fails GetPreferredAllocation"
     LIST_REFUSED = "sent a list that is not taken"
     LIST_REPAIRED = "sends devices that the kubelet would choke on"
     NUMA_UNKNOWN = "has devices whose NUMA nodes are not found"
@@ -36,7 +40,8 @@ class Trouble(Enum):
     MALFORMED = "cannot register"
 
 
-_PASSING = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD)
+_CHOICE = (Trouble.CHOICE_LATE, Trouble.CHOICE_FAILED)
+_PASSING = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD, *_CHOICE)
 """What is over once a plugin is connected anew."""
 
 
@@ -164,6 +169,19 @@ class RelayReport:
                 self.trouble(resource, trouble, endpoint=vendor.socket.name)
             elif lasted and not lasts:
                 self.over(resource, trouble)
+
+    def choice_failed(self, resource: ResourceName, endpoint: str, error: PeerError) -> None:
+        """Report a late or failed GetPreferredAllocation, until the plugin next responds in time."""
+        trouble = Trouble.CHOICE_LATE if error.code == "DEADLINE_EXCEEDED" else Trouble.CHOICE_FAILED
+        detail = (
+            f"{cut(str(error), MAX_ERROR)}. Pods get devices without the plugin's preference, such as linked "
+            "GPUs. Check the plugin's log, its CPU limit and the driver, then restart the plugin"
+        )
+        self.trouble(resource, trouble, detail, endpoint=endpoint)
+
+    def chose(self, resource: ResourceName) -> None:
+        for trouble in _CHOICE:
+            self.over(resource, trouble)
 
     def list_refused(self, resource: ResourceName, reason: str) -> None:
         self._metrics.vendor_list_refused(resource)

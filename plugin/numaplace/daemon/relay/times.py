@@ -23,8 +23,8 @@ class RelayTimes:
     The kubelet has none for Allocate; but after 5 minutes it reports itself as unhealthy (kubelet
     ``syncLoopHealthCheck``), since it admits no other pod meanwhile.
     """
-    choice: float = 1.0
-    """Limit of GetPreferredAllocation; the decision itself waits less."""
+    choice: float = 30.0
+    """Limit of GetPreferredAllocation. The kubelet has none; NVIDIA's plugin can need 16 to 30 s."""
     connect: float = 5.0
     """Limit for the options, and for the first list."""
     empty_first: float = 6.0

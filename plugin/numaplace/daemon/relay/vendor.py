@@ -75,7 +75,8 @@ class Vendor:
         self._on_change = on_change
         self._context = context
         self._connection: VendorConnection | None = None
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
+        self._late_choice: asyncio.Task[Sequence[DeviceId]] | None = None
         self._last_message = b""
         self._reader = VendorLists()
         self._lists = 0
@@ -168,11 +169,24 @@ class Vendor:
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId]:
-        if self._connection is None or self.trouble:
-            raise PeerError(self.trouble, code="UNAVAILABLE")
-        return await self._connection.preferred(
-            available, must_include, size, timeout_seconds=self._context.times.choice
-        )
+        """Return the plugin's choice; ``PeerError`` with DEADLINE_EXCEEDED if it is late.
+
+        A late call stays open, and no other is made until it ends: a stuck plugin delays only the first pod.
+        """
+        times = self._context.times
+        if self._late_choice is None or self._late_choice.done():
+            choice = self._start(
+                self.call(
+                    lambda plugin: plugin.preferred(available, must_include, size, timeout_seconds=times.call)
+                )
+            )
+            await asyncio.wait({choice}, timeout=times.choice)
+            if choice.cancelled():
+                raise PeerError(self.trouble, code="UNAVAILABLE")
+            if choice.done():
+                return choice.result()
+            self._late_choice = choice
+        raise PeerError(f"no response within {times.choice:g} s", code="DEADLINE_EXCEEDED")
 
     async def _ask_options(self, connection: VendorConnection) -> None:
         """Take the options as the kubelet does: by asking for them. Those of the registration come second."""
@@ -273,7 +287,14 @@ class Vendor:
         self._changed.notify()
         self._on_change(self)
 
-    def _start(self, run: Awaitable[None]) -> None:
+    def _start(self, run: Awaitable[_T]) -> asyncio.Task[_T]:
         task = asyncio.ensure_future(run)
         self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(self._finished)
+        return task
+
+    def _finished(self, task: asyncio.Task[object]) -> None:
+        self._tasks.discard(task)
+        # No caller waits for the failure of a late call.
+        with suppress(PeerError, asyncio.CancelledError):
+            task.result()
