@@ -254,6 +254,9 @@ CONTAINERS = [pr.ContainerResources(devices=[pr.ContainerDevices(device_ids=["d"
         pr.ListPodResourcesResponse(
             pod_resources=[pr.PodResources(containers=[pr.ContainerResources(cpu_ids=range(100_000))])]
         ).SerializeToString(),
+        pr.ListPodResourcesResponse(
+            pod_resources=[pr.PodResources(name=str(number), cpu_ids=range(65_536)) for number in range(7)]
+        ).SerializeToString(),
     ],
     ids=[
         "pods",
@@ -263,6 +266,7 @@ CONTAINERS = [pr.ContainerResources(devices=[pr.ContainerDevices(device_ids=["d"
         "devices of many pods",
         "millions of pods",
         "CPUs",
+        "CPUs of many pods",
     ],
 )
 def test_what_no_node_has_is_refused_before_it_costs_anything(raw: bytes) -> None:

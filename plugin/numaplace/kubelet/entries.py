@@ -1,7 +1,7 @@
-"""What a message has in it, found without parsing it: most of a reply did not change, or there is too much.
+"""Scan protobuf wire data without decoding it, to skip unchanged entries and to reject oversized messages.
 
-A message inside a message takes two bytes of the sender and a hundred of the parser, so the fields of a large
-one are counted before it is parsed.
+A nested message costs the sender two bytes and the parser a hundred, so the fields of a large message are
+counted before it is parsed.
 """
 
 from __future__ import annotations
@@ -19,60 +19,64 @@ MAX_FIELDS = 1 << 17
 _TAG = 0x0A
 """Field 1, length-delimited."""
 
-_MAX_LENGTH_SHIFT = 28
-_VARINT, _EIGHT_BYTES, _DELIMITED, _FOUR_BYTES = 0, 1, 2, 5
+_MAX_VARINT_BITS = 70
+"""A varint has at most 10 bytes of 7 bits."""
+
+_VARINT, _EIGHT_BYTES, _DELIMITED, _GROUP_START, _GROUP_END, _FOUR_BYTES = range(6)
+
+
+class _MalformedError(Exception):
+    """A varint is truncated or too long."""
 
 
 def entry_at(raw: bytes, position: int) -> tuple[int, int] | None:
-    """Return where the content of the entry at this position starts and ends.
+    """Return the start and the end of the content of the entry at this position.
 
-    ``None`` for anything but a whole entry: an unknown field of a newer kubelet, a length in a longer form
-    than needed, a cut message. The full parser decides then.
+    ``None`` for anything but a whole entry: an unknown field of a newer kubelet, a padded length, a truncated
+    message. The full parser decides then.
     """
     if raw[position] != _TAG:
         return None
-    end = len(raw)
-    # Nearly all are short: there may be hundreds in a reply.
-    if position + 2 < end and (length := raw[position + 1]) >= 0x80 > (high := raw[position + 2]) > 0:
-        start = position + 3
-        length += (high - 1) << 7
-        return None if start + length > end else (start, start + length)
-    found = _length_at(raw, position + 1)
-    if found is None:
+    try:
+        length, start = _varint_at(raw, position + 1)
+    except _MalformedError:
         return None
-    length, start = found
-    return None if start + length > end else (start, start + length)
+    padded = start > position + 2 and not raw[start - 1]
+    return None if padded or start + length > len(raw) else (start, start + length)
 
 
 def has_too_many_fields(raw: bytes, kind: type[Message]) -> bool:
-    """Return whether the message has more than ``MAX_FIELDS``, with those of the messages in it.
+    """Return whether the message has more than ``MAX_FIELDS``, including those of nested messages.
 
-    What is no message has none too many: the parser refuses it.
+    Return False for malformed input: the parser rejects it at the same position.
     """
     if len(raw) <= 2 * MAX_FIELDS:
         return False
     try:
         return _left_after(raw, 0, len(raw), cast(Descriptor, kind.DESCRIPTOR), MAX_FIELDS) < 0
-    except IndexError:
+    except _MalformedError:
         return False
 
 
 def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int) -> int:
-    """Return how many fields there may be after those up to ``end``; negative: there were too many."""
+    """Return how many more fields are allowed after those up to ``end``; negative if there were too many."""
     messages = _messages_in(kind)
+    open_groups = 0
     while position < end and left >= 0:
         left -= 1
         tag, position = _varint_at(raw, position)
         form = tag & 7
         if form == _DELIMITED:
             length, position = _varint_at(raw, position)
-            if (inner := messages.get(tag >> 3)) is not None:
+            # The parser skips groups, which none of our messages has: their field numbers are not ours.
+            if not open_groups and (inner := messages.get(tag >> 3)) is not None:
                 left = _left_after(raw, position, min(position + length, end), inner, left)
             position += length
         elif form == _VARINT:
             _, position = _varint_at(raw, position)
         else:
             position += {_EIGHT_BYTES: 8, _FOUR_BYTES: 4}.get(form, 0)
+            open_groups += (form == _GROUP_START) - (form == _GROUP_END)
     return left
 
 
@@ -82,25 +86,13 @@ def _messages_in(kind: Descriptor) -> Mapping[int, Descriptor]:
 
 
 def _varint_at(raw: bytes, position: int) -> tuple[int, int]:
-    """Return the number at the position, and where it ends; ``IndexError`` if it is cut."""
+    """Return the varint at the position and its end; ``_MalformedError`` if it is truncated or too long."""
     number = shift = 0
-    while True:
+    while shift < _MAX_VARINT_BITS and position < len(raw):
         byte = raw[position]
         position += 1
         number |= (byte & 0x7F) << shift
         if byte < 0x80:
             return number, position
         shift += 7
-
-
-def _length_at(raw: bytes, position: int) -> tuple[int, int] | None:
-    """Return the varint at the position and where it ends; ``None`` if it is cut, too long or padded."""
-    length = shift = 0
-    while position < len(raw) and shift <= _MAX_LENGTH_SHIFT:
-        byte = raw[position]
-        position += 1
-        length |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return None if shift and not byte else (length, position)
-        shift += 7
-    return None
+    raise _MalformedError

@@ -41,6 +41,9 @@ MAX_PARTS = 3 * MAX_DEVICES
 With more, what a List changes could not be worked out while a decision waits.
 """
 
+_CPUS_PER_PART = 8
+"""CPU ids count too, for their memory."""
+
 _ENTRIES_AT_ONCE = 256
 _NO_CPUS: frozenset[int] = frozenset()
 
@@ -133,14 +136,15 @@ def _in_order(message: pb.PodResources) -> Generator[None, None, bytes]:
 
 
 def _parts_of(pod: PodUse) -> int:
-    return sum(
+    cpus = len(pod.cpus) + sum(len(container.cpus) for container in pod.containers)
+    return cpus // _CPUS_PER_PART + sum(
         1 + len(one.memory) + sum(1 + len(block.ids) for block in one.devices) for one in pod.containers
     )
 
 
 def _check_parts(parts: int) -> None:
     if parts > MAX_PARTS:
-        raise too_large(f"more than {MAX_PARTS} containers, blocks and devices")
+        raise too_large(f"more than {MAX_PARTS} containers, blocks, devices and groups of CPUs")
 
 
 def _split(raw: bytes) -> list[bytes]:
