@@ -23,6 +23,8 @@ SMALL_LENGTH = 64 * 1024
 """Longer texts are parsed by the C parser, in a tenth of the time."""
 
 _PREFIX = "tag:yaml.org,2002:"
+_MERGE = f"{_PREFIX}merge"
+_BAD_MERGE = "the merge key << must have a mapping or a list of mappings, such as <<: *common"
 _TAGS = frozenset(
     f"{_PREFIX}{name}"
     for name in ("str", "int", "float", "bool", "null", "map", "seq", "timestamp", "value", "merge")
@@ -139,13 +141,33 @@ def plain_documents(text: str | bytes) -> Iterator[object]:
     """Yield the values of each document; ``ValueError`` as ``load_plain``, where the first bad one begins."""
     try:
         check_size(text, loader=_FAST_LOADER)
-        yield from yaml.load_all(text, Loader=_FAST_LOADER)
+        yield from yaml.load_all(text, Loader=_PlainLoader)
     except yaml.MarkedYAMLError as error:
         reason, mark = _reason_of(error)
         raise ValueError(f"line {mark.line + 1}: {reason}" if mark else reason) from error
     except (yaml.YAMLError, RecursionError, ValueError, LookupError, AttributeError) as error:
         # PyYAML's constructors raise the latter three where tag and value do not fit: ``!!bool x``.
         raise ValueError(cut(" ".join(str(error).split()), MAX_PROBLEM_LENGTH)) from error
+
+
+class _PlainLoader(_FAST_LOADER):  # type: ignore[misc, valid-type]
+    """Merges as ``_Converter`` does: in PyYAML 6.0.4 the last mapping of a list wins, not the first."""
+
+    def flatten_mapping(self, node: yaml.MappingNode) -> None:
+        merges = [value for key, value in node.value if key.tag == _MERGE]
+        own = node.value = [(key, value) for key, value in node.value if key.tag != _MERGE]
+        merged = []
+        for item in (item for value in merges for item in reversed(_merge_items(value))):
+            if not isinstance(item, yaml.MappingNode):
+                raise yaml.MarkedYAMLError(problem=_BAD_MERGE, problem_mark=item.start_mark)
+            self.flatten_mapping(item)
+            merged += item.value
+        node.value = merged + own
+        super().flatten_mapping(node)
+
+
+def _merge_items(value: yaml.Node) -> list[yaml.Node]:
+    return value.value if isinstance(value, yaml.SequenceNode) else [value]
 
 
 def _syntax_problem(error: yaml.MarkedYAMLError, *, source: str) -> str:
@@ -195,6 +217,7 @@ class _Converter:
     def _section(self, node: yaml.MappingNode, *, where: str, path: str) -> Section:
         entries: dict[str, Node] = {}
         key_where: dict[str, str] = {}
+        own_keys: set[str] = set()
         for key_node, value_node in node.value:
             line = f"{self._source}:{key_node.start_mark.line + 1}"
             if not isinstance(key_node, yaml.ScalarNode):
@@ -205,9 +228,29 @@ class _Converter:
                 self.problems.append(f"{line}: {path or 'the file'}: a key has {len(key)} characters")
                 continue
             full = f"{path}.{key}" if path else key
-            if key in entries:
+            if key_node.tag == _MERGE:
+                for name, merged in self._merged(value_node, line=line, path=path).items():
+                    if name not in own_keys:
+                        entries[name], key_where[name] = merged.entries[name], merged.key_where[name]
+            elif key in own_keys:
                 self.problems.append(f"{line}: {full}: is given twice, first at {key_where[key]}")
-                continue
-            entries[key] = self.convert(value_node, path=full)
-            key_where[key] = line
+            else:
+                own_keys.add(key)
+                entries[key], key_where[key] = self.convert(value_node, path=full), line
         return Section(where, entries, key_where)
+
+    def _merged(self, node: yaml.Node, *, line: str, path: str) -> dict[str, Section]:
+        """Return the keys that a merge key (``<<``) adds, each with the first mapping that has it.
+
+        The precedence is that of YAML's merge type and PyYAML 6.0: a mapping's own keys, then a later ``<<``,
+        and in a list the earlier mapping. ``check_size`` has counted the merged entries already.
+        """
+        found: dict[str, Section] = {}
+        for item in _merge_items(node):
+            merged = self.convert(item, path=path)
+            if isinstance(merged, Section):
+                for name in merged.entries:
+                    found.setdefault(name, merged)
+            elif id(item) not in self._open:
+                self.problems.append(f"{line}: {path or 'the file'}: {_BAD_MERGE}; found {kind_name(merged)}")
+        return found
