@@ -31,7 +31,7 @@ async def bare(root: Path) -> AsyncIterator[Site]:
     machine = replace(
         MACHINE,
         static_cpus=False,
-        memory_bytes={0: 22 * GIB, 1: 24 * GIB},
+        memory_bytes={0: 30 * GIB, 1: 32 * GIB},
         hugepages_bytes={PAGES: {0: 8 * GIB, 1: 8 * GIB}},
     )
     site = build_site(root, machine=machine)

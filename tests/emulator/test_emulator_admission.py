@@ -237,13 +237,21 @@ async def test_cpus_and_memory_follow_a_mask_and_run_out(
     inside = await kubelet.admit(PodSpec("ns", "inside", (main,)), affinity=0b10)
     assert inside.cpus["main"] == {4, 5}
     assert inside.memory["main"][0].nodes == (1,)
-    wide = ContainerSpec("main", memory_bytes=5 * GIB)
-    over = await kubelet.admit(PodSpec("ns", "over", (wide,)))
-    assert over.memory["main"][0].nodes == (0, 1)
     greedy = ContainerSpec("main", cpus=6)
     refused = await kubelet.admit(PodSpec("ns", "greedy", (greedy,)))
     assert refused.reason == "UnexpectedAdmissionError"
-    assert "CPUs" in refused.message
+    assert "cpus" in refused.message.lower()
+
+
+async def test_memory_spans_only_numa_nodes_that_no_other_container_has_alone(
+    kubelet: KubeletEmulator,
+) -> None:
+    """The kubelet's memory manager never mixes single NUMA nodes and groups."""
+    wide = (ContainerSpec("main", memory_bytes=5 * GIB),)
+    await kubelet.admit(PodSpec("ns", "small", (ContainerSpec("main", memory_bytes=GIB),)))
+    assert (await kubelet.admit(PodSpec("ns", "early", wide))).reason == "UnexpectedAdmissionError"
+    await kubelet.finish(("ns", "small"))
+    assert (await kubelet.admit(PodSpec("ns", "late", wide))).memory["main"][0].nodes == (0, 1)
 
 
 async def test_admissions_are_serial(kubelet: KubeletEmulator, plugin: SmallPlugin) -> None:

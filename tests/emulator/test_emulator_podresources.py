@@ -121,8 +121,8 @@ async def test_allocatable_is_capacity_without_reserved_cpus(
     assert len(shown.devices) == 4
     assert set(shown.cpu_ids) == set(range(1, 8))
     assert {(one.memory_type, one.size, one.topology.nodes[0].ID) for one in shown.memory} == {
-        ("memory", 4 * GIB, 0),
-        ("memory", 4 * GIB, 1),
+        ("memory", 4 * GIB - (64 << 20), 0),
+        ("memory", 4 * GIB - (64 << 20), 1),
         ("hugepages-2Mi", 64 << 20, 0),
         ("hugepages-2Mi", 64 << 20, 1),
     }

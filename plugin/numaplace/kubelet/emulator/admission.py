@@ -62,15 +62,16 @@ class Admitter:
         """Admit all containers; the first that fails ends it."""
         try:
             for spec, kind in self._record.spec.in_admission_order:
-                mask = affinity.get(spec.name) if isinstance(affinity, Mapping) else affinity
-                aligned = self._node.aligned
-                if aligned is not None:
-                    self._node.release_inactive()
-                    admitted, mask = aligned.decide(
-                        self._record.uid, self._record.spec, spec.name, devices=self._node.devices
-                    )
-                    if not admitted:
-                        return self._result(reason=TOPOLOGY_AFFINITY_ERROR, message=TOPOLOGY_AFFINITY_MESSAGE)
+                self._node.release_inactive()
+                admitted, mask = self._node.managers.decide(
+                    self._record.uid,
+                    self._record.spec,
+                    spec.name,
+                    devices=self._node.devices,
+                    given=affinity.get(spec.name) if isinstance(affinity, Mapping) else affinity,
+                )
+                if not admitted:
+                    return self._result(reason=TOPOLOGY_AFFINITY_ERROR, message=TOPOLOGY_AFFINITY_MESSAGE)
                 request = ContainerRequest(
                     pod=self._record.uid,
                     name=spec.name,
@@ -80,8 +81,7 @@ class Admitter:
                 )
                 active = self._node.active_uids
                 await self._drive(self._node.devices.allocate(request, active=active), container=spec.name)
-                self._node.compute.release_inactive(active)
-                self._node.compute.allocate(self._record.uid, spec, kind=kind, affinity=mask)
+                self._node.managers.allocate(self._record.uid, spec.name)
         except (AllocationError, PeerError) as error:
             return self._result(reason=UNEXPECTED_ADMISSION_ERROR, message=str(error))
         return self._result()
@@ -216,8 +216,8 @@ class Admitter:
                 for name in names
             },
             edits=self._edits,
-            cpus={name: self._node.compute.cpus(uid, name) for name in names},
-            memory={name: self._node.compute.memory(uid, name) for name in names},
+            cpus={name: self._node.managers.cpus(uid, name) for name in names},
+            memory={name: self._node.managers.memory(uid, name) for name in names},
         )
 
 

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from itertools import count
 
 from numaplace.kubelet.api import deviceplugin_pb2, podresources_pb2
-from numaplace.kubelet.emulator.aligned import ALIGNING, AlignedCompute
-from numaplace.kubelet.emulator.compute import Compute
+from numaplace.kubelet.emulator.managers import ResourceManagers
 from numaplace.kubelet.emulator.order import MapOrder
 from numaplace.kubelet.emulator.values import ContainerSpec, EmulatedNode, PodSpec
 from numaplace.managers.device_manager import ContainerKind, DeviceManager, PodUid
@@ -38,8 +37,7 @@ class Node:
 
     def __init__(self, machine: EmulatedNode, *, device_order: MapOrder, api_order: MapOrder) -> None:
         self.devices = DeviceManager(device_order.ids)
-        self.aligned = AlignedCompute(machine) if machine.topology_policy in ALIGNING else None
-        self.compute: Compute | AlignedCompute = self.aligned or Compute(machine)
+        self.managers = ResourceManagers(machine)
         self._order = api_order
         self._pods: dict[PodKey, PodRecord] = {}
         self._uids = count(1)
@@ -79,7 +77,7 @@ class Node:
     def release_inactive(self) -> None:
         active = self.active_uids
         self.devices.release_inactive(active)
-        self.compute.release_inactive(active)
+        self.managers.release_inactive(active)
 
     def record(self, key: PodKey) -> PodRecord | None:
         return self._pods.get(key)
@@ -121,8 +119,8 @@ class Node:
         """Answer GetAllocatableResources: capacity without unhealthy devices and reserved CPUs."""
         return podresources_pb2.AllocatableResourcesResponse(
             devices=self._order.walk(self._allocatable_devices()),
-            cpu_ids=self._order.walk(sorted(self.compute.allocatable_cpus)),
-            memory=[_memory(block) for block in self._order.walk(self.compute.allocatable_memory)],
+            cpu_ids=self._order.walk(sorted(self.managers.allocatable_cpus)),
+            memory=[_memory(block) for block in self._order.walk(self.managers.allocatable_memory)],
         )
 
     def _allocatable_devices(self) -> Iterator[podresources_pb2.ContainerDevices]:
@@ -154,8 +152,8 @@ class Node:
         return podresources_pb2.ContainerResources(
             name=spec.name,
             devices=self._order.walk(entries),
-            cpu_ids=self._order.walk(sorted(self.compute.cpus(uid, spec.name))),
-            memory=[_memory(block) for block in self.compute.memory(uid, spec.name)],
+            cpu_ids=self._order.walk(sorted(self.managers.cpus(uid, spec.name))),
+            memory=[_memory(block) for block in self.managers.memory(uid, spec.name)],
         )
 
 

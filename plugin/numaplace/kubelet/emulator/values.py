@@ -25,6 +25,8 @@ KubeletMethod = Literal["List", "Get", "GetAllocatableResources", "ListPods"]
 class EmulatedNode:
     """The machine. Amounts are by NUMA node id; ``reserved_cpus`` are not allocatable.
 
+    ``memory_bytes`` includes the hugepages, as a NUMA node's ``MemTotal`` does.
+
     ``static_cpus`` and ``static_memory`` stand for the kubelet's CPU manager policy ``static`` and memory
     manager policy ``Static``; without them the API shows no CPUs and no memory. With a ``topology_policy``
     the Topology Manager decides on affinities; without, the caller of ``admit`` does.

@@ -1,7 +1,6 @@
-"""A kubelet with a Topology Manager: exclusive CPUs and memory by the reimplemented managers.
+"""The emulator's Topology Manager, CPU manager and memory manager: those of ``numaplace.managers``.
 
-Used where the emulated node names a policy; then the affinity of a container is computed from all managers'
-hints, and a pod may be refused for it. A container that asks for CPUs or memory belongs to a Guaranteed pod.
+A container that requests CPUs or memory belongs to a Guaranteed pod.
 """
 
 from __future__ import annotations
@@ -30,12 +29,9 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import CPU, MEMORY, ResourceName
 from numaplace.model.podresources import MemoryBlock
 
-ALIGNING = frozenset(PolicyName) - {PolicyName.NONE}
-"""The policies that use hints."""
 
-
-class AlignedCompute:
-    """Has the interface of ``compute.Compute``, and decides on affinities."""
+class ResourceManagers:
+    """Decides each container's NUMA affinity, and holds its exclusive CPUs and memory."""
 
     def __init__(self, node: EmulatedNode) -> None:
         self._node = node
@@ -68,20 +64,21 @@ class AlignedCompute:
                 self._cpu.remove(uid, container.name)
                 self._memory.remove(uid, container.name)
 
-    def allocate(
-        self, pod: PodUid, spec: ContainerSpec, *, kind: ContainerKind, affinity: int | None
-    ) -> None:
+    def allocate(self, pod: PodUid, name: str) -> None:
         """Give a container its CPUs and memory, with the affinity decided last; ``AllocationError``."""
         known = self._pods[pod]
-        container = next(one for one in known.in_order if one.name == spec.name)
+        container = next(container for container in known.in_order if container.name == name)
         self._cpu.allocate(known, container, self._affinity)
         self._memory.allocate(known, container, self._affinity)
 
     def decide(
-        self, uid: PodUid, spec: PodSpec, container: str, *, devices: DeviceManager
+        self, uid: PodUid, spec: PodSpec, container: str, *, devices: DeviceManager, given: int | None
     ) -> tuple[bool, int | None]:
-        """Return whether the Topology Manager admits the container, and the mask it decides on."""
-        pod = self._pods.setdefault(uid, _pod_of(uid, spec))
+        """Return whether the container is admitted, and its mask (without a policy: ``given``)."""
+        pod = self._pods[uid] = _pod_of(uid, spec)
+        if self._node.topology_policy in (None, PolicyName.NONE):
+            self._affinity = NO_AFFINITY if given is None else Hint(given, preferred=True)
+            return True, given
         first = pod.in_order[0].name == container
         policy = POLICIES[self._node.topology_policy or ""]
         if self._node.scope is Scope.POD and not first:
@@ -107,7 +104,7 @@ class AlignedCompute:
 
 
 def _cpu_policy(node: EmulatedNode) -> CpuPolicy:
-    if not node.static_cpus:
+    if not (node.static_cpus and any(node.topology.cpus.values())):
         return NoneCpuPolicy()
     details = {
         cpu: CpuDetail(numa=numa, socket=numa, core=cpu, uncore_cache=numa)
