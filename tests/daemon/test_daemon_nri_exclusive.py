@@ -12,12 +12,9 @@ from daemon_site import GPU, MACHINE, VF, build_site, pod, until
 from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.devices.host import parse_cpulist
-from numaplace.doctor.state_page import read_state
 from numaplace.kubelet.emulator import ContainerSpec, KubeletEmulator, PodSpec
-from numaplace.model.names import CPU
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.values import Container, Pod, Resources
-from numaplace.prediction.room import find_room
 from test_daemon_cluster import created, env_of
 from test_daemon_node_resource_topology import attributes, free
 
@@ -87,23 +84,6 @@ async def test_init_containers_and_sidecars(node: Node, pods_api: bool) -> None:
         [numa] = node.numa_nodes("staged")
         assert all(one < HOME[numa] for one in taken)
         assert cpus(node, first) == ALL - taken[1] - taken[2]
-
-
-async def test_questions_about_the_node_know_its_exclusive_cpus(node: Node) -> None:
-    """The kubelet lists none of them."""
-    node.site.poll_seconds = 0.05
-    async with node.serving("exclusive") as served:
-        await whole(node, "first", 3)
-        await served.listed(2)
-        status, text = await served.page("/state")
-    assert status == 200
-    found = read_state(text)
-    assert found is not None
-    assert found.node is not None
-    (container,) = found.node.pods[0].containers
-    assert len(container.cpus) == 3
-    assert find_room(found.node, {CPU: 7}).leaving == ()
-    assert found.node.snapshot().usage(CPU, 0b11).allocated == 3
 
 
 def spec(name: str, cores: int, devices: Any = None, **annotations: str) -> PodSpec:

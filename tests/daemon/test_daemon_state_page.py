@@ -12,20 +12,11 @@ from pathlib import Path
 
 import pytest
 from daemon_site import GPU, VF, Served, Site, http_anywhere
+from numaplace.api.codec import decode
+from numaplace.api.state import State
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.daemon.runtime.http import Pages, may_read
-from numaplace.doctor.state_page import StateFact, read_state
-from numaplace.model.names import CPU
-
-
-async def state_of(served: Served) -> StateFact:
-    status, text = await served.page("/state")
-    assert status == 200
-    found = read_state(text)
-    assert found is not None
-    assert found.node is not None
-    return found
 
 
 def serving(site: Site, http: dict[str, str]) -> AbstractAsyncContextManager[Served]:
@@ -44,11 +35,10 @@ async def test_the_page_tells_the_nodes_whole_state(site: Site) -> None:
         await site.admit("both", {GPU: 2, VF: 1})
         await site.admit("split", {GPU: 2}, affinity=0b11)
         await served.listed(2)
-        found = await state_of(served)
+        found = decode((await served.page("/state"))[1], State)
         own = served.node._node_state.now.snapshot()
     assert own is not None
-    assert found.node is not None
-    read = found.node.snapshot()
+    read = found.view().snapshot
     assert read.resources == own.resources
     for resource in own.resources:
         assert read.per_node(resource) == own.per_node(resource), resource
@@ -131,13 +121,8 @@ async def test_other_daemons_may_read_the_state_and_nothing_else(
 
 
 NODE = {"version": "1", "numaNodes": [{"id": 0, "cpus": "0-3"}], "cpus": {"allocatable": "1-3"}}
-
-
-def test_a_page_may_say_no_more_than_this() -> None:
-    found = read_state(json.dumps(NODE))
-    assert found is not None
-    assert found.node is not None
-    assert found.node.snapshot().usage(CPU, 1).free == 3
+POD = {"namespace": "default", "name": "p"}
+MANY = {"resource": "a/b", "count": 60000}
 
 
 async def test_nodes_counts_devices_without_a_numa_node_where_numaplace_serves_them(tmp_path: Path) -> None:
@@ -160,8 +145,8 @@ async def test_nodes_counts_devices_without_a_numa_node_where_numaplace_serves_t
 @pytest.mark.parametrize(
     "page",
     [
-        "nonsense",
-        [],
+        {**NODE, "machineMemory": [{"type": "memory", "sizeBytes": 1}]},
+        {**NODE, "pods": [{**POD, "containers": [{"name": "c", "devices": [MANY, MANY]}]}]},
         {},
         {**NODE, "version": 1},
         {**NODE, "numaNodes": [{"id": 64}]},
@@ -172,9 +157,13 @@ async def test_nodes_counts_devices_without_a_numa_node_where_numaplace_serves_t
     ],
     ids=str,
 )
-def test_what_no_daemon_says_is_no_page(page: object) -> None:
-    """Whoever answers in a daemon's place must not end a question about the whole cluster."""
-    assert read_state(json.dumps(page)) is None
+async def test_an_invalid_response_is_reported_for_its_node_only(page: object, tmp_path: Path) -> None:
+    listed = tmp_path / "daemons"
+    listed.write_text(f"bad {json.dumps(page)}\ngood {json.dumps(NODE)}\n")
+    code, out, _ = await command("nodes", "--daemons", str(listed), "-o", "json")
+    bad, good = json.loads(out)["nodes"]
+    assert (code, good["resources"][0]["free"]) == (0, 3)
+    assert "cannot decode /state" in bad["problem"]
 
 
 async def test_no_other_daemon_answers(tmp_path: Path) -> None:

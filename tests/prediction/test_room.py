@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from itertools import combinations
 
 import pytest
@@ -16,32 +17,32 @@ from numaplace.model.names import CPU, MEMORY, DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.model.topology import NumaTopology
 from numaplace.prediction.fewest_pods import Holder, fewest
-from numaplace.prediction.model import KubeletModel, cpu_policy_from, memory_policy_from
-from numaplace.prediction.room import ObservedNode, find_room
+from numaplace.prediction.model import cpu_policy_from
+from numaplace.prediction.room import find_room
+from numaplace.state.view import AlignmentPolicy, NodeView
 
 GPU = ResourceName("nvidia.com/gpu")
+HUGE = ResourceName("hugepages-2Mi")
 GIB = 1 << 30
 CPUS = {0: frozenset(range(8)), 1: frozenset(range(8, 16))}
 TOPOLOGY = NumaTopology((0, 1), CPUS)
 
 
-def node(*pods: PodUse, managers: bool = True, policy: PolicyName | None = None) -> ObservedNode:
+def node(
+    *pods: PodUse, managers: bool = True, policy: PolicyName | None = None, unhealthy: str = ""
+) -> NodeView:
     """Two NUMA nodes with 4 GPUs, 8 CPUs (one of node 0 reserved) and 32 GiB each."""
     allocatable = Allocatable(
         cpus=frozenset(range(1, 16)) if managers else frozenset(),
         memory=tuple(MemoryBlock(MEMORY, 32 * GIB, (one,)) for one in (0, 1)) if managers else (),
     )
     cpus = CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu, cpu // 8) for cpu in range(16)})
-    return ObservedNode(
-        KubeletModel(
-            TOPOLOGY,
-            policy,
-            cpu=cpu_policy_from(allocatable, cpus, options=CpuPolicyOptions(), static=managers),
-            memory=memory_policy_from(allocatable, TOPOLOGY, static=managers),
-        ),
-        allocatable,
-        {GPU: {id_: Device(id_, (int(id_[0]),)) for id_ in map(DeviceId, GPUS)}},
-        pods,
+    gpus = {id_: Device(id_, (int(id_[0]),), healthy=id_ != unhealthy) for id_ in map(DeviceId, GPUS)}
+    return replace(
+        NodeView.of(TOPOLOGY, allocatable, pods, devices={GPU: gpus}),
+        policy=policy and AlignmentPolicy(policy),
+        cpu_policy=managers and cpu_policy_from(allocatable, cpus, options=CpuPolicyOptions(), static=True),
+        machine_memory={numa: {MEMORY: 34 * GIB, HUGE: 2 * GIB} for numa in CPUS},
     )
 
 
@@ -93,8 +94,27 @@ def test_memory_of_two_numa_nodes_ties_them() -> None:
 
 
 def test_what_no_manager_places_is_not_counted() -> None:
-    found = find_room(node(pod("a", "0a"), managers=False), {GPU: 4, CPU: 100, MEMORY: GIB})
+    found = find_room(node(pod("a", "0a"), managers=False), {GPU: 4, CPU: 16, MEMORY: 64 * GIB})
     assert (found.mask, found.uncounted) == (0b10, (CPU, MEMORY))
+
+
+@pytest.mark.parametrize(
+    ("request_", "problem"),
+    [
+        ({CPU: 17}, "it has too little cpu"),
+        ({GPU: 1, MEMORY: 65 * GIB}, "it has too little memory"),
+        ({HUGE: 5 * GIB}, "it has too little hugepages-2Mi"),
+        ({ResourceName("hugepages-1Gi"): GIB}, "it has no hugepages-1Gi"),
+    ],
+)
+def test_unpinned_resources_cannot_exceed_the_machine(request_, problem) -> None:
+    found = find_room(node(managers=False), request_)
+    assert (found.mask, found.known, found.problem) == (0, True, problem)
+
+
+def test_evicting_the_holder_of_an_unhealthy_device_is_not_advised() -> None:
+    pods = pod("broken", "0a"), pod("b", "0b", "0c"), pod("c", "1a", "1b", "1c", "1d")
+    assert leaving(find_room(node(*pods, unhealthy="0a"), {GPU: 2}).leaving) == {"b"}
 
 
 def test_what_the_policy_never_admits_is_said() -> None:

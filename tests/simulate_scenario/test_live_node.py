@@ -9,10 +9,11 @@ from numaplace.devices.places import Place
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import CPU, MEMORY, DeviceId, ResourceName, Strategy
 from numaplace.model.pci import DeviceKind
-from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.model.topology import NumaTopology
-from numaplace.simulate.live.facts import KubeletFacts, LiveNode, Pinned
+from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import first_state, scenario_of
+from numaplace.state.view import NodeView
 
 A = ResourceName("example.com/a")
 GIB = 2**30
@@ -27,11 +28,17 @@ def pod(name: str, *devices: DeviceBlock, **more: object) -> PodUse:
     return PodUse("default", name, (ContainerUse("c", devices, **more),))  # type: ignore[arg-type]
 
 
+def view(allocatable: Allocatable, *pods: PodUse) -> NodeView:
+    memory = {0: {MEMORY: 8 * GIB}, 2: {MEMORY: 8 * GIB}}
+    return replace(NodeView.of(TOPOLOGY, allocatable, pods), machine_memory=memory)
+
+
 NODE = LiveNode(
-    topology=TOPOLOGY,
-    allocatable=Allocatable(devices=(block("x", "y", nodes=(0,)), block("y", nodes=(2,)), block("z"))),
-    pods=(pod("p", block("lost", nodes=(2,))), pod("q", block("y", nodes=(0,)), block("y", nodes=(2,)))),
-    memory={0: {MEMORY: 8 * GIB}, 2: {MEMORY: 8 * GIB}},
+    view=view(
+        Allocatable(devices=(block("x", "y", nodes=(0,)), block("y", nodes=(2,)), block("z"))),
+        pod("p", block("lost", nodes=(2,))),
+        pod("q", block("y", nodes=(0,)), block("y", nodes=(2,))),
+    )
 )
 
 
@@ -54,7 +61,7 @@ def test_devices_that_share_hardware_are_together():
     path = ("pci0000:15", "0000:15:01.0", "0000:16:00.0")
     places = {DeviceId(id_): Place(path, DeviceKind.NIC) for id_ in ("x", "y")}
     allocatable = Allocatable(devices=(block("x", "y", "z", nodes=(0,)),))
-    found = scenario_of(replace(NODE, pods=(), allocatable=allocatable, places=places))
+    found = scenario_of(replace(NODE, view=view(allocatable), places=places))
     (shared, alone) = found.document["node"]["devices"]
     assert (shared["ids"], shared["group"], shared["pciPath"]) == (["x", "y"], "0000:16:00.0", list(path))
     assert (shared["kind"], alone["ids"]) == ("nic", ["z"])
@@ -64,13 +71,9 @@ def test_what_numaplace_has_pinned():
     amounts = {CPU: 2000, MEMORY: GIB}
     spec = Pod("u", "default", "p", (Container("c", amounts, amounts),))  # type: ignore[arg-type]
     config = Config(strategy=Strategy.LEAST_ALLOCATED, nri=NriConfig(mode=NriMode.EXCLUSIVE, memory=True))
-    node = replace(
-        NODE,
-        pods=(pod("p"),),
-        specs={spec.key: spec},
-        config=config,
-        pinned={("default", "p", "c"): Pinned(frozenset({5, 6}), (2,))},
-    )
+    pinned = pod("p", cpus=frozenset({5, 6}), memory=(MemoryBlock(MEMORY, GIB, (2,)),))
+    joined = view(Allocatable(), pod("p")).with_nri(view(Allocatable(cpus=frozenset({5, 6})), pinned))
+    node = LiveNode(view=joined, specs={spec.key: spec}, config=config)
     found = scenario_of(node)
     assert found.document["placement"]["enforcement"] == "nri"
     _, second = first_state(found.document)

@@ -1,10 +1,12 @@
 """What schedulers are told of each NUMA node."""
 
+from dataclasses import replace
+
 from numaplace.model.device import Device
 from numaplace.model.names import CPU, MEMORY
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.model.topology import NumaTopology
-from numaplace.state.snapshot import build_snapshot
+from numaplace.state.view import NodeView
 from numaplace.state.zones import ZoneAmount, zones_of
 
 GI = 1 << 30
@@ -13,14 +15,9 @@ TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(4)), 1: frozenset(range(4, 8
 MACHINE = {node: {MEMORY: 16 * GI, HUGE: 2 * GI} for node in (0, 1)}
 
 
-def snapshot(*pods, allocatable=None, devices=None):
-    return build_snapshot(
-        topology=TOPOLOGY,
-        allocatable=allocatable or Allocatable(),
-        pods=pods,
-        devices=devices or {},
-        taken_at_seconds=0.0,
-    )
+def view(*pods, allocatable=None, devices=None):
+    found = NodeView.of(TOPOLOGY, allocatable or Allocatable(), pods, devices=devices)
+    return replace(found, machine_memory=MACHINE)
 
 
 def test_static_managers_count_where_things_are():
@@ -33,7 +30,7 @@ def test_static_managers_count_where_things_are():
         ),
     )
     used = ContainerUse("main", cpus=frozenset({1, 2}), memory=(MemoryBlock(MEMORY, 3 * GI, (0,)),))
-    zones = zones_of(snapshot(PodUse("ns", "p", (used,)), allocatable=allocatable), memory=MACHINE)
+    zones = zones_of(view(PodUse("ns", "p", (used,)), allocatable=allocatable))
     assert zones == {
         0: {
             CPU: ZoneAmount(4, 3, 1),
@@ -50,7 +47,7 @@ def test_static_managers_count_where_things_are():
 
 def test_what_nobody_aligns_may_come_from_anywhere():
     """A zone without memory would keep all pods away, and one with its own share the largest ones."""
-    zones = zones_of(snapshot(), memory=MACHINE)
+    zones = zones_of(view())
     whole = {CPU: ZoneAmount(8, 8, 8), MEMORY: ZoneAmount(*[32 * GI] * 3), HUGE: ZoneAmount(*[4 * GI] * 3)}
     assert zones == {0: whole, 1: whole}
 
@@ -68,7 +65,7 @@ def test_devices():
     }
     others = Allocatable((DeviceBlock("vendor/nic", ("n",), (1,)),))
     used = ContainerUse("main", (DeviceBlock("gpu", ("a",), (0,)),))
-    zones = zones_of(snapshot(PodUse("ns", "p", (used,)), allocatable=others, devices=own), memory=MACHINE)
+    zones = zones_of(view(PodUse("ns", "p", (used,)), allocatable=others, devices=own))
     found = {
         node: {name: zone[name] for name in zone if "/" in name or name in own}
         for node, zone in zones.items()
@@ -77,10 +74,3 @@ def test_devices():
         0: {"gpu": ZoneAmount(3, 2, 1)},
         1: {"gpu": ZoneAmount(1, 1, 1), "vendor/nic": ZoneAmount(1, 1, 1)},
     }
-
-
-def test_what_numaplace_gives_out_itself_is_in_its_own_ledger():
-    ledger = {0: {CPU: ZoneAmount(4, 3, 0)}, 1: {CPU: ZoneAmount(4, 3, 2)}}
-    zones = zones_of(snapshot(), memory=MACHINE, ledger=ledger)
-    assert [zone[CPU].available for zone in zones.values()] == [0, 2]
-    assert zones[0][MEMORY].available == 32 * GI

@@ -17,7 +17,8 @@ from numaplace.model.mask import nodes_of
 from numaplace.model.names import CPU, Amounts, PodKey, ResourceName, is_extended_resource, is_memory
 from numaplace.model.quantity import ALLOWED_QUANTITY, parse_quantity, quantity_text
 from numaplace.model.ranges import ranges
-from numaplace.prediction.room import ObservedNode, Room, find_room
+from numaplace.prediction.room import Room, find_room
+from numaplace.state.snapshot import Snapshot
 
 NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
@@ -97,18 +98,17 @@ def parse_request(text: str) -> dict[ResourceName, int]:
 
 
 def _answer(node: FleetNode, request: Amounts) -> Answer:
-    if node.state is None or node.state.node is None:
+    if node.view is None:
         problem = node.problem or "its kubelet has not answered yet"
         return Answer(node.name, Room(0, problem=problem, known=False), {})
-    room = find_room(node.state.node, request)
-    return Answer(node.name, room, held_by(node.state.node, room.leaving))
+    room = find_room(node.view, request)
+    return Answer(node.name, room, held_by(node.view.snapshot, room.leaving))
 
 
-def held_by(node: ObservedNode, pods: Sequence[PodKey]) -> Mapping[PodKey, Amounts]:
+def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amounts]:
     """Return what these pods have: CPUs, bytes, devices."""
     if not pods:
         return {}
-    snapshot = node.snapshot()
     found: dict[PodKey, Counter[ResourceName]] = {key: Counter() for key in pods}
     for pod in snapshot.pods:
         if pod.key in found:

@@ -7,27 +7,34 @@ import platform
 import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from numaplace.api.codec import decode
+from numaplace.api.state import State
 from numaplace.cli.console import Console, add_config_option, add_output_option
 from numaplace.cluster.credentials import NODE_NAME_ENV, Server
 from numaplace.config.load import load_config
 from numaplace.doctor.daemons import fetch_states
 from numaplace.doctor.pages import url_of
-from numaplace.doctor.state_page import StateFact, read_state
 from numaplace.errors import NO_PEER_ANSWERS, InputError, PeerError
+from numaplace.state.view import NodeView
 
 NOT_ALLOWED = "403"
 
 
 @dataclass(frozen=True, slots=True)
 class FleetNode:
-    """A node by its name in the cluster. Without ``state``, ``problem`` says why."""
+    """A node by its name in the cluster. Without ``state``, ``problem`` says why.
+
+    ``view`` is also ``None`` until the daemon has the kubelet's first List.
+    """
 
     name: str
-    state: StateFact | None = None
+    state: State | None = None
+    view: NodeView | None = None
     problem: str = ""
 
 
@@ -81,10 +88,11 @@ def _node(name: str, page: str | bytes | PeerError) -> FleetNode:
         return FleetNode(name, problem=refused or f"its daemon does not answer: {page}")
     if isinstance(page, str) and page.startswith("!"):
         return FleetNode(name, problem=page[1:].strip())
-    state = read_state(page)
-    if state is None:
-        return FleetNode(name, problem="its daemon has another version: its page /state cannot be read")
-    return FleetNode(name, state)
+    state = decode(page, State)
+    with suppress(ValueError, InputError):
+        if state is not None:
+            return FleetNode(name, state, state.view())
+    return FleetNode(name, problem="cannot decode /state: the daemon may have an incompatible version")
 
 
 def _text_of(file: str) -> str:

@@ -5,22 +5,29 @@ from __future__ import annotations
 import asyncio
 import time
 from argparse import ArgumentParser, ArgumentTypeError, Namespace, _ArgumentGroup
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
+from numaplace.api.state import State
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser, result_text
 from numaplace.cli.report import as_document, as_tables
-from numaplace.cli.steering import Nodes, own_nodes, placed_allocatable, placed_pods
+from numaplace.cli.steering import own_nodes, placed_allocatable, placed_pods
 from numaplace.config.load import load_config
 from numaplace.config.schema import Config
 from numaplace.devices.host import read_topology
-from numaplace.doctor.pages import look_at_nri, look_at_relay, look_at_steering, look_at_topology, url_of
+from numaplace.doctor.pages import (
+    look_at_nri,
+    look_at_relay,
+    look_at_state,
+    look_at_steering,
+    look_at_topology,
+    url_of,
+)
 from numaplace.doctor.steering_page import SteeringFact
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.podresources.client import connect
-from numaplace.model.names import ResourceName
-from numaplace.model.podresources import Allocatable, PodUse
-from numaplace.state.snapshot import Snapshot, build_snapshot
+from numaplace.state.view import NodeView
 
 TIMEOUT_SECONDS = 10.0
 DAEMON_SECONDS = 3.0
@@ -125,7 +132,8 @@ def _look(arguments: Namespace, console: Console) -> str:
     sysfs = arguments.sysfs or config.host.sysfs
     if not (sysfs / "devices/system").is_dir():
         raise InputError(f"--sysfs {sysfs}: is not a mounted sysfs: it has no devices/system")
-    snapshot = asyncio.run(take_snapshot(address, sysfs=sysfs, nodes=own_nodes(steering)))
+    state = None if url is None or nri is None else look_at_state(url, timeout_seconds=DAEMON_SECONDS)
+    snapshot = asyncio.run(read_view(address, sysfs=sysfs, steering=steering, state=state)).snapshot
     if arguments.output != "table":
         return result_text(as_document(snapshot, steering, relay, nri, topology), arguments.output)
     return as_tables(snapshot, steering, relay, nri, topology, colour=console.colour)
@@ -166,27 +174,13 @@ def address_of(text: str) -> str:
     return address
 
 
-async def take_snapshot(
-    address: str, *, sysfs: Path, nodes: Mapping[ResourceName, Nodes] | None = None
-) -> Snapshot:
-    """Return the node's allocation state now; ``PeerError`` when the kubelet does not answer.
+async def read_view(
+    address: str, *, sysfs: Path, steering: SteeringFact | None, state: State | None
+) -> NodeView:
+    """Build the view from the kubelet, which has the device ids. ``PeerError`` if it does not respond.
 
-    ``nodes`` are the NUMA nodes of devices that the kubelet may show without topology.
+    The daemon, if there is one, adds withheld device topology and the CPUs and memory assigned through NRI.
     """
-    allocatable, pods = await ask_kubelet(address, nodes=nodes or {})
-    return build_snapshot(
-        topology=read_topology(sysfs),
-        allocatable=allocatable,
-        pods=pods,
-        devices={},
-        taken_at_seconds=time.monotonic(),
-    )
-
-
-async def ask_kubelet(
-    address: str, *, nodes: Mapping[ResourceName, Nodes]
-) -> tuple[Allocatable, tuple[PodUse, ...]]:
-    """Return what the kubelet may give and what pods have; otherwise as ``take_snapshot``."""
     client = connect(address, observe=lambda _method, _code: None)
     try:
         allocatable = await client.allocatable(timeout_seconds=TIMEOUT_SECONDS)
@@ -196,4 +190,10 @@ async def ask_kubelet(
         raise PeerError(f"{error} ({error.code}): {advice}", code=error.code) from error
     finally:
         await client.close()
-    return placed_allocatable(allocatable, nodes), placed_pods(pods, nodes)
+    nodes = own_nodes(steering)
+    view = NodeView.of(read_topology(sysfs), placed_allocatable(allocatable, nodes), placed_pods(pods, nodes))
+    if state is not None and not view.manages_compute:
+        with suppress(ValueError, InputError):
+            if (daemon := state.view()) is not None and daemon.manages_compute:
+                return view.with_nri(daemon)
+    return view

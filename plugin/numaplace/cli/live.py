@@ -11,35 +11,33 @@ from datetime import UTC, datetime
 from typing import Any
 
 from numaplace import __version__
+from numaplace.api.state import State
 from numaplace.cli.console import Console
 from numaplace.cli.inspection import (
     DAEMON_SECONDS,
     TIMEOUT_SECONDS,
     address_of,
-    ask_kubelet,
     daemon_url,
+    read_view,
     steering_of,
 )
-from numaplace.cli.steering import own_nodes
 from numaplace.cluster.client import ApiClient
 from numaplace.cluster.configz import fetch_configz
 from numaplace.cluster.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.cluster.listing import fetch_pods
 from numaplace.config.load import load_config
-from numaplace.config.schema import ClusterMode, Config, NriMode
+from numaplace.config.schema import ClusterMode, Config
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.functions_by_id import find_places
-from numaplace.devices.host import parse_cpulist, read_topology
 from numaplace.devices.memory import read_memory
 from numaplace.devices.roots import HostRoots
 from numaplace.doctor.look import look_at_configuration
-from numaplace.doctor.nri_page import NriFact
-from numaplace.doctor.pages import look_at_nri
+from numaplace.doctor.pages import look_at_state
 from numaplace.doctor.steering_page import SteeringFact
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.podsapi.client import PodsApi
 from numaplace.managers.pod import Pod
-from numaplace.simulate.live.facts import KubeletFacts, LiveNode, Pinned
+from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import scenario_of
 
 
@@ -51,10 +49,10 @@ def write_scenario(arguments: Namespace, console: Console) -> int:
     address = address_of(arguments.socket or str(config.kubelet.pod_resources_socket))
     steering = steering_of(arguments.daemon, config, elsewhere=elsewhere)
     url = None if steering is None else daemon_url(arguments.daemon, config, elsewhere=elsewhere)
-    nri = None if url is None else look_at_nri(url, timeout_seconds=DAEMON_SECONDS)
+    state = None if url is None else look_at_state(url, timeout_seconds=DAEMON_SECONDS)
     node = asyncio.run(
         _Reader(config, console.env, arguments, elsewhere=elsewhere).read(
-            address, steering, nri, known=file is not None
+            address, steering, state, known=file is not None
         )
     )
     scenario = scenario_of(node)
@@ -83,33 +81,25 @@ class _Reader:
         self._kubelet_file = arguments.kubelet_config
 
     async def read(
-        self, address: str, steering: SteeringFact | None, nri: NriFact | None, *, known: bool
+        self, address: str, steering: SteeringFact | None, state: State | None, *, known: bool
     ) -> LiveNode:
         config, sysfs = self._config, self._sysfs
         if not (sysfs / "devices/system").is_dir():
             raise InputError(f"--sysfs {sysfs}: is not a mounted sysfs: it has no devices/system")
-        allocatable, pods = await ask_kubelet(address, nodes=own_nodes(steering))
-        topology = read_topology(sysfs)
+        view = await read_view(address, sysfs=sysfs, steering=steering, state=state)
         kubelet, specs = self._kubelet(steering), await self._pods_api()
         if not kubelet.document or kubelet.problem or not specs:
             configz, more = await self._server(kubelet, specs)
             kubelet, specs = configz or kubelet, more or specs
-        ids = {id_ for block in allocatable.devices for id_ in block.ids}
-        ids.update(
-            id_ for pod in pods for one in pod.containers for block in one.devices for id_ in block.ids
-        )
+        ids = {id_ for name in view.snapshot.device_states for id_ in view.snapshot.devices(name)}
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
         return LiveNode(
-            topology=topology,
-            allocatable=allocatable,
-            pods=pods,
-            memory=read_memory(sysfs, topology.nodes),
+            view=replace(view, machine_memory=read_memory(sysfs, view.topology.nodes)),
             cpu_topology=read_cpu_topology(sysfs, procfs=config.host.procfs),
             specs={pod.key: pod for pod in specs},
             places=find_places(roots, ids),
             kubelet=kubelet,
             config=config if known else None,
-            pinned=_pinned(nri),
         )
 
     def _kubelet(self, steering: SteeringFact | None) -> KubeletFacts:
@@ -165,14 +155,3 @@ class _Reader:
                 with suppress(PeerError):
                     document = await fetch_configz(client, name)
         return KubeletFacts(document, f"configz of node {name}") if document else None, pods
-
-
-def _pinned(nri: NriFact | None) -> Mapping[tuple[str, str, str], Pinned] | None:
-    """Return what numaplace has pinned; ``None`` if it is not the node's CPU manager."""
-    if nri is None or nri.mode != NriMode.EXCLUSIVE or not nri.connected or nri.reason:
-        return None
-    return {
-        (one.namespace, one.pod, one.container): Pinned(parse_cpulist(one.cpus), one.memory_nodes)
-        for one in nri.containers
-        if one.exclusive
-    }

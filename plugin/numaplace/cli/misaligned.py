@@ -65,15 +65,14 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def _cases(node: FleetNode) -> Iterator[Case]:
-    if node.state is None or node.state.node is None:
+    if node.state is None or node.view is None:
         return
-    observed = node.state.node
-    snapshot = observed.snapshot()
+    snapshot = node.view.snapshot
+    created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
     for one in misaligned_containers(snapshot):
         amounts = amounts_with_topology(snapshot, one.container)
-        room = find_room(observed, amounts, but={one.pod.key})
-        created = node.state.created_seconds.get(one.pod.key, 0)
-        yield Case(node.name, one, amounts, created, room, held_by(observed, room.leaving))
+        room = find_room(node.view, amounts, but={one.pod.key})
+        yield Case(node.name, one, amounts, created[one.pod.key], room, held_by(snapshot, room.leaving))
 
 
 def _document(case: Case) -> dict[str, Any]:

@@ -40,17 +40,17 @@ def _document(node: FleetNode) -> dict[str, Any]:
         "name": node.name,
         "problem": node.problem,
         "version": state.version if state else None,
-        "topologyManagerPolicy": (state.policy or None) if state else None,
-        "off": [{"part": part, "why": why} for part, why in state.off] if state else [],
+        "topologyManagerPolicy": state.policy.value if state and state.policy else None,
+        "off": [{"part": feature.part, "why": feature.why} for feature in state.off] if state else [],
         "resources": list(_resources(node)),
     }
 
 
 def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
     state = node.state
-    if state is None or state.node is None:
+    if state is None or node.view is None:
         return
-    snapshot = state.node.snapshot()
+    snapshot = node.view.snapshot
     for name in snapshot.resources:
         placed, others = snapshot.usage(name, snapshot.topology.mask), snapshot.off_nodes(name)
         yield {
@@ -79,7 +79,7 @@ def _tables(nodes: Sequence[FleetNode], *, colour: bool) -> str:
 
 
 def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
-    off = ", ".join(dict.fromkeys(part for part, _ in node.state.off)) if node.state else "no answer"
+    off = ", ".join(dict.fromkeys(feature.part for feature in node.state.off)) if node.state else "no answer"
     first = (node.name, paint(off, YELLOW, colour=colour) or NOTHING)
     resources = [one for one in _resources(node) if one["allocatable"] and (_placed(one) or one["strategy"])]
     for one in resources:
@@ -98,11 +98,11 @@ def _placed(resource: dict[str, Any]) -> bool:
 
 
 def _off_text(nodes: Iterable[FleetNode]) -> str:
-    """Return why what is off, each reason once, with the nodes that have it."""
+    """List inactive features, grouped by reason."""
     found: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
-        for reason in dict.fromkeys(node.state.off if node.state else ()):
-            found.setdefault(reason, []).append(node.name)
+        for feature in dict.fromkeys(node.state.off if node.state else ()):
+            found.setdefault((feature.part, feature.why), []).append(node.name)
     return "\n".join(f"{part} is off on {_some(names)}: {why}" for (part, why), names in found.items())
 
 

@@ -135,7 +135,7 @@ def as_tables(
     colour: bool = False,
 ) -> str:
     holders = list(_holders(snapshot, colour=colour))
-    idle = sum(not _holds(pod) for pod in snapshot.pods)
+    idle = sum(not pod.holds_resources for pod in snapshot.pods)
     parts = [_resource_table(snapshot, colour=colour)]
     if holders:
         headings = ("POD", "CONTAINER", "NUMA NODES", "CPUS", "MEMORY", "DEVICES")
@@ -192,14 +192,8 @@ def _places(snapshot: Snapshot, resource: ResourceName) -> Iterator[tuple[str, U
     yield from found or [(NOTHING, NO_USAGE)]
 
 
-def _holds(pod: PodUse) -> bool:
-    return bool(pod.cpus or pod.memory) or any(
-        container.devices or container.cpus or container.memory for container in pod.containers
-    )
-
-
 def _holders(snapshot: Snapshot, *, colour: bool) -> Iterator[tuple[str, ...]]:
-    for pod in sorted((pod for pod in snapshot.pods if _holds(pod)), key=lambda pod: pod.key):
+    for pod in sorted((pod for pod in snapshot.pods if pod.holds_resources), key=lambda pod: pod.key):
         rows = [_container_row(snapshot, container, colour=colour) for container in pod.containers]
         if _pod_level(pod):
             rows.insert(

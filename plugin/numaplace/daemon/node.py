@@ -30,7 +30,7 @@ from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.sources import check_source, roots_of
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.supervise import supervise
-from numaplace.daemon.state_page import Off, StateView
+from numaplace.daemon.state_page import node_view
 from numaplace.daemon.steering.build import make_steering
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
@@ -43,6 +43,7 @@ from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
 from numaplace.daemon.supplies import supplies_of
 from numaplace.devices.host import read_topology
+from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import DeviceId, ResourceName
@@ -50,6 +51,7 @@ from numaplace.model.observation import Observation
 from numaplace.placement.pairs import container_pairs
 from numaplace.placement.reasons import Placement
 from numaplace.state.node_state import NodeState
+from numaplace.state.view import NodeView
 from numaplace.steering.text import steered_text
 
 if TYPE_CHECKING:
@@ -158,11 +160,12 @@ class Node:
             metrics,
             log,
             clock,
-            lambda: self._config.closeness,
+            lambda: self._config,
+            lambda: self._pods.specs,
+            self._view,
             self._relay,
             self._nri,
             self._publisher,
-            self._state_view,
             None if self._cluster is None or self._cluster.peers is None else self._cluster.peers.has,
         )
         self._first = self.resources.prepare(
@@ -220,7 +223,7 @@ class Node:
             self._node_state,
             self._poller,
             partial(find_kubelet, self._config, self._cluster),
-            lambda: None if self._nri is None else self._nri.own_zones,
+            self._view,
             self._metrics,
             self._log,
             self._clock,
@@ -428,14 +431,12 @@ class Node:
     def _steering_view(self) -> SteeringView:
         return steering_view(self._config.steering.mode, self.steering_status(), self._services())
 
-    def _state_view(self, off: tuple[Off, ...]) -> StateView:
-        return StateView(
+    def _view(self, kubelet: KnownKubelet | None = None) -> NodeView | None:
+        return node_view(
             self._node_state.now,
-            self._steerer.kubelet_model,
-            {name: one.decision.options.strategy for name, one in self._settings.items()},
-            self._pods.specs,
-            off,
-            None if self._nri is None else self._nri.own_cpus,
+            kubelet or self._steerer.status.known,
+            cpu_policy=self._steerer.kubelet_model.cpu,
+            nri=None if self._nri is None else self._nri.view,
         )
 
     def _tell_topology(self) -> None:

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from numaplace import __version__
+from numaplace.api.state import InactiveFeature, State, numa_nodes_of
+from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.places.page import containers_by_level, topology_document
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.runtime.http import HttpServer, Pages
 from numaplace.daemon.runtime.listener import listen_on
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.state_page import Off, StateView, state_document
 from numaplace.daemon.steering.page import SteeringView, steering_document
+from numaplace.devices.memory import read_memory
 from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.pairs import Closeness
+from numaplace.state.attribution import Specs
+from numaplace.state.view import NodeView
 from numaplace.steering.decision import Reason
 from numaplace.steering.text import refusal_text
 
@@ -53,11 +57,12 @@ class NodePages:
     metrics: Metrics
     log: EventLog
     clock: Callable[[], float]
-    closeness: Callable[[], Closeness]
+    config: Callable[[], Config]
+    specs: Callable[[], Specs]
+    view: Callable[[], NodeView | None]
     relay: Relay | None = None
     nri: NriPart | None = None
     publisher: TopologyPublisher | None = None
-    state: Callable[[tuple[Off, ...]], StateView] | None = None
     is_peer: Callable[[str], Awaitable[bool]] | None = None
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)
@@ -97,10 +102,9 @@ class NodePages:
     def _documents(self) -> Mapping[str, Callable[[], Callable[[], object]]]:
         pages: dict[str, Callable[[], Callable[[], object]]] = {
             "/steering": lambda: partial(steering_document, self.steering()),
-            "/topology": lambda: partial(topology_document, self.node_state.now, self.closeness()),
+            "/topology": lambda: partial(topology_document, self.node_state.now, self.config().closeness),
+            "/state": self._state,
         }
-        if (state := self.state) is not None:
-            pages["/state"] = lambda: partial(state_document, state(tuple(self._off())))
         if (relay := self.relay) is not None:
             from numaplace.daemon.relay.page import relay_document
 
@@ -111,14 +115,36 @@ class NodePages:
             pages["/node-resource-topology"] = publisher.document
         return pages
 
+    def _state(self) -> Callable[[], State]:
+        config, view, specs = self.config(), self.view(), self.specs()
+        state = State(
+            __version__,
+            numa_nodes_of(self.node_state.now.topology),
+            strategies={
+                resource.name: (config.strategy if resource.strategy is None else resource.strategy).value
+                for resource in sorted(config.resources, key=lambda resource: resource.name)
+            },
+            off=tuple(self._off()),
+        )
+
+        def render() -> State:
+            if view is None:
+                return state
+            # Hugepages can be reconfigured at any time.
+            memory = read_memory(config.host.sysfs, view.topology.nodes)
+            created = {key: pod.created_seconds for key, pod in specs.pods.items()}
+            return state.with_view(replace(view, machine_memory=memory), created_seconds=created)
+
+        return render
+
     def _failed(self, exc: Exception) -> None:
         self.log.error("page failed", exc=exc)
 
     def _refresh(self) -> None:
         """Set the gauges that are worth setting for a scrape only."""
-        if snapshot := self.node_state.now.snapshot():
-            self.metrics.set_snapshot(snapshot)
-        self.metrics.set_paired(containers_by_level(self.node_state.now, self.closeness()))
+        if view := self.view():
+            self.metrics.set_snapshot(view.snapshot)
+        self.metrics.set_paired(containers_by_level(self.node_state.now, self.config().closeness))
         elsewhere = self.resources.served_elsewhere
         for name, registered in self.resources.registered.items():
             self.metrics.set_registered(name, registered=registered)
@@ -131,25 +157,25 @@ class NodePages:
             breaker_open=None if status is None else status.held_off_seconds is not None,
         )
 
-    def _off(self) -> Iterator[Off]:
+    def _off(self) -> Iterator[InactiveFeature]:
         """Yield what does not do its work now, though the configuration asks for it."""
         elsewhere = self.resources.served_elsewhere
         for name, registered in self.resources.registered.items():
             if name in elsewhere:
-                yield Off("registration", f"another device plugin serves {name}")
+                yield InactiveFeature("registration", f"another device plugin serves {name}")
             elif not registered:
-                yield Off("registration", f"the kubelet does not know {name}")
+                yield InactiveFeature("registration", f"the kubelet does not know {name}")
         for name in self.resources.awaited:
-            yield Off("relay", f"no device plugin has registered {name} yet")
+            yield InactiveFeature("relay", f"no device plugin has registered {name} yet")
         if self.poller.latest is None:
-            yield Off("podresources", "PodResources has not answered yet")
+            yield InactiveFeature("podresources", "PodResources has not answered yet")
         view = self.steering()
         if view.status is not None:
             for refusal in view.status.decision.refusals:
                 if refusal.reason not in NOTHING_OFF:
-                    yield Off("steering", refusal_text(refusal))
+                    yield InactiveFeature("steering", refusal_text(refusal))
         if self.nri is not None and (trouble := self.nri.trouble):
-            yield Off("nri", trouble)
+            yield InactiveFeature("nri", trouble)
 
     def _ready(self) -> tuple[bool, str]:
         """Ready: every resource is registered that there are devices of.

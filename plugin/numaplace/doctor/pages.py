@@ -10,6 +10,8 @@ from functools import partial
 from http.client import HTTPException
 from typing import TypeVar
 
+from numaplace.api.codec import decode
+from numaplace.api.state import State
 from numaplace.doctor.facts import DaemonFact, Sample
 from numaplace.doctor.node_resource_topology_page import PublishedFact, read_published
 from numaplace.doctor.nri_page import NriFact, read_nri
@@ -64,6 +66,10 @@ def look_at_relay(url: str, *, timeout_seconds: float) -> RelayFact | None:
 
 def look_at_nri(url: str, *, timeout_seconds: float) -> NriFact | None:
     return _look_at(f"{url}/nri", read_nri, timeout_seconds)
+
+
+def look_at_state(url: str, *, timeout_seconds: float) -> State | None:
+    return _look_at(f"{url}/state", lambda text: decode(text, State), timeout_seconds)
 
 
 def look_at_published(url: str, *, timeout_seconds: float) -> PublishedFact | None:

@@ -59,6 +59,13 @@ class PodUse:
     def key(self) -> PodKey:
         return (self.namespace, self.name)
 
+    @property
+    def holds_resources(self) -> bool:
+        """Whether the pod has devices, exclusive CPUs or NUMA memory."""
+        return bool(self.cpus or self.memory) or any(
+            container.devices or container.cpus or container.memory for container in self.containers
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class Allocatable:

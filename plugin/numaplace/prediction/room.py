@@ -1,32 +1,34 @@
-"""Where a node could align a request, now or after some of its pods have left: advice for people.
+"""Where a node could align a request, now or after evicting pods. The result is advice for people.
 
-Counts say which pods would have to leave, and the prediction of the kubelet's managers has the last word:
-nothing is advised after which a kubelet would still spread the request.
+Counts propose the pods to evict. The reimplemented kubelet managers then check each proposal, so no advice
+leads to a request that the kubelet would still spread.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import combinations
 from math import comb
 
-from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.engine.options import PolicyName
 from numaplace.managers.admission import Scope
-from numaplace.model.device import Device
+from numaplace.managers.cpu.policy import NoneCpuPolicy
 from numaplace.model.mask import is_subset, mask_of, width
-from numaplace.model.names import Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
-from numaplace.model.podresources import Allocatable, PodUse
+from numaplace.model.names import CPU, MEMORY, Amounts, PodKey, ResourceName, is_memory
+from numaplace.model.podresources import ContainerUse, PodUse
 from numaplace.prediction.demand import demand_of
 from numaplace.prediction.fewest_pods import Holder, fewest, keys_of
 from numaplace.prediction.forecast import Budget, Forecast
 from numaplace.prediction.harm import Prediction, harm
-from numaplace.prediction.model import KubeletModel
+from numaplace.prediction.model import KubeletModel, memory_policy_from
 from numaplace.prediction.pod_request import managed_part
 from numaplace.prediction.predict import predict
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import StateUnknown, SteeringState, state_of
-from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
+from numaplace.state.snapshot import Snapshot
+from numaplace.state.view import NodeView
 
 MAX_MASKS = 64
 NO_LIMIT = 1 << 60
@@ -35,38 +37,11 @@ MAX_TRIES = 4
 
 
 @dataclass(frozen=True, slots=True)
-class ObservedNode:
-    """What a node has and who holds it. ``devices`` are those of all resources, ``granted`` not listed yet.
-
-    Of ``allocatable`` only CPUs and memory count.
-    """
-
-    kubelet: KubeletModel
-    allocatable: Allocatable
-    devices: Mapping[ResourceName, Mapping[DeviceId, Device]]
-    pods: tuple[PodUse, ...] = ()
-    granted: IdsByResource = field(default_factory=dict)
-    _cache: ContributionCache = field(default_factory=ContributionCache, compare=False, repr=False)
-
-    def snapshot(self, *, but: Collection[PodKey] = ()) -> Snapshot:
-        """Return the node's state, with some pods gone."""
-        return build_snapshot(
-            topology=self.kubelet.topology,
-            allocatable=self.allocatable,
-            pods=[pod for pod in self.pods if pod.key not in but] if but else self.pods,
-            devices=self.devices,
-            granted=self.granted,
-            taken_at_seconds=0.0,
-            cache=self._cache,
-        )
-
-
-@dataclass(frozen=True, slots=True)
 class Room:
     """The ``mask`` of the NUMA nodes that would hold the request once ``leaving`` have left.
 
     The mask is 0 if nothing helps, or if that is not ``known``; ``problem`` is a clause that says why.
-    ``uncounted`` are resources of the request that this node's kubelet takes from anywhere.
+    ``uncounted`` are the requested resources that no manager of this node pins.
     """
 
     mask: int
@@ -76,21 +51,29 @@ class Room:
     known: bool = True
 
 
-def find_room(node: ObservedNode, request: Amounts, *, but: Collection[PodKey] = ()) -> Room:
-    """Return where a container with this request would be aligned; ``but`` are pods that are gone already.
+def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ()) -> Room:
+    """Return where a container with this request would be aligned; ``but`` are pods that count as deleted.
 
-    Aligned is what is as good as on the empty node: where that is possible, all resources from the same, and
-    as few NUMA nodes as the hardware allows. Amounts are whole CPUs, bytes and devices.
+    Aligned means as good as on the empty node: all resources from the same NUMA nodes where possible, and
+    from as few as the hardware allows. Amounts are whole CPUs, bytes and devices.
     """
-    model = replace(node.kubelet, scope=Scope.CONTAINER, options=PolicyOptions())
+    allocatable = node.allocatable
+    model = KubeletModel(
+        node.topology,
+        node.policy.name if node.policy else None,
+        cpu=node.cpu_policy if allocatable.cpus else NoneCpuPolicy(),
+        memory=memory_policy_from(allocatable, node.topology, static=bool(allocatable.memory)),
+    )
     if model.cpu is None or model.memory is None:
-        return Room(0, problem=model.problem or "the kubelet's managers are not known", known=False)
+        return Room(0, problem="the kubelet's managers are not known", known=False)
     wanted = managed_part(Request.of(request), model)
     total = wanted.total
     uncounted = tuple(sorted(name for name, amount in request.items() if amount and name not in total))
-    now = node.snapshot(but=but)
-    if problem := _too_large(now, total):
-        return Room(0, problem=problem, uncounted=uncounted)
+    now = node.without(but)
+    for name, amount in request.items():
+        capacity = _capacity(node, name, pinned=name in total)
+        if capacity is not None and capacity < amount:
+            return Room(0, problem=f"it has {'too little' if capacity else 'no'} {name}")
     if not total:
         return Room(now.topology.mask, uncounted=uncounted)
     try:
@@ -99,15 +82,15 @@ def find_room(node: ObservedNode, request: Amounts, *, but: Collection[PodKey] =
         return Room(0, problem=str(unknown), uncounted=uncounted, known=False)
 
 
-def _room(node: ObservedNode, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
+def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
-    if not judge.compare_with(node.snapshot(but={pod.key for pod in node.pods})):
-        return Room(0, problem=f"its Topology Manager ({judge.policy}) refuses this on the empty node, too")
+    if not judge.compare_with(node.without({pod.key for pod in node.pods})):
+        return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
     if mask := judge.mask(now):
         return Room(mask)
     for leaving in _ways(now, judge.total)[:MAX_TRIES]:
-        if mask := judge.mask(node.snapshot(but={*but, *leaving})):
+        if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
     return Room(0, problem="no pods were found whose leaving would make room")
 
@@ -168,12 +151,17 @@ class _Judge:
         return state
 
 
-def _too_large(now: Snapshot, total: Amounts) -> str:
-    for name, amount in total.items():
-        capacity = now.usage(name, now.topology.mask).allocatable
-        if capacity < amount:
-            return f"it has {'no' if not capacity else 'too little'} {name}"
-    return ""
+def _capacity(node: NodeView, name: ResourceName, *, pinned: bool) -> int | None:
+    """Return the most that a container can get of a resource on the empty node; ``None`` if unknown."""
+    if pinned:
+        return node.snapshot.usage(name, node.topology.mask).allocatable
+    if name == CPU:
+        return sum(map(len, node.topology.cpus.values())) or None
+    if not is_memory(name) or not node.machine_memory:
+        return None
+    sizes = sum(map(Counter, node.machine_memory.values()), Counter[ResourceName]())
+    hugepages = sizes.total() - sizes[MEMORY]
+    return sizes[name] - hugepages if name == MEMORY else sizes[name]
 
 
 Places = Mapping[ResourceName, int]
@@ -249,10 +237,19 @@ def _narrowest(now: Snapshot, name: ResourceName, amount: int) -> list[int]:
 def _holder(now: Snapshot, pod: PodUse, places: Places, weight: float) -> Holder | None:
     frees: dict[ResourceName, int] = {}
     for container in pod.containers:
-        for name, mask, amount in now.held(container):
+        for name, mask, amount in now.held(_healthy_part(now, container)):
             if mask & places.get(name, 0):
                 frees[name] = frees.get(name, 0) + amount
     return Holder(pod.key, frees, weight) if frees else None
+
+
+def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
+    """Drop unhealthy devices: an eviction does not make them available."""
+    blocks = (
+        replace(block, ids=tuple(id_ for id_ in block.ids if now.devices(block.resource)[id_].healthy))
+        for block in container.devices
+    )
+    return replace(container, devices=tuple(blocks))
 
 
 def _weight(now: Snapshot, pod: PodUse) -> float:

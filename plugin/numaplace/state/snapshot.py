@@ -109,10 +109,16 @@ class Snapshot:
     def held(self, container: ContainerUse) -> Iterator[Held]:
         """Yield what a container has: each device, each exclusive CPU, each block of memory."""
         known = self.topology.mask
+        seen = set()
         for block in container.devices:
             table = self.device_states.get(block.resource, NO_STATE).table
             for device in block.ids:
                 state = table.free.get(device)
+                if state is not None and state.mask & (state.mask - 1):
+                    # The kubelet lists a device once for each of its NUMA nodes.
+                    if (block.resource, device) in seen:
+                        continue
+                    seen.add((block.resource, device))
                 yield block.resource, known_mask(block.nodes, known) if state is None else state.mask, 1
         for cpu in container.cpus:
             yield CPU, self.cpu_masks.get(cpu, 0), 1

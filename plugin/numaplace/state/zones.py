@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from numaplace.model.names import CPU, MEMORY, Amounts, ResourceName
-from numaplace.state.snapshot import Snapshot
+from numaplace.model.names import CPU, MEMORY, ResourceName
+from numaplace.state.view import NodeView
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +29,9 @@ Zones = Mapping[int, Mapping[ResourceName, ZoneAmount]]
 """Amounts by NUMA node and resource."""
 
 
-def zones_of(snapshot: Snapshot, *, memory: Mapping[int, Amounts], ledger: Zones | None = None) -> Zones:
-    """Return the zones of a node.
-
-    ``memory`` has each NUMA node's bytes, as the machine has them. ``ledger`` is for what numaplace gives out
-    itself: CPUs and memory that the kubelet does not know of.
-    """
-    topology = snapshot.topology
+def zones_of(view: NodeView) -> Zones:
+    """Return the zones of a node. The view must have ``machine_memory``."""
+    snapshot, topology, memory = view.snapshot, view.topology, view.machine_memory
     machine = {
         node: {MEMORY: 0, **memory.get(node, {}), CPU: len(topology.cpus.get(node, ()))}
         for node in topology.nodes
@@ -43,7 +39,6 @@ def zones_of(snapshot: Snapshot, *, memory: Mapping[int, Amounts], ledger: Zones
     total = Counter[ResourceName]()
     for amounts in machine.values():
         total.update(amounts)
-    own = {resource for amounts in (ledger or {}).values() for resource in amounts}
     # By mask: there may be thousands of devices, and few sets of NUMA nodes.
     devices = {
         resource: Counter(device.mask for device in state.table.free.values())
@@ -51,8 +46,8 @@ def zones_of(snapshot: Snapshot, *, memory: Mapping[int, Amounts], ledger: Zones
     }
     found: dict[int, dict[ResourceName, ZoneAmount]] = {}
     for node, there in machine.items():
-        zone = found[node] = dict((ledger or {}).get(node, {}))
-        for resource in (+total).keys() - own:
+        zone = found[node] = {}
+        for resource in +total:
             usage = snapshot.usage(resource, 1 << node)
             if resource in snapshot.tallies:
                 capacity = max(there.get(resource, 0), usage.allocatable)

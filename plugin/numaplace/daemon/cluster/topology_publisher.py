@@ -11,12 +11,11 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Protocol
 
-from numaplace.allocation.zones import OwnZones
 from numaplace.cluster.client import retry_after_seconds
 from numaplace.cluster.configz import fetch_node_uid
 from numaplace.cluster.node_resource_topology import (
@@ -42,6 +41,7 @@ from numaplace.model.pacing import Backoff
 from numaplace.slices import in_slices
 from numaplace.state.pods_fingerprint import counted_pods, fingerprint
 from numaplace.state.unaccounted import is_unaccounted
+from numaplace.state.view import AlignmentPolicy, NodeView
 from numaplace.state.zones import zones_of
 from numaplace.threads import in_thread
 
@@ -50,7 +50,6 @@ SCOPE = "topologyManagerScope"
 MOST_NUMA_NODES = "topologyManagerMaxNUMANodes"
 FINGERPRINT = "nodeTopologyPodsFingerprint"
 METHOD = "nodeTopologyPodsFingerprintMethod"
-_MOST_BY_DEFAULT = "8"
 
 _NO_POLICY = (
     "set kubelet.configFile, or allow get of nodes/proxy: without the policy schedulers ignore NUMA nodes"
@@ -98,13 +97,13 @@ class PublisherTimes:
 class PublisherContext:
     """What the object is made of, besides the API server's pods.
 
-    ``find_kubelet`` reads the kubelet's configuration, ``own`` returns what numaplace gives out itself.
+    ``find_kubelet`` reads the kubelet's configuration, ``view`` builds the node's view with it.
     """
 
     node: NodeStateHolder
     lists: Lists
     find_kubelet: Callable[[], Awaitable[KnownKubelet]]
-    own: Callable[[], OwnZones | None]
+    view: Callable[[KnownKubelet], NodeView | None]
     metrics: Metrics
     log: EventLog
     clock: Callable[[], float]
@@ -204,20 +203,19 @@ class TopologyPublisher:
             await context.lists.live(timeout_seconds=self._times.list_timeout)
         state = context.node.now
         self._version = state.version
-        snapshot = state.snapshot()
-        if snapshot is None:
+        view = context.view(self._kubelet)
+        if view is None:
             return False
         settled = not is_unaccounted(state, self._cluster.specs)
-        own = context.own()
-        attributes = self._policy(own)
-        zones = zones_of(snapshot, memory=self._memory, ledger=own.zones if own else None)
+        attributes = _attributes(view.policy)
+        zones = zones_of(replace(view, machine_memory=self._memory))
         bound = self._cluster.counted if settled else None
         if bound is not None:
             in_zones = {resource for zone in zones.values() for resource in zone}
             method, pods = counted_pods(bound, self._config.cluster.pods_fingerprint, in_zones=in_zones)
             attributes |= {FINGERPRINT: await in_slices(fingerprint(pods)), METHOD: method.value}
         await self._write(Content(state.topology, zones, attributes))
-        self._succeeded()
+        self._succeeded(view)
         return settled
 
     async def _ask(self) -> None:
@@ -247,20 +245,9 @@ class TopologyPublisher:
         else:
             self._due_at = now + times.verify * (0.5 + random.random())  # noqa: S311 - jitter
 
-    def _policy(self, own: OwnZones | None) -> dict[str, str]:
-        """Return how the node aligns. Nothing if that is not known: schedulers take it for not at all."""
-        if own is not None:
-            most = str(self._config.max_allowable_numa_nodes)
-            return {POLICY: own.policy, SCOPE: own.scope, MOST_NUMA_NODES: most}
-        known = self._kubelet.settings
-        if known is None:
-            return {}
-        most = known.options.get("max-allowable-numa-nodes", _MOST_BY_DEFAULT)
-        return {POLICY: known.policy, SCOPE: known.scope, MOST_NUMA_NODES: most}
-
-    def _succeeded(self) -> None:
+    def _succeeded(self, view: NodeView) -> None:
         self._problem = self._advice = self._other_producer = ""
-        if self._kubelet.settings is None and self._context.own() is None:
+        if view.policy is None:
             self._problem = f"it has no Topology Manager policy: {self._kubelet.problem}"
             self._advice = _NO_POLICY
             self._trouble.happened("policy", reason=self._problem, advice=self._advice)
@@ -276,3 +263,10 @@ class TopologyPublisher:
         )
         self._advice = _ADVICE.get(error.code, "")
         self._trouble.happened(error.code, reason=self._problem, advice=self._advice)
+
+
+def _attributes(policy: AlignmentPolicy | None) -> dict[str, str]:
+    """Without these attributes, schedulers assume that the node does not align."""
+    if policy is None:
+        return {}
+    return {POLICY: policy.name.value, SCOPE: policy.scope.value, MOST_NUMA_NODES: str(policy.max_numa_nodes)}

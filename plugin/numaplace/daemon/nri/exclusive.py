@@ -20,11 +20,11 @@ from numaplace.allocation.pinning import Pinning, pinnings_of
 from numaplace.allocation.plan import PodPlan, plan
 from numaplace.allocation.resize import resize
 from numaplace.allocation.restore import restore
-from numaplace.allocation.zones import OwnZones, own_zones
+from numaplace.allocation.view import ledger_view
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.crio import as_they_run, since_creation
 from numaplace.daemon.nri.device_nodes import DeviceNodes
-from numaplace.daemon.nri.report import CpuUse, NriReport, OwnCpus, PinnedContainer
+from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.nri.running import (
     Running,
     as_found,
@@ -46,6 +46,7 @@ from numaplace.model.mask import mask_of
 from numaplace.model.names import PodKey
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
 from numaplace.state.attribution import Specs
+from numaplace.state.view import NodeView
 
 BY_CPU = "as it requests whole CPUs"
 _NOT_KNOWN = "?"
@@ -103,19 +104,6 @@ class ExclusiveCpus:
         return found
 
     @property
-    def own_cpus(self) -> OwnCpus:
-        allocator = self._allocator
-        return OwnCpus(
-            allocator.cpu,
-            allocator.cpu.allocatable - allocator.kept_cpus,
-            {
-                (one.pod.namespace, one.pod.name, one.name): one.cpus
-                for one in self.containers
-                if one.exclusive
-            },
-        )
-
-    @property
     def pool(self) -> Mapping[int, CpuUse]:
         """Return the CPUs of each NUMA node: those that are shared, and those that containers have alone."""
         shared = cpus_of(shared_bits(self._allocator, self._ledger))
@@ -126,8 +114,11 @@ class ExclusiveCpus:
         }
 
     @property
-    def zones(self) -> OwnZones:
-        return own_zones(self._allocator, self._without_unused())
+    def view(self) -> NodeView:
+        names = {pod.uid: key for key, pod in self._specs().pods.items()}
+        names |= {uid: key for key, uid in self._awaited.items()}
+        names |= {entry.key[0]: (entry.pod.namespace, entry.pod.name) for entry in self._running.values()}
+        return ledger_view(self._allocator, self._without_unused(), names)
 
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]

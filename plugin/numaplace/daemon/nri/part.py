@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from numaplace.allocation.zones import OwnZones
 from numaplace.cluster.events import Note
 from numaplace.config.schema import Config, NriMode
 from numaplace.daemon.node_state import NodeStateHolder
@@ -16,7 +15,7 @@ from numaplace.daemon.nri.device_nodes import Checkpoint, DeviceNodes, Lists
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.follow import FollowDevices
 from numaplace.daemon.nri.host import HostLook, read_allocator
-from numaplace.daemon.nri.report import CpuUse, NriReport, OwnCpus, PinnedContainer
+from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.preference.decider import Planner
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.engine.options import PolicyName
@@ -30,6 +29,7 @@ from numaplace.model.ranges import ranges
 from numaplace.nri.connection import serve
 from numaplace.nri.plugin import Identity, Plugin
 from numaplace.state.attribution import Specs
+from numaplace.state.view import NodeView
 
 IDENTITY = Identity("numaplace", "95")
 """After others: it sees what they have set, and leaves such containers alone."""
@@ -152,22 +152,16 @@ class NriPart:
         return plugin if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
-    def own_zones(self) -> OwnZones | None:
-        """What each NUMA node has of that which numaplace gives out; ``None``: that is the kubelet's work."""
+    def view(self) -> NodeView | None:
+        """The ledger's CPUs and memory; ``None`` unless numaplace manages the node's CPUs."""
         plugin = self._plugin
-        return plugin.zones if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
+        return plugin.view if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
     def trouble(self) -> str:
         """Why nothing is pinned; empty if nothing stands in the way."""
         exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         return self._report.trouble or (self._others_pin() if exclusive else "")
-
-    @property
-    def own_cpus(self) -> OwnCpus | None:
-        """The exclusive CPUs, where numaplace is the node's CPU manager."""
-        plugin = self._plugin
-        return plugin.own_cpus if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     def document(self) -> Callable[[], object]:
         """Return what makes the page of what is known now; its keys are described in ``docs/nri.md``."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from numaplace.allocation.follow import LeftAlone
@@ -10,7 +10,6 @@ from numaplace.allocation.restore import Conflict
 from numaplace.cluster.events import Note
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
-from numaplace.managers.cpu.static import StaticCpuPolicy
 from numaplace.metrics.nri import PINNED, NriMetrics
 from numaplace.model.mask import mask_of, nodes_of
 from numaplace.model.ranges import ranges
@@ -28,18 +27,6 @@ class CpuUse:
 
     shared: frozenset[int]
     exclusive: frozenset[int]
-
-
-@dataclass(frozen=True, slots=True)
-class OwnCpus:
-    """What numaplace gives out as the node's CPU manager.
-
-    ``pinned`` has exclusive CPUs by namespace, pod and container.
-    """
-
-    policy: StaticCpuPolicy
-    allocatable: frozenset[int]
-    pinned: Mapping[tuple[str, str, str], frozenset[int]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,6 @@ time of a request, and for the share of time in which pages are rendered (``rend
 from __future__ import annotations
 
 import asyncio
-import json
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
@@ -17,6 +16,7 @@ from typing import Final, NamedTuple
 
 import h11
 
+from numaplace.api.codec import encode
 from numaplace.daemon.runtime.listener import Listener, listen_on
 from numaplace.daemon.runtime.rendering import Rendering
 from numaplace.threads import in_thread
@@ -163,8 +163,8 @@ class _Site:
 def _document(look: Callable[[], Callable[[], object]]) -> Callable[[], Awaitable[_Page]]:
     async def page() -> _Page:
         write = look()
-        text = await in_thread(lambda: json.dumps(write(), indent=2), name="page")
-        return _Page(200, text.encode() + b"\n", "application/json")
+        body = await in_thread(lambda: encode(write()), name="page")
+        return _Page(200, body + b"\n", "application/json")
 
     return page
 

@@ -18,7 +18,7 @@ UNLISTED = "Unhealthy devices that no container holds are not here: the kubelet 
 
 
 def node_section(node: LiveNode) -> Section:
-    topology = node.topology
+    topology = node.view.topology
     document: dict[str, Any] = {"numaNodes": list(_numa_nodes(node))}
     if any(topology.distances.get(one) for one in topology.nodes):
         document["distances"] = [
@@ -38,11 +38,13 @@ def node_section(node: LiveNode) -> Section:
 
 def _numa_nodes(node: LiveNode) -> Iterator[dict[str, Any]]:
     # A size of pages that no NUMA node has is no part of the node.
-    there = {name for sizes in node.memory.values() for name, size in sizes.items() if size}
-    for id_ in node.topology.nodes:
-        amounts = {name: size for name, size in node.memory.get(id_, {}).items() if name in there}
+    there = {name for sizes in node.view.machine_memory.values() for name, size in sizes.items() if size}
+    for id_ in node.view.topology.nodes:
+        amounts = {
+            name: size for name, size in node.view.machine_memory.get(id_, {}).items() if name in there
+        }
         sizes = {str(name): binary_text(size) if size else 0 for name, size in amounts.items()}
-        yield {"id": id_, "cpus": ranges(node.topology.cpus.get(id_, ())), **sizes}
+        yield {"id": id_, "cpus": ranges(node.view.topology.cpus.get(id_, ())), **sizes}
 
 
 def _cpu_groups(topology: CpuTopology) -> dict[str, Any]:
@@ -98,12 +100,12 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
 def _nodes_of_devices(node: LiveNode, *, held: bool) -> Mapping[ResourceName, Mapping[DeviceId, set[int]]]:
     """Return the NUMA nodes of the devices that are allocatable, and with ``held`` of those in use, too."""
     found: dict[ResourceName, dict[DeviceId, set[int]]] = {}
-    blocks = list(node.allocatable.devices)
+    blocks = list(node.view.allocatable.devices)
     if held:
-        blocks += [block for pod in node.pods for one in pod.containers for block in one.devices]
+        blocks += [block for pod in node.view.pods for one in pod.containers for block in one.devices]
     for block in blocks:
         for id_ in block.ids:
             found.setdefault(block.resource, {}).setdefault(id_, set()).update(
-                set(block.nodes).intersection(node.topology.nodes)
+                set(block.nodes).intersection(node.view.topology.nodes)
             )
     return found

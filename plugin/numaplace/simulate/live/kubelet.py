@@ -41,7 +41,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     """Yield possible sections, the best first: one that does not fit what the node shows is of no use."""
     facts = node.kubelet
     known = facts.document
-    if node.pinned is not None:
+    if node.view.nri:
         yield _without_managers(node), (MANAGED,)
         return
     shown = _shown(node)
@@ -82,7 +82,7 @@ def _without_managers(node: LiveNode) -> dict[str, Any]:
     if config is not None and config.nri.memory:
         document["reservedMemory"] = [
             {"numaNode": id_, "limits": {str(name): size for name, size in sizes.items()}}
-            for id_, sizes in kept_memory(node.memory).items()
+            for id_, sizes in kept_memory(node.view.machine_memory).items()
         ]
     return document
 
@@ -106,7 +106,7 @@ def _gates(document: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
 
 def _shown(node: LiveNode) -> dict[str, Any]:
     """Return what follows from GetAllocatableResources: it has CPUs and memory if a manager gives them."""
-    allocatable, topology = node.allocatable, node.topology
+    allocatable, topology = node.view.allocatable, node.view.topology
     document: dict[str, Any] = {"cpuManagerPolicy": "none", "memoryManagerPolicy": "None"}
     if allocatable.cpus:
         document["cpuManagerPolicy"] = "static"
@@ -120,10 +120,10 @@ def _shown(node: LiveNode) -> dict[str, Any]:
 
 def _reserved_memory(node: LiveNode) -> Iterator[dict[str, Any]]:
     left: dict[int, dict[ResourceName, int]] = {}
-    for block in node.allocatable.memory:
+    for block in node.view.allocatable.memory:
         for id_ in block.nodes:
             left.setdefault(id_, {})[block.type] = block.size_bytes
-    for id_, sizes in node.memory.items():
+    for id_, sizes in node.view.machine_memory.items():
         pages = sum(size for name, size in sizes.items() if name != MEMORY)
         limits = {}
         for name, size in sizes.items():

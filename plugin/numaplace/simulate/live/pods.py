@@ -9,11 +9,11 @@ from typing import Any
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import natural_key
-from numaplace.model.names import CPU, MEMORY, Amounts, DeviceId, ResourceName, is_memory
+from numaplace.model.names import CPU, Amounts, DeviceId, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
-from numaplace.simulate.live.facts import LiveNode, Pinned
+from numaplace.simulate.live.facts import LiveNode
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 
 ALL_SHARED = (
@@ -31,9 +31,9 @@ PodsSection = tuple[list[dict[str, Any]], tuple[str, ...]]
 def running_section(node: LiveNode) -> PodsSection:
     pods, notes = [], []
     unknown, claiming, initial = [], [], []
-    for use in sorted(node.pods, key=lambda one: one.key):
+    for use in sorted(node.view.pods, key=lambda one: one.key):
         spec = _spec_of(node, use)
-        pods.append(_pod(node, use, spec))
+        pods.append(_pod(use, spec))
         name = f"{use.namespace}/{use.name}"
         if spec is None:
             unknown.append(name)
@@ -61,11 +61,11 @@ def _is_placed(container: Container) -> bool:
     return container.whole_cpus > 0 or any("/" in name for name in container.limits)
 
 
-def _pod(node: LiveNode, use: PodUse, spec: Pod | None) -> dict[str, Any]:
+def _pod(use: PodUse, spec: Pod | None) -> dict[str, Any]:
     document: dict[str, Any] = {"name": use.name}
     if use.namespace != DEFAULT_NAMESPACE:
         document["namespace"] = use.namespace
-    holds = [_held(node, use, one, spec) for one in _with_pod_level(use)]
+    holds = list(map(_held, _with_pod_level(use)))
     if spec is None:
         document["containers"] = [{"name": one.name, **_amounts(_sums(one))} for one in use.containers]
     else:
@@ -132,20 +132,16 @@ def _ids(blocks: Iterable[DeviceBlock]) -> Mapping[ResourceName, list[DeviceId]]
     return {resource: sorted(ids, key=natural_key) for resource, ids in sorted(found.items())}
 
 
-def _held(node: LiveNode, use: PodUse, one: ContainerUse, spec: Pod | None) -> dict[str, Any]:
-    """Return what a container holds; empty if that is nothing."""
-    cpus, memory = one.cpus, one.memory
-    pinned = None if node.pinned is None else node.pinned.get((use.namespace, use.name, one.name))
-    if pinned is not None:
-        cpus, memory = pinned.cpus, tuple(_pinned_memory(pinned, spec, one.name))
+def _held(container: ContainerUse) -> dict[str, Any]:
+    """Return a container's entry in ``holds``; empty if it holds nothing."""
     document: dict[str, Any] = {}
-    if cpus:
-        document["cpus"] = ranges(cpus)
-    if blocks := list(_memory(memory)):
+    if container.cpus:
+        document["cpus"] = ranges(container.cpus)
+    if blocks := list(_memory(container.memory)):
         document["memory"] = blocks
-    if devices := _ids(one.devices):
+    if devices := _ids(container.devices):
         document["devices"] = {str(resource): list(map(str, ids)) for resource, ids in devices.items()}
-    return {"container": one.name, **document} if document else {}
+    return {"container": container.name, **document} if document else {}
 
 
 def _memory(blocks: Iterable[MemoryBlock]) -> Iterator[dict[str, Any]]:
@@ -156,12 +152,3 @@ def _memory(blocks: Iterable[MemoryBlock]) -> Iterator[dict[str, Any]]:
     for nodes, sizes in sorted(by_nodes.items()):
         numa = nodes[0] if len(nodes) == 1 else list(nodes)
         yield {"numa": numa, **{name: binary_text(size) for name, size in sizes.items()}}
-
-
-def _pinned_memory(pinned: Pinned, spec: Pod | None, container: str) -> Iterator[MemoryBlock]:
-    """Yield what numaplace gives a container of its NUMA nodes' memory: what it requests."""
-    found = None if spec is None else next((one for one in spec.in_order if one.name == container), None)
-    if found is not None and pinned.memory_nodes:
-        for name, size in found.requests.items():
-            if name == MEMORY or is_memory(name):
-                yield MemoryBlock(name, size, pinned.memory_nodes)

@@ -22,7 +22,7 @@ from numaplace.simulate.live.pods import running_section
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.results import NodeUse
 from numaplace.simulate.simulator.run import Simulator
-from numaplace.state.snapshot import Snapshot, build_snapshot
+from numaplace.state.snapshot import Snapshot
 
 WIDTH = 100
 STEPS = """\
@@ -52,7 +52,7 @@ class NodeScenario:
 def scenario_of(node: LiveNode) -> NodeScenario:
     """Return the scenario of a node; ``ScenarioError`` if none can be made that the simulator takes."""
     hardware, running = node_section(node), running_section(node)
-    placement = placement_section(node.config, pins=node.pinned is not None)
+    placement = placement_section(node.config, pins=node.view.nri)
     found: list[tuple[Section, list[str]]] = []
     refused = ScenarioError(())
     for kubelet in kubelet_sections(node):
@@ -89,7 +89,7 @@ def first_state(document: dict[str, Any]) -> tuple[NodeUse, ...]:
 
 def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
     """Yield where the simulated node is not as the real one: clauses with both numbers."""
-    real = snapshot_of(node)
+    real = node.view.snapshot
     for use in simulated:
         for resource in real.resources:
             usage = real.usage(resource, 1 << use.id)
@@ -109,12 +109,6 @@ def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
 
 def _difference(resource: ResourceName, numa: int, what: str, is_: int, is_here: int) -> str:
     return f"{resource} of NUMA node {numa}: {is_} {what} there, {is_here} here"
-
-
-def snapshot_of(node: LiveNode) -> Snapshot:
-    return build_snapshot(
-        topology=node.topology, allocatable=node.allocatable, pods=node.pods, devices={}, taken_at_seconds=0
-    )
 
 
 def _comment(sentence: str) -> str:

@@ -1,0 +1,31 @@
+"""The base class of all responses, and their JSON encoding."""
+
+from __future__ import annotations
+
+import json
+from typing import TypeVar
+
+import msgspec
+
+_T = TypeVar("_T")
+
+
+class Record(msgspec.Struct, frozen=True, rename="camel"):
+    """An immutable JSON object with camelCase keys."""
+
+
+def encode(response: object) -> bytes:
+    """Return indented JSON. Undecodable bytes of a file name become ``?``."""
+    try:
+        return msgspec.json.format(msgspec.json.encode(response), indent=2)
+    except UnicodeEncodeError:
+        text = json.dumps(msgspec.to_builtins(response), indent=2, ensure_ascii=False)
+        return text.encode(errors="replace")
+
+
+def decode(body: str | bytes, response_type: type[_T]) -> _T | None:
+    """Return the response, or ``None`` if the body is not valid JSON of this type."""
+    try:
+        return msgspec.json.decode(body, type=response_type)
+    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return None

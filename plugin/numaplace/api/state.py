@@ -1,0 +1,323 @@
+"""``/state``: a ``NodeView`` as JSON, for ``nodes``, ``fit``, ``report`` and ``inspect``.
+
+Other daemons may read this endpoint, so it counts devices and never names them. The reader numbers them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from functools import lru_cache
+from itertools import cycle, islice
+from typing import Annotated
+
+import msgspec
+
+from numaplace.api.codec import Record
+from numaplace.devices.host import parse_cpulist
+from numaplace.engine.options import PolicyName
+from numaplace.managers.cpu.bits import cpu_list
+from numaplace.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
+from numaplace.managers.cpu.static import StaticCpuPolicy
+from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
+from numaplace.model.device import Device
+from numaplace.model.mask import MAX_NODE, nodes_of
+from numaplace.model.names import DeviceId, PodKey, ResourceName
+from numaplace.model.podresources import (
+    Allocatable,
+    ContainerUse,
+    DeviceBlock,
+    MemoryBlock,
+    PodUse,
+    ids_by_resource,
+)
+from numaplace.model.ranges import ranges
+from numaplace.model.topology import NumaTopology
+from numaplace.state.snapshot import Snapshot
+from numaplace.state.view import AlignmentPolicy, NodeView
+
+MAX_DEVICES = 1 << 16
+"""Bounds the reader's memory; no node has more devices."""
+
+_NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
+_Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
+
+
+class NumaNode(Record, frozen=True):
+    """``cpus`` is in the kernel's list format, as everywhere in this module."""
+
+    id: _NodeId
+    cpus: str = ""
+
+
+class InactiveFeature(Record, frozen=True):
+    """A feature that is enabled but not working. ``why`` is a clause."""
+
+    part: str
+    why: str = ""
+
+
+class Cpus(Record, frozen=True):
+    """CPUs for exclusive use. A core is (CPUs, NUMA node, socket, uncore cache); none if unknown."""
+
+    allocatable: str = ""
+    options: tuple[str, ...] = ()
+    cores: tuple[tuple[str, int, int, int], ...] = ()
+
+
+class Memory(Record, frozen=True):
+    """Bytes of one memory type on a set of NUMA nodes."""
+
+    type: ResourceName
+    size_bytes: int
+    numa_nodes: tuple[int, ...] = ()
+
+
+class DeviceGroup(Record, frozen=True):
+    """The devices of one resource on the same NUMA nodes.
+
+    ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices
+    in use; older daemons omit it.
+    """
+
+    resource: ResourceName
+    numa_nodes: tuple[int, ...] = ()
+    healthy: _Count = 0
+    unhealthy: _Count = 0
+    unlisted: _Count = 0
+    allocated: _Count | None = None
+
+
+class HeldDevices(Record, frozen=True):
+    """A container's devices of one group; ``unhealthy`` is a part of ``count``."""
+
+    resource: ResourceName
+    numa_nodes: tuple[int, ...] = ()
+    count: _Count = 0
+    unhealthy: _Count = 0
+
+
+class Container(Record, frozen=True):
+    """A container's exclusive CPUs, NUMA memory and devices."""
+
+    name: str
+    cpus: str = ""
+    memory: tuple[Memory, ...] = ()
+    devices: tuple[HeldDevices, ...] = ()
+
+
+class Pod(Record, frozen=True):
+    """``created_seconds`` is Unix time, 0 if unknown. ``cpus`` and ``memory`` are pod-level resources."""
+
+    namespace: str
+    name: str
+    created_seconds: int = 0
+    containers: tuple[Container, ...] = ()
+    cpus: str = ""
+    memory: tuple[Memory, ...] = ()
+
+
+class State(Record, frozen=True):
+    """The response. ``cpus`` is ``None`` before the kubelet's first List.
+
+    ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
+    """
+
+    version: str
+    numa_nodes: tuple[NumaNode, ...]
+    policy: PolicyName | None = None
+    strategies: dict[ResourceName, str] = {}  # noqa: RUF012 - msgspec copies it
+    off: tuple[InactiveFeature, ...] = ()
+    cpus: Cpus | None = None
+    memory: tuple[Memory, ...] = ()
+    machine_memory: tuple[Memory, ...] = ()
+    devices: tuple[DeviceGroup, ...] = ()
+    pods: tuple[Pod, ...] = ()
+
+    def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
+        """Fill in the allocation state. Pods that hold nothing are omitted."""
+        snapshot = view.snapshot
+        return msgspec.structs.replace(
+            self,
+            policy=view.policy.name if view.policy else None,
+            cpus=_write_cpus(view),
+            memory=_write_memory(view.allocatable.memory),
+            machine_memory=tuple(
+                Memory(name, size, (node,))
+                for node, sizes in view.machine_memory.items()
+                for name, size in sizes.items()
+            ),
+            devices=tuple(_write_groups(snapshot)),
+            pods=tuple(
+                _write_pod(snapshot, pod, created_seconds.get(pod.key, 0))
+                for pod in snapshot.pods
+                if pod.holds_resources
+            ),
+        )
+
+    def view(self) -> NodeView | None:
+        """Rebuild the view. Raises ``ValueError`` or ``InputError`` if the response is inconsistent."""
+        if self.cpus is None:
+            return None
+        numbered = _NumberedDevices(self)
+        pods = [_read_pod(pod, numbered) for pod in self.pods]
+        view = NodeView.of(
+            _read_topology(self.numa_nodes),
+            Allocatable(cpus=parse_cpulist(self.cpus.allocatable), memory=_read_memory(self.memory)),
+            pods,
+            devices=numbered.devices,
+            granted=numbered.unlisted,
+        )
+        machine: dict[int, dict[ResourceName, int]] = defaultdict(dict)
+        for block in self.machine_memory:
+            (node,) = block.numa_nodes
+            machine[node][block.type] = block.size_bytes
+        return replace(
+            view,
+            policy=AlignmentPolicy(self.policy) if self.policy else None,
+            cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus),
+            machine_memory=dict(machine),
+        )
+
+
+def numa_nodes_of(topology: NumaTopology) -> tuple[NumaNode, ...]:
+    return tuple(NumaNode(node, ranges(topology.cpus.get(node, ()))) for node in topology.nodes)
+
+
+def _write_cpus(view: NodeView) -> Cpus:
+    allocatable, policy = ranges(view.allocatable.cpus), view.cpu_policy
+    if policy is None:
+        return Cpus(allocatable)
+    details = policy.topology.details
+    return Cpus(
+        allocatable,
+        tuple(name for name, option in CPU_OPTIONS.items() if getattr(policy.options, option.field)),
+        tuple(
+            (cpu_list(bits), details[core].numa, details[core].socket, details[core].uncore_cache)
+            for core, bits in policy.topology.cores.items()
+        ),
+    )
+
+
+def _write_memory(blocks: Iterable[MemoryBlock]) -> tuple[Memory, ...]:
+    return tuple(Memory(block.type, block.size_bytes, block.nodes) for block in blocks)
+
+
+def _write_groups(snapshot: Snapshot) -> Iterator[DeviceGroup]:
+    listed = ids_by_resource(
+        block for pod in snapshot.pods for container in pod.containers for block in container.devices
+    )
+    for resource in sorted(snapshot.device_states):
+        devices, in_use = snapshot.devices(resource), snapshot.in_use(resource)
+        counts = Counter((device.mask, device.healthy) for device in devices.values())
+        allocated = Counter(devices[id_].mask for id_ in in_use if devices[id_].healthy)
+        unlisted = Counter(devices[id_].mask for id_ in in_use.difference(listed.get(resource, ())))
+        for mask in sorted({mask for mask, _ in counts}):
+            healthy, unhealthy = counts[mask, True], counts[mask, False]
+            yield DeviceGroup(resource, nodes_of(mask), healthy, unhealthy, unlisted[mask], allocated[mask])
+
+
+def _write_pod(snapshot: Snapshot, pod: PodUse, created_seconds: int) -> Pod:
+    containers = tuple(
+        Container(
+            container.name,
+            ranges(container.cpus),
+            _write_memory(container.memory),
+            tuple(_write_held(snapshot, container)),
+        )
+        for container in pod.containers
+    )
+    return Pod(*pod.key, created_seconds, containers, ranges(pod.cpus), _write_memory(pod.memory))
+
+
+def _write_held(snapshot: Snapshot, container: ContainerUse) -> Iterator[HeldDevices]:
+    for resource, ids in sorted(ids_by_resource(container.devices).items()):
+        devices = [snapshot.devices(resource)[id_] for id_ in ids]
+        for mask in sorted({device.mask for device in devices}):
+            health = [device.healthy for device in devices if device.mask == mask]
+            yield HeldDevices(resource, nodes_of(mask), len(health), health.count(False))
+
+
+@lru_cache(maxsize=1024)
+def _read_topology(nodes: tuple[NumaNode, ...]) -> NumaTopology:
+    cpus = {node.id: parse_cpulist(node.cpus) for node in nodes}
+    return NumaTopology(tuple(sorted(node.id for node in nodes)), cpus)
+
+
+@lru_cache(maxsize=1024)
+def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus) -> StaticCpuPolicy | None:
+    """Return the policy, cached because most nodes are alike. Without ``cores``, each CPU is a core."""
+    allocatable = parse_cpulist(cpus.allocatable)
+    if not allocatable:
+        return None
+    cores = cpus.cores or tuple(
+        (str(cpu), node.id, node.id, node.id) for node in nodes for cpu in parse_cpulist(node.cpus)
+    )
+    details = {}
+    for text, numa, socket, cache in cores:
+        threads = parse_cpulist(text)
+        details.update(dict.fromkeys(threads, CpuDetail(numa, socket, min(threads), cache)))
+    topology = CpuTopology.of(details)
+    options = {option.field: True for name, option in CPU_OPTIONS.items() if name in cpus.options}
+    reserved = topology.cpus - allocatable
+    return StaticCpuPolicy.reserving(
+        topology, CpuPolicyOptions(**options), count=len(reserved), reserved_cpus=reserved
+    )
+
+
+def _read_memory(blocks: Iterable[Memory]) -> tuple[MemoryBlock, ...]:
+    return tuple(MemoryBlock(block.type, block.size_bytes, block.numa_nodes) for block in blocks)
+
+
+def _read_pod(pod: Pod, numbered: _NumberedDevices) -> PodUse:
+    containers = tuple(
+        ContainerUse(
+            container.name,
+            tuple(map(numbered.take, container.devices)),
+            parse_cpulist(container.cpus),
+            _read_memory(container.memory),
+        )
+        for container in pod.containers
+    )
+    return PodUse(pod.namespace, pod.name, containers, parse_cpulist(pod.cpus), _read_memory(pod.memory))
+
+
+class _NumberedDevices:
+    """Gives the counted devices numbers as ids, and assigns them to containers.
+
+    The kubelet may list one device for two containers, so assignment wraps around within the devices in use.
+    ``unlisted`` keeps the devices in use that no container has taken.
+    """
+
+    def __init__(self, state: State) -> None:
+        listed = Counter[tuple[ResourceName, tuple[int, ...]]]()
+        for held in (held for pod in state.pods for entry in pod.containers for held in entry.devices):
+            listed[held.resource, held.numa_nodes] += held.count
+        if max(sum(g.healthy + g.unhealthy for g in state.devices), listed.total()) > MAX_DEVICES:
+            raise ValueError("too many devices")
+        self.devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        self._unlisted: dict[ResourceName, set[DeviceId]] = defaultdict(set)
+        self._in_use: dict[tuple[ResourceName, tuple[int, ...]], tuple[Iterator[DeviceId], ...]] = {}
+        for group in state.devices:
+            key, devices = (group.resource, group.numa_nodes), self.devices.setdefault(group.resource, {})
+            ids = [DeviceId(str(len(devices) + index)) for index in range(group.healthy + group.unhealthy)]
+            for index, id_ in enumerate(ids):
+                devices[id_] = Device(id_, group.numa_nodes, healthy=index < group.healthy)
+            if group.allocated is None:
+                # An older daemon does not report the health of held devices: assume the healthy ones first.
+                in_use = ids[: listed[key] + group.unlisted]
+            else:
+                in_use = ids[: min(group.allocated, group.healthy)]
+            self._in_use[key] = cycle(in_use), cycle(ids[group.healthy :])
+            self._unlisted[group.resource].update(in_use)
+
+    def take(self, held: HeldDevices) -> DeviceBlock:
+        healthy, unhealthy = self._in_use.get((held.resource, held.numa_nodes), (iter(()), iter(())))
+        ids = (*islice(healthy, held.count - held.unhealthy), *islice(unhealthy, held.unhealthy))
+        self._unlisted[held.resource].difference_update(ids)
+        return DeviceBlock(held.resource, ids, held.numa_nodes)
+
+    @property
+    def unlisted(self) -> Mapping[ResourceName, frozenset[DeviceId]]:
+        return {resource: frozenset(ids) for resource, ids in self._unlisted.items() if ids}
