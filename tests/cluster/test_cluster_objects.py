@@ -49,10 +49,17 @@ def test_amounts_and_kinds_of_containers() -> None:
     assert main.limits == {"cpu": 2000, "memory": 1 << 30, "hugepages-2Mi": 4 << 20, "a.com/x": 3}
 
 
+def test_overhead_and_pod_level_requests_count() -> None:
+    spec = {"overhead": {"cpu": "2"}, "resources": {"requests": {"cpu": "8"}, "limits": {"cpu": "9"}}}
+    page = read_page(text(pod_json("p", {"memory": "1Gi"}, **spec)))
+    assert specs(*page.pods)["p"].effective_requests == {"cpu": 10_000, "memory": 1 << 30}
+
+
 @pytest.mark.parametrize(
     "changes",
     [
         {"spec": {}},
+        {"spec": {"overhead": None}},
         {"spec": {"containers": [], "initContainers": None, "resources": None}},
         {"status": None},
         {"spec": {"containers": [{"name": "a", "resources": None}]}},

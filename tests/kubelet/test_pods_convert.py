@@ -89,7 +89,8 @@ def test_a_pod_with_everything():
                 pb.Container(name="side", restart_policy="Always", resources=resources({"cpu": "500m"})),
                 pb.Container(name="first"),
             ],
-            resources=resources({"cpu": "4"}),
+            resources=resources({"cpu": "8"}, {"cpu": "4"}),
+            overhead={"cpu": pb.Quantity(string="250m")},
         ),
     )
     (pod,) = PodsDecoder().decode(reply(message.SerializeToString()))
@@ -104,6 +105,8 @@ def test_a_pod_with_everything():
             Container("first", kind=ContainerKind.INIT),
         ),
         pod_level=True,
+        pod_requests={"cpu": 4000},
+        overhead={"cpu": 250},
         annotations={"numaplace.io/strategy": "none"},
     )
     assert pod.qos is QosClass.BURSTABLE

@@ -18,14 +18,22 @@ import msgspec
 
 from numaplace.cluster.decode import decode
 from numaplace.managers.device_manager import ContainerKind, PodUid
-from numaplace.managers.pod import Container, Pod, QosClass, container_of, init_kind, our_annotations
+from numaplace.managers.pod import (
+    Container,
+    Pod,
+    QosClass,
+    container_of,
+    init_kind,
+    our_annotations,
+    parse_amounts,
+)
 from numaplace.model.names import PodKey
 
 MAX_CONTAINERS = 512
 """A pod with more is not read: anybody may create one of thousands, which would cost each decision time."""
 
 MAX_RESOURCES_BYTES = 16 * 1024
-"""Text of one container's resources."""
+"""Limit for the JSON of a container's resources, a pod's resources or its overhead."""
 
 Quantities = dict[str, str | int | float] | None
 _Text = Annotated[str, msgspec.Meta(min_length=1)]
@@ -60,7 +68,8 @@ class _Container(msgspec.Struct, rename="camel"):
 class _Spec(msgspec.Struct, rename="camel"):
     containers: list[_Container] | None = None
     init_containers: list[_Container] | None = None
-    resources: _Resources | None = None
+    resources: msgspec.Raw = _NOTHING
+    overhead: msgspec.Raw = _NOTHING
 
 
 class _Status(msgspec.Struct, rename="camel"):
@@ -122,19 +131,23 @@ class KnownPod:
         return digest.digest()
 
     def read(self) -> Pod | None:
-        """Return the pod; ``None`` if its spec cannot be read: no text, no amounts, too many containers."""
+        """Return the pod; ``None`` if its spec is malformed, oversized or has an invalid quantity."""
         try:
             spec = decode(self.spec, _Spec)
             own, init = spec.containers or (), spec.init_containers or ()
             if len(own) + len(init) > MAX_CONTAINERS:
                 return None
+            resources = decode(_bounded(spec.resources), _Resources)
+            overhead = decode(_bounded(spec.overhead), dict[str, str | int | float])
             return Pod(
                 uid=self.uid,
                 namespace=self.namespace,
                 name=self.name,
                 containers=tuple(_container(one, ContainerKind.APP) for one in own),
                 init_containers=tuple(_container(one, init_kind(one.restart_policy)) for one in init),
-                pod_level=bool(spec.resources and (spec.resources.requests or spec.resources.limits)),
+                pod_level=bool(resources.requests or resources.limits),
+                pod_requests=parse_amounts(_texts(resources.requests)),
+                overhead=parse_amounts(_texts(overhead)),
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
             )
@@ -210,16 +223,22 @@ def _unix_seconds(text: str) -> int:
         return 0
 
 
+def _bounded(resources: msgspec.Raw) -> bytes:
+    """Return the JSON of a resource mapping, ``{}`` for null; ``ValueError`` if it is oversized."""
+    if len(memoryview(resources)) > MAX_RESOURCES_BYTES:
+        raise ValueError("too many resources")
+    text = bytes(resources)
+    return b"{}" if text == b"null" else text
+
+
 def _container(found: _Container, kind: ContainerKind) -> Container:
-    if len(memoryview(found.resources)) > MAX_RESOURCES_BYTES:
-        raise ValueError(f"{found.name} has too many resources")
-    return replace(_with_resources(bytes(found.resources)), name=found.name, kind=kind)
+    return replace(_with_resources(_bounded(found.resources)), name=found.name, kind=kind)
 
 
 @lru_cache(maxsize=1024)
 def _with_resources(text: bytes) -> Container:
     """Return a container without a name: most containers of a node share a few texts."""
-    found = _Resources() if text == b"null" else decode(text, _Resources)
+    found = decode(text, _Resources)
     return container_of("", requests=_texts(found.requests), limits=_texts(found.limits))
 
 

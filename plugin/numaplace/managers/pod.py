@@ -120,9 +120,9 @@ Quantities = Iterable[tuple[str, str]]
 def container_of(
     name: str, *, requests: Quantities, limits: Quantities, kind: ContainerKind = ContainerKind.APP
 ) -> Container:
-    """Return a container of an API object; ``ValueError`` for an amount that is none."""
-    limited = _amounts(limits)
-    return Container(name, {**limited, **_amounts(requests)}, limited, kind)
+    """Return a container of an API object; ``ValueError`` for an invalid quantity."""
+    limited = parse_amounts(limits)
+    return Container(name, {**limited, **parse_amounts(requests)}, limited, kind)
 
 
 def init_kind(restart_policy: str | None) -> ContainerKind:
@@ -134,7 +134,8 @@ def our_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
     return {name: annotations[name] for name in annotations if name.startswith(PREFIX)}
 
 
-def _amounts(quantities: Quantities) -> dict[ResourceName, int]:
+def parse_amounts(quantities: Quantities) -> dict[ResourceName, int]:
+    """Parse a ResourceList; ``ValueError`` for an invalid quantity."""
     return {
         ResourceName(name): _amount(quantity, 1000 if name == CPU else 1) for name, quantity in quantities
     }

@@ -15,7 +15,7 @@ from numaplace.kubelet.api import pods_pb2 as pb
 from numaplace.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.kubelet.entries import entry_at, has_too_many_fields
 from numaplace.managers.device_manager import ContainerKind, PodUid
-from numaplace.managers.pod import Container, Pod, container_of, init_kind, our_annotations
+from numaplace.managers.pod import Container, Pod, container_of, init_kind, our_annotations, parse_amounts
 from numaplace.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
@@ -33,7 +33,7 @@ class PodsDecoder:
     def decode(self, raw: bytes) -> tuple[Pod, ...]:
         """Return the pods in the reply's order; ``PeerError`` (code ``DECODE``) if it is invalid.
 
-        A pod that cannot be read, or has an amount that is none, is left out: the others count.
+        A malformed pod is skipped.
         """
         return at_once(self.decoding(raw))
 
@@ -102,7 +102,7 @@ def _content(entry: bytes) -> bytes:
 def _pod_of(raw: bytes) -> Pod | None:
     """Return a marshalled pod as a value.
 
-    ``None`` if it has ended, and if it is none, has no name, an amount that is none, or more than any pod.
+    ``None`` if the pod has terminated, or is malformed, unnamed, oversized or has an invalid quantity.
     """
     if has_too_many_fields(raw, pb.Pod):
         return None
@@ -120,6 +120,8 @@ def _pod_of(raw: bytes) -> Pod | None:
                 [_container(one, init_kind(one.restart_policy)) for one in spec.init_containers]
             ),
             pod_level=bool(spec.resources.requests or spec.resources.limits),
+            pod_requests=parse_amounts(_texts(spec.resources.requests)),
+            overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
             created_seconds=meta.creation_timestamp.seconds,
         )
