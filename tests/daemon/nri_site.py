@@ -49,16 +49,21 @@ class Node:
     async def run_pod(self, spec: PodSpec, *, cores: float = 0, **resources: Any) -> list[Container]:
         admission = await self.site.kubelet.admit(spec)
         assert admission.admitted, admission.message
-        self._admissions[spec.name] = admission
-        sandbox = Pod(f"sandbox-{spec.name}", spec.namespace, spec.name, admission.uid, {}, "/kubepods/x")
-        self.runtime.pods[sandbox.id] = sandbox
-        self._write_checkpoint()
+        sandbox = self.sandbox(spec, admission)
         limits = Resources(cpu_shares=max(2, int(cores * SHARES_PER_CPU)), **resources)
         for one in spec.init_containers:
             made = await self.start(sandbox, one.name, limits)
             if one.restart_policy != "Always":
                 await self.runtime.stop_container(made.id)
         return [await self.start(sandbox, one.name, limits) for one in spec.containers]
+
+    def sandbox(self, spec: PodSpec, admission: Admission) -> Pod:
+        """Create the sandbox of an admitted pod."""
+        self._admissions[spec.name] = admission
+        sandbox = Pod(f"sandbox-{spec.name}", spec.namespace, spec.name, admission.uid, {}, "/kubepods/x")
+        self.runtime.pods[sandbox.id] = sandbox
+        self._write_checkpoint()
+        return sandbox
 
     def _write_checkpoint(self) -> None:
         """Write down what all containers have, as the kubelet does it before they are created."""

@@ -159,6 +159,29 @@ async def test_a_pod_has_its_own_strategy(node: Node) -> None:
     assert homes == [{0}, {0}, {1}]
 
 
+async def test_the_policy_applies_to_pods_without_exclusive_cpus(node: Node) -> None:
+    node.site.pods_api = True
+    async with node.serving("exclusive", placement={"policy": "single-numa-node"}):
+        admissions = [await node.site.kubelet.admit(pod(f"p{gpus}", {GPU: gpus})) for gpus in (6, 4)]
+    assert [admission.admitted for admission in admissions] == [False, True]
+
+
+@pytest.mark.parametrize("cores", [0, 1])
+@pytest.mark.parametrize(
+    ("devices", "expected", "logged"),
+    [({GPU: 1}, [{0}, {0}, {0}], set()), ({GPU: 1, VF: 1}, [{0}, {1}, {0}], {"least-allocated"})],
+)
+async def test_a_resources_strategy_applies_unless_another_differs(node, cores, devices, expected, logged):
+    node.site.pods_api = True
+    vf, gpu = node.site.document()["resources"]
+    resources = [vf, {**gpu, "strategy": "most-allocated"}]
+    async with node.serving("exclusive", strategy="least-allocated", resources=resources) as served:
+        for name in "abc":
+            await node.run_pod(spec(name, cores, devices), cores=cores)
+    assert [node.numa_nodes(name) for name in "abc"] == expected
+    assert {line["strategy"] for line in served.log.events("resources have different strategies")} == logged
+
+
 async def test_a_container_that_is_made_again_after_a_resize(node: Node) -> None:
     """What numaplace knows of the pod is from before."""
     node.site.pods_api = True

@@ -8,10 +8,10 @@ and on each NUMA node ``shared_min`` CPUs always stay in the shared pool.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName, PolicyOptions
-from numaplace.engine.pod_overrides import PodOverride
+from numaplace.engine.pod_overrides import PodOverride, for_pod
 from numaplace.engine.policy import policy_for
 from numaplace.errors import InputError
 from numaplace.managers.admission import Scope
@@ -24,7 +24,8 @@ from numaplace.managers.memory.hints import capacity_of
 from numaplace.managers.memory.machine import MachineMemory
 from numaplace.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
 from numaplace.managers.memory.static import StaticMemoryPolicy
-from numaplace.model.names import MEMORY, Amounts, ResourceName
+from numaplace.managers.pod import Pod
+from numaplace.model.names import MEMORY, Amounts, ResourceName, Strategy
 from numaplace.model.topology import NumaTopology
 
 NO_MEMORY = MachineMemory({})
@@ -53,6 +54,20 @@ class AllocationSettings:
     reserved_cpus: frozenset[int] = frozenset()
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int = 1
+    strategies: Mapping[ResourceName, Strategy] = field(default_factory=dict)
+
+    def strategies_of(self, resources: Collection[ResourceName]) -> set[Strategy]:
+        return {self.strategies.get(resource, self.options.strategy) for resource in resources}
+
+    def options_for(self, pod: Pod, resources: Collection[ResourceName]) -> PolicyOptions:
+        """Return the options for a decision about these device resources.
+
+        The pod's annotation comes first, then the resources' strategy if they agree, then the top-level one.
+        """
+        options, strategies = self.options, self.strategies_of(resources)
+        if len(strategies) == 1:
+            options = replace(options, strategy=strategies.pop())
+        return for_pod(options, pod.annotations, self.pod_overrides).options
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 
 from numaplace.engine.hint import Hint
-from numaplace.managers.device_manager import DeviceManager, PodUid
+from numaplace.managers.admission import Hints
+from numaplace.managers.device_hints import HintRequest, device_hints
+from numaplace.managers.device_manager import ContainerKind, ContainerRequest, DeviceManager, PodUid
 from numaplace.managers.devices import PreferredCall
 from numaplace.managers.kubelet import DeviceProvider
 from numaplace.managers.pod import Container, Pod
@@ -40,7 +42,12 @@ class ResourceDevices:
 Devices = Mapping[ResourceName, ResourceDevices]
 
 HeldDevices = Mapping[str, IdsByResource]
-"""The devices that a pod's containers have already, by the containers' names."""
+"""The devices that a pod holds, by container name.
+
+Devices under any name that is not planned, such as ``UNATTRIBUTED``, count as left by an init container.
+"""
+
+UNATTRIBUTED = ""
 
 
 class PlannedDevices(DeviceProvider):
@@ -50,24 +57,48 @@ class PlannedDevices(DeviceProvider):
     """
 
     def __init__(
-        self, pod: Pod, devices: Devices, held: HeldDevices, *, topology: NumaTopology, strategy: Strategy
+        self,
+        pod: Pod,
+        devices: Devices,
+        held: HeldDevices,
+        *,
+        topology: NumaTopology,
+        strategy_of: Callable[[ResourceName], Strategy],
     ) -> None:
         super().__init__(DeviceManager(), numa_nodes=topology.nodes, answer=self._choose)
         self.active |= {HOLDER, pod.uid}
         self._requested = {
             name: devices[name] for container in pod.in_order for name in container.limits if name in devices
         }
-        self._strategy = strategy
+        self._strategy_of = strategy_of
         self._affinity = 0
+        self._held: dict[ResourceName, Ids] = {}
+        planned = held.keys() & {container.name for container in pod.in_order}
         for resource, known in sorted(self._requested.items()):
             self.manager.publish(resource, known.devices.values())
-            own = {name: of.get(resource, NO_IDS) for name, of in held.items()}
-            for name, ids in own.items():
+            own = self._held[resource] = NO_IDS.union(*(ids.get(resource, NO_IDS) for ids in held.values()))
+            by_container = {name: held[name].get(resource, NO_IDS) for name in planned}
+            by_container[UNATTRIBUTED] = own.difference(*by_container.values())
+            for name, ids in by_container.items():
                 if ids:
                     self.manager.adopt(pod.uid, name, resource=resource, nodes=_nodes(known, ids))
-            others = known.in_use.difference(*own.values())
-            if others:
+            if others := known.in_use - own:
                 self.manager.adopt(HOLDER, "", resource=resource, nodes=_nodes(known, others))
+        # An init container without requests makes no calls, and leaves its devices to the next containers.
+        leftover = ContainerRequest(pod.uid, UNATTRIBUTED, (), ContainerKind.INIT)
+        next(self.manager.allocate(leftover, active=self.active), None)
+
+    def pod_hints(self, pod: Pod) -> Hints:
+        """Unlike the kubelet's device manager, also give hints for a pod that holds a part of its request."""
+        hints = dict(super().pod_hints(pod))
+        for resource, held in self._held.items():
+            if held and hints[resource] == []:
+                free, size = self.manager.free(resource), max(pod.effective_limits[resource], len(held))
+                request = HintRequest(size, free, held, self.manager.in_use(resource))
+                hints[resource] = device_hints(
+                    request, self._requested[resource].devices, numa_nodes=self._numa_nodes
+                )
+        return hints
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         self._affinity = affinity.mask or 0
@@ -85,7 +116,7 @@ class PlannedDevices(DeviceProvider):
             free,
             call.size - len(call.must_include),
             index=index,
-            strategy=self._strategy,
+            strategy=self._strategy_of(call.resource),
             nodes=sorted(
                 nodes_of(self._affinity),
                 key=lambda node: (len(free & index.on_node.get(node, NO_IDS)), node),
@@ -97,4 +128,4 @@ class PlannedDevices(DeviceProvider):
 
 
 def _nodes(known: ResourceDevices, ids: Collection[DeviceId]) -> dict[DeviceId, tuple[int, ...]]:
-    return {one: known.devices[one].nodes if one in known.devices else () for one in ids}
+    return {id_: known.devices[id_].nodes if id_ in known.devices else () for id_ in ids}

@@ -16,8 +16,7 @@ from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.allocation.refusal import refusal_text
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
-from numaplace.engine.options import PolicyName
-from numaplace.engine.pod_overrides import for_pod
+from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import POLICIES, PolicyResult
 from numaplace.errors import AllocationError
 from numaplace.managers.admission import Decision, HintProvider, Hints, Outcome, admit
@@ -25,7 +24,7 @@ from numaplace.managers.cpu.state import CpuState
 from numaplace.managers.kubelet import StatefulProvider
 from numaplace.managers.memory.static import MemoryState
 from numaplace.managers.pod import Container, Pod
-from numaplace.model.names import IdsByResource
+from numaplace.model.names import IdsByResource, ResourceName
 
 NO_DEVICES: Devices = {}
 NOTHING_HELD: HeldDevices = {}
@@ -35,14 +34,16 @@ NOTHING_HELD: HeldDevices = {}
 class ContainerPlan:
     """What one container gets. ``affinity`` is the chosen mask, ``None`` for no preference.
 
-    ``decision`` has the hints, scores and candidates that led there; with scope ``pod`` it is the pod's.
-    ``lacking`` says in words what the container could not get and runs without.
+    ``decision`` has the hints, scores and candidates that led there, under ``options``; with scope ``pod`` it
+    is the pod's. ``lacking`` describes each resource that the container could not get exclusively.
     """
 
     name: str
     affinity: int | None
     preferred: bool
     decision: Decision
+    options: PolicyOptions
+    mixed_strategies: bool
     holding: Holding
     devices: IdsByResource = field(default_factory=dict)
     lacking: tuple[str, ...] = ()
@@ -88,6 +89,11 @@ def plan(
     return lenient.result(at_seconds, refusal=refusal)
 
 
+def _aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
+    """Return a decision's device resources that have topology. The device manager is the first provider."""
+    return [name for name, offered in hints[0].items() if offered is not None]
+
+
 class _Lenient:
     """A manager that leaves a container without what it refuses, and notes it in ``lacking``."""
 
@@ -122,20 +128,28 @@ class _Admission:
         policy: PolicyName,
     ) -> None:
         settings, topology = allocator.settings, allocator.topology
-        options = for_pod(settings.options, pod.annotations, settings.pod_overrides).options
+        self._settings = settings
         self._ledger, self._pod = ledger, pod
         self._lacking: dict[str, list[str]] = {}
         self._cpu: StatefulProvider[CpuState] = StatefulProvider(allocator.cpu)
         self._memory: StatefulProvider[MemoryState] = StatefulProvider(allocator.memory)
         self._cpu.state = cpu_state(allocator, ledger)
         self._memory.state = memory_state(allocator, ledger)
-        self._devices = PlannedDevices(pod, devices, held, topology=topology, strategy=options.strategy)
+        self._devices = PlannedDevices(
+            pod,
+            devices,
+            held,
+            topology=topology,
+            strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
+        )
         managers: Sequence[HintProvider] = (self._devices, self._cpu, self._memory)
         if policy is PolicyName.BEST_EFFORT:
             managers = [_Lenient(one, self._lacking) for one in managers]
 
         def merge(hints: ProvidersHints) -> PolicyResult:
-            return POLICIES[policy].merge(hints, topology, options)
+            return POLICIES[policy].merge(
+                hints, topology, settings.options_for(pod, _aligned_resources(hints))
+            )
 
         self.outcome: Outcome = admit(pod, managers, merge=merge, scope=settings.scope)
 
@@ -158,11 +172,14 @@ class _Admission:
     def _container(self, name: str, affinity: Hint, decision: Decision) -> ContainerPlan:
         uid = self._pod.uid
         before = self._ledger.of(uid, name) or Holding()
+        resources = _aligned_resources(decision.hints)
         return ContainerPlan(
             name=name,
             affinity=affinity.mask,
             preferred=affinity.preferred,
             decision=decision,
+            options=self._settings.options_for(self._pod, resources),
+            mixed_strategies=len(self._settings.strategies_of(resources)) > 1,
             holding=Holding(
                 self._cpu.state.assigned_bits.get((uid, name), 0),
                 self._memory.state.assigned.get((uid, name), ()),

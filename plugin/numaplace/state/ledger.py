@@ -122,6 +122,13 @@ class Ledger:
     def in_flight(self) -> IdsByResource:
         return _busy({}, self._grants)
 
+    def in_flight_of(self, pod: PodKey) -> IdsByResource:
+        """Return the pod's devices that no List shows: those of init containers, and the latest grants."""
+        return {
+            resource: frozenset(device for device, grant in grants.items() if grant.pod == pod)
+            for resource, grants in self._grants.items()
+        }
+
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         """Return when devices that are free now were seen to become free. Never-used ones are not in it."""
         return self._freed.get(resource, {})

@@ -14,10 +14,11 @@ from pathlib import Path
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.annotation import ANNOTATION, to_annotation
+from numaplace.allocation.devices import UNATTRIBUTED
 from numaplace.allocation.follow import LeftAlone
 from numaplace.allocation.ledger import EMPTY, Holding, Ledger, shared_bits
+from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.allocation.pinning import Pinning, pinnings_of
-from numaplace.allocation.plan import PodPlan, plan
 from numaplace.allocation.resize import resize
 from numaplace.allocation.restore import restore
 from numaplace.allocation.view import ledger_view
@@ -32,16 +33,13 @@ from numaplace.daemon.nri.running import (
     devices_for,
     resized_spec,
 )
-from numaplace.daemon.nri.specs import part_of, spec_of, to_come, with_devices
+from numaplace.daemon.nri.specs import spec_of, with_devices
 from numaplace.daemon.nri.starts import FailedStarts, with_their_pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PodRefusedError
 from numaplace.managers import pod as requested
 from numaplace.managers.cpu.bits import bits_of, cpu_list, cpus_of
-from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import PodUid
-from numaplace.managers.memory.requests import is_placed
-from numaplace.managers.memory.static import StaticMemoryPolicy
 from numaplace.model.mask import mask_of
 from numaplace.model.names import PodKey
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
@@ -247,10 +245,20 @@ class ExclusiveCpus:
 
         What it is to get is kept for it. Once its devices are known it is planned again.
         """
-        if not self._has_exclusive(pod, container):
+        if not needs_plan(self._allocator, pod):
             return 0
         self._free_unused()
-        planned = self._planned(pod, container)
+        state = self._node.now
+        held = {**self._devices.ids_of(pod.key, pod.uid), UNATTRIBUTED: state.ledger.in_flight_of(pod.key)}
+        planned = reserve(
+            self._allocator,
+            self._ledger,
+            pod,
+            container,
+            devices=devices_for(pod, state),
+            held=held,
+            at_seconds=self._clock(),
+        )
         if planned.refusal:
             policy = self._allocator.settings.policy
             raise PodRefusedError(
@@ -259,7 +267,10 @@ class ExclusiveCpus:
             )
         self._ledger = planned.ledger
         self._awaited[pod.namespace, pod.name] = pod.uid
-        return planned.containers[container].affinity or 0
+        decided = planned.containers[container]
+        if decided.mixed_strategies:
+            self._report.mixed_strategies(pod.key, container, decided.options.strategy)
+        return decided.affinity or 0
 
     def _free_unused(self) -> None:
         self._ledger = self._without_unused()
@@ -287,37 +298,22 @@ class ExclusiveCpus:
         awaited = self._awaited.pop((spec.namespace, spec.name), uid)
         if awaited != uid:
             self._ledger = self._ledger.released(awaited)
-        if self._ledger.of(uid, name) is None or uid in self._ledger.planned_at:
-            planned = self._planned(spec, name)
-            self._ledger = planned.ledger
-            if lacking := planned.containers[name].lacking:
-                self._report.lacks(running.pod, name, lacking)
-        self._ledger = self._ledger.created(uid, name)
+        held = self._devices.ids_of(spec.key, uid)
+        spec = with_devices(spec, held)
+        self._ledger, plans = assign(
+            self._allocator, self._ledger, spec, name, devices=devices_for(spec, self._node.now), held=held
+        )
+        for planned in plans.values():
+            if planned.lacking:
+                self._report.lacks(running.pod, planned.name, planned.lacking)
         holding = self._ledger.of(uid, name)
         if holding is not None and (holding.cpu_bits or holding.memory):
             self._report.pinned(self._shown(running, holding))
 
     def _has_exclusive(self, spec: requested.Pod, name: str) -> bool:
-        """Return whether the container is to have exclusive CPUs, or memory of certain NUMA nodes."""
-        with_memory = isinstance(self._allocator.memory, StaticMemoryPolicy) and is_placed(spec)
-        return any(one.name == name and (with_memory or exclusive_cpus(spec, one)) for one in spec.in_order)
-
-    def _planned(self, spec: requested.Pod, name: str) -> PodPlan:
-        """Plan the container, and with the first one of a pod the others, too."""
-        ledger = self._ledger
-        if spec.uid in ledger.planned_at:
-            ledger = ledger.released(spec.uid)
-        placed = {one for pod, one in ledger.holdings if pod == spec.uid}
-        # Their CPUs come from the NUMA nodes of the devices that they have.
-        devices = self._devices.ids_of((spec.namespace, spec.name), spec.uid)
-        part = with_devices(part_of(spec, placed | {name} if placed else to_come(spec, name)), devices)
-        return plan(
-            self._allocator,
-            ledger,
-            part,
-            devices=devices_for(part, self._node.now),
-            held=devices,
-            at_seconds=self._clock(),
+        return any(
+            container.name == name and is_pinned(self._allocator, spec, container)
+            for container in spec.in_order
         )
 
     def _changes(self, *, but: str = "") -> Sequence[Update]:

@@ -54,6 +54,7 @@ async def read_allocator(config: Config, topology: NumaTopology, *, reserved_cpu
         reserved_cpus=parse_cpulist(reserved_cpus),
         cpu_options=config.nri.policy_options,
         shared_min=config.nri.shared_min,
+        strategies={each.name: each.strategy for each in config.resources if each.strategy is not None},
     )
     memory = machine_memory(sizes, kept_memory(sizes)) if config.nri.memory else NO_MEMORY
     return allocator_for(topology, cpus, memory=memory, settings=settings)

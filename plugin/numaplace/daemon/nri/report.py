@@ -12,6 +12,7 @@ from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.metrics.nri import PINNED, NriMetrics
 from numaplace.model.mask import mask_of, nodes_of
+from numaplace.model.names import PodKey, Strategy
 from numaplace.model.ranges import ranges
 from numaplace.nri.values import Pod, Runtime
 from numaplace.placement.text import numa_text
@@ -133,6 +134,11 @@ class NriReport:
         """Say that a container runs without what it could have had exclusively."""
         self._metrics.container(LeftAlone.NO_ROOM)
         self._log.info("not pinned", **_names(pod, container), reason=LeftAlone.NO_ROOM, lacking=what)
+
+    def mixed_strategies(self, pod: PodKey, container: str, used: Strategy) -> None:
+        self._log.info(
+            "resources have different strategies", pod="/".join(pod), container=container, strategy=used
+        )
 
     def not_resized(self, pod: Pod, container: str, why: str) -> None:
         self._log.info("a resized container keeps its CPUs", **_names(pod, container), why=why)

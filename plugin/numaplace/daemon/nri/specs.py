@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from numaplace.managers import pod as requested
-from numaplace.managers.device_manager import ContainerKind, PodUid
-from numaplace.managers.pod import QosClass
+from numaplace.managers.device_manager import PodUid
 from numaplace.model.names import CPU, MEMORY, Amounts, IdsByResource
 from numaplace.nri.values import Container, Pod, Resources
 from numaplace.state.attribution import Specs
@@ -59,17 +58,6 @@ def _limit_of(resources: Resources) -> int:
     return max(resources.cpu_quota, 0) * 1000 // (resources.cpu_period or 1)
 
 
-def part_of(spec: requested.Pod, names: Collection[str]) -> requested.Pod:
-    """Return the pod with these containers only, which keep what follows from its class."""
-    return replace(
-        spec,
-        containers=tuple(one for one in spec.containers if one.name in names),
-        init_containers=tuple(one for one in spec.init_containers if one.name in names),
-        # Without the others it might look Guaranteed. With pod-level resources it gets nothing exclusive.
-        pod_level=spec.pod_level or spec.qos is not QosClass.GUARANTEED,
-    )
-
-
 def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requested.Pod:
     """Return the pod with the devices that its containers have among their requests, if they are missing."""
 
@@ -82,12 +70,3 @@ def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requ
         containers=tuple(map(complete, spec.containers)),
         init_containers=tuple(map(complete, spec.init_containers)),
     )
-
-
-def to_come(spec: requested.Pod, name: str) -> frozenset[str]:
-    """Return the containers that are yet to be created when this one is; those before it have ended."""
-    order = spec.in_order
-    begins = next((number for number, one in enumerate(order) if one.name == name), 0)
-    return frozenset(one.name for one in order[begins:]) | {
-        one.name for one in order[:begins] if one.kind is ContainerKind.SIDECAR
-    }

@@ -1,7 +1,6 @@
 """numaplace as the node's CPU and memory manager, beside a kubelet that pins and aligns nothing.
 
-A pod is planned as the daemon does it (``allocation``): at the first question about its devices, or when its
-first container is created. The answers follow from the plan, and so do CPUs and memory.
+It makes the daemon's calls (``allocation.lifecycle``) at the same moments.
 """
 
 from __future__ import annotations
@@ -10,22 +9,20 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from numaplace.allocation.allocator import Allocator
-from numaplace.allocation.devices import Devices, ResourceDevices
+from numaplace.allocation.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
 from numaplace.errors import AllocationError
 from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.managers.device_manager import ContainerKind
-from numaplace.managers.pod import Pod
+from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pairs import Closeness
-from numaplace.placement.index import DeviceIndex
-from numaplace.placement.place import PlacementRequest
-from numaplace.placement.reasons import Placement
+from numaplace.model.podresources import Allocatable
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.preferred import PreferredPlugin
 from numaplace.simulate.simulator.results import NodeUse
-from numaplace.state.snapshot import Snapshot
 
 
 class PinningPlugin(PreferredPlugin):
@@ -35,7 +32,8 @@ class PinningPlugin(PreferredPlugin):
         super().__init__(allocator.settings.options, follow_cpus=False, closeness=closeness)
         self._allocator = allocator
         self._ledger = Ledger()
-        self._planned: PodPlan | None = None
+        # The daemon chooses devices by the kubelet's view, which has no CPUs or memory in this mode.
+        self._allocatable = Allocatable()
 
     def take_over(self, node: SimulatedNode) -> None:
         """Begin with what containers have already."""
@@ -49,33 +47,38 @@ class PinningPlugin(PreferredPlugin):
         self._show(node, self._ledger)
 
     def plan(self, node: SimulatedNode, pod: Pod) -> PodPlan:
-        """Plan a pod that is about to be admitted."""
-        self._planned = planned = plan(
-            self._allocator, self._ledger, pod, devices=self._devices(node, pod), at_seconds=float(self.step)
+        """Return the plan for a pod that is about to be admitted, to explain it. Changes nothing."""
+        return plan(self._allocator, self._ledger, pod, devices=self._devices(node, pod))
+
+    def _cpus_ahead(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
+        if not needs_plan(self._allocator, pod):
+            return 0
+        # Admissions do not overlap here, so the reservation need not be kept.
+        planned = reserve(
+            self._allocator,
+            self._ledger,
+            pod,
+            container.name,
+            devices=self._devices(node, pod),
+            held=_held(node, pod),
+            at_seconds=float(self.step),
         )
-        return planned
+        if planned.refusal:
+            raise AllocationError(planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
+        return planned.containers[container.name].affinity or 0
 
-    def decide(
-        self,
-        request: PlacementRequest,
-        container: str,
-        index: DeviceIndex,
-        node: SimulatedNode,
-        snapshot: Snapshot,
-    ) -> Placement:
-        assert self._planned is not None  # noqa: S101 - it is planned before the kubelet admits it
-        if self._planned.refusal:
-            raise AllocationError(self._planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
-        # As the daemon: where the plan has the CPUs, the devices are to be.
-        asker = replace(request.asker, cpus=self._planned.containers[container].affinity or 0)
-        return super().decide(replace(request, asker=asker), container, index, node, snapshot)
-
-    def created(self, node: SimulatedNode, planned: PodPlan) -> None:
-        """Carry out a plan: the runtime creates the pod's containers."""
-        self._ledger = planned.ledger
-        for name in planned.containers:
-            self._ledger = self._ledger.created(planned.pod.uid, name)
+    def created(self, node: SimulatedNode, pod: Pod) -> Mapping[str, ContainerPlan]:
+        """Create an admitted pod's containers; return the plans of those that were planned."""
+        devices, held = self._devices(node, pod), _held(node, pod)
+        plans: dict[str, ContainerPlan] = {}
+        for container in pod.in_order:
+            if is_pinned(self._allocator, pod, container):
+                self._ledger, planned = assign(
+                    self._allocator, self._ledger, pod, container.name, devices=devices, held=held
+                )
+                plans |= planned
         self._show(node, self._ledger)
+        return plans
 
     def started(self, node: SimulatedNode, pod: Pod) -> None:
         """Note that the init containers have ended."""
@@ -122,6 +125,13 @@ class PinningPlugin(PreferredPlugin):
     def _show(self, node: SimulatedNode, ledger: Ledger) -> None:
         node.cpu.state = cpu_state(self._allocator, ledger)
         node.memory.state = memory_state(self._allocator, ledger)
+
+
+def _held(node: SimulatedNode, pod: Pod) -> HeldDevices:
+    return {
+        name: {resource: frozenset(ids) for resource, ids in node.devices.held(pod.uid, name).items()}
+        for name in node.devices.containers_of(pod.uid)
+    }
 
 
 def decisions_of(planned: PodPlan) -> tuple[Decision, ...]:

@@ -116,7 +116,8 @@ class Simulator:
         if planned is not None:
             outcome = replace(outcome, decisions=decisions_of(planned))
         if self._pinning is not None and planned is not None and outcome.admitted:
-            self._pinning.created(self.node, planned)
+            created = self._pinning.created(self.node, pod)
+            planned = replace(planned, containers={**planned.containers, **created})
         containers = tuple(self._containers(pod, outcome, planned))
         if outcome.admitted:
             self.node.kubelet.start(pod)

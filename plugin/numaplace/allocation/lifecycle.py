@@ -1,0 +1,113 @@
+"""The two moments at which a pod is planned. The daemon and the simulator both call these functions.
+
+``reserve`` runs at each GetPreferredAllocation, ``assign`` when the runtime creates a container. Each plans
+again with the devices that the pod holds by then, because the kubelet or a vendor's plugin may have chosen
+other devices than the earlier plan.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+
+from numaplace.allocation.allocator import Allocator
+from numaplace.allocation.devices import Devices, HeldDevices
+from numaplace.allocation.ledger import Ledger
+from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
+from numaplace.engine.options import PolicyName
+from numaplace.managers.admission import Scope
+from numaplace.managers.cpu.static import exclusive_cpus
+from numaplace.managers.device_manager import ContainerKind
+from numaplace.managers.memory.requests import is_placed
+from numaplace.managers.memory.static import StaticMemoryPolicy
+from numaplace.managers.pod import Container, Pod, QosClass
+
+
+def is_pinned(allocator: Allocator, pod: Pod, container: Container) -> bool:
+    """Return whether the container is entitled to exclusive CPUs or pinned memory."""
+    pins_memory = isinstance(allocator.memory, StaticMemoryPolicy) and is_placed(pod)
+    return pins_memory or exclusive_cpus(pod, container) > 0
+
+
+def needs_plan(allocator: Allocator, pod: Pod) -> bool:
+    """Return False if the pod's devices can be chosen one resource at a time, which is faster."""
+    settings, containers = allocator.settings, pod.in_order
+    return (
+        settings.policy is not PolicyName.BEST_EFFORT
+        or (settings.scope is Scope.POD and len(containers) > 1)
+        or any(is_pinned(allocator, pod, container) for container in containers)
+        or any(
+            len(settings.strategies_of({name for name in container.limits if "/" in name})) > 1
+            for container in containers
+        )
+    )
+
+
+def reserve(
+    allocator: Allocator,
+    ledger: Ledger,
+    pod: Pod,
+    container: str,
+    *,
+    devices: Devices,
+    held: HeldDevices,
+    at_seconds: float,
+) -> PodPlan:
+    """Plan a pod while the kubelet allocates this container's devices.
+
+    Reject the pod if the plan has a ``refusal``; otherwise keep the plan's ledger.
+    """
+    finished = {earlier.name for earlier in _before(pod, container) if earlier.kind is ContainerKind.INIT}
+    ledger = _without_reservation(ledger, pod)
+    planned = plan(
+        allocator, ledger, _without(pod, finished), devices=devices, held=held, at_seconds=at_seconds
+    )
+    if any(is_pinned(allocator, pod, candidate) for candidate in pod.in_order):
+        return planned
+    return replace(planned, ledger=ledger)
+
+
+def assign(
+    allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, devices: Devices, held: HeldDevices
+) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
+    """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
+
+    Returns the next ledger and the new plans by container; none if an earlier plan covers this container.
+    """
+    if ledger.of(pod.uid, container) is not None and pod.uid not in ledger.planned_at:
+        return ledger.created(pod.uid, container), {}
+    ledger = _without_reservation(ledger, pod)
+    if placed := {name for uid, name in ledger.holdings if uid == pod.uid}:
+        skipped = {other.name for other in pod.in_order} - placed - {container}
+    else:
+        # An earlier pinned container would be in the ledger if it still ran. A sidecar is restarted.
+        skipped = {
+            earlier.name
+            for earlier in _before(pod, container)
+            if earlier.kind is ContainerKind.INIT
+            or (earlier.kind is ContainerKind.APP and is_pinned(allocator, pod, earlier))
+        }
+    planned = plan(allocator, ledger, _without(pod, skipped), devices=devices, held=held)
+    return planned.ledger.created(pod.uid, container), planned.containers
+
+
+def _without_reservation(ledger: Ledger, pod: Pod) -> Ledger:
+    return ledger.released(pod.uid) if pod.uid in ledger.planned_at else ledger
+
+
+def _before(pod: Pod, container: str) -> tuple[Container, ...]:
+    containers = pod.in_order
+    return containers[: [candidate.name for candidate in containers].index(container)]
+
+
+def _without(pod: Pod, names: Collection[str]) -> Pod:
+    """Return the pod without these containers; the remaining ones keep their entitlements."""
+    if not names:
+        return pod
+    return replace(
+        pod,
+        containers=tuple(container for container in pod.containers if container.name not in names),
+        init_containers=tuple(container for container in pod.init_containers if container.name not in names),
+        # The remainder might look Guaranteed. Pod-level resources rule out exclusive CPUs and memory.
+        pod_level=pod.pod_level or pod.qos is not QosClass.GUARANTEED,
+    )
