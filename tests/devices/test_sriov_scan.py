@@ -60,6 +60,66 @@ def test_a_card_without_vfs_is_offered_where_a_selector_names_it(host: Any, sour
     assert reason(scan, PF) == "a PF with 2 VFs: only they are offered"
 
 
+STORAGE = "0000:af:00.0"
+
+
+@pytest.mark.parametrize(
+    ("selectors", "vfs", "whole"),
+    [
+        ({"vendors": ["8086"]}, True, False),
+        ({"link_types": ["ether"]}, True, False),
+        ({"drivers": ["iavf", "i40e"]}, True, False),
+        ({"devices": ["154c", "1572"]}, True, False),
+        ({"pf_names": ["ens1f0", "ens9"]}, True, False),
+        ({"root_devices": [PF, STORAGE]}, True, False),
+        ({"vendors": ["8086"], "whole_cards": True}, True, True),
+        ({"whole_cards": True}, True, True),
+        ({"pci_addresses": ["0000:3b:02.0", STORAGE]}, True, True),
+        ({"any_of": [{"vendors": ["8086"]}, {"pf_names": ["ens9"]}]}, True, True),
+        ({"pf_names": ["ens9"]}, False, True),
+        ({"devices": ["1572"]}, False, True),
+        ({"drivers": ["i40e"]}, False, True),
+        ({"pf_names": ["ens9"], "whole_cards": False}, False, False),
+        ({"pci_addresses": [STORAGE], "whole_cards": False}, False, False),
+    ],
+    ids=str,
+)
+def test_selectors_that_match_vfs_offer_whole_cards_only_on_request(selectors, vfs, whole, host, source):
+    host.default_route("eno1")
+    host.pf("0000:01:00.0", "eno1", vfs=0)
+    (vf,) = host.pf(PF, "ens1f0", vfs=1)
+    host.pf(STORAGE, "ens9", vfs=0)
+    assert offered(source("sriov", **selectors).scan()) == [vf] * vfs + [STORAGE] * whole
+
+
+def test_a_vendor_alone_selects_no_card_whose_vfs_are_still_to_be_created(host, source):
+    host.default_route("eno1")
+    host.pf(PF, "ens1f0", vfs=0)
+    scan = source("sriov", vendors=["8086"]).scan()
+    assert offered(scan) == []
+    assert "wholeCards: true" in reason(scan, PF)
+
+
+def test_no_whole_card_is_offered_while_the_vfs_of_another_are_recreated(host, source):
+    host.default_route("eno1")
+    (vf,) = host.pf(PF, "ens1f0", vfs=1)
+    host.pf(STORAGE, "ens9", vfs=0)
+    looking = source("sriov", pf_names=["ens1f0", "ens9"])
+    assert offered(looking.scan()) == [vf]
+    host.remove(vf)
+    host.pf(PF, "ens1f0", vfs=0)
+    assert offered(looking.scan()) == []
+
+
+def test_a_pf_that_is_offered_whole_without_the_key_gets_a_warning(host, source):
+    host.default_route("eno1")
+    host.pf(PF, "ens1f0", vfs=0)
+    [warning] = source("sriov", pf_names=["ens1f0"]).scan().warnings
+    assert PF in warning
+    assert "wholeCards" in warning
+    assert source("sriov", pf_names=["ens1f0"], whole_cards=True).scan().warnings == ()
+
+
 def test_a_card_is_not_offered_while_its_vfs_are_made_anew(host: Any, source: Any) -> None:
     host.default_route("eno1")
     vfs = host.pf(PF, "ens1f0", vfs=2)

@@ -193,3 +193,14 @@ async def test_a_device_that_the_kubelet_does_not_count(running: Patient) -> Non
         report = await running.examine(resources=VF_ONLY)
     found = report.warning("devices", "does not count 1 device as allocatable that is there")
     assert "run doctor again" in found.advice
+
+
+async def test_a_whole_card_that_is_left_out_is_named_with_the_key(running):
+    running.host.default_route("eno1")
+    running.host.pf("0000:c1:00.0", "ens9", vfs=0)
+    resource = {"name": "intel.com/vf", "sriov": {"vendors": ["8086"]}}
+    report = await running.examine(resources=[resource])
+    assert "wholeCards: true" in report.warning("devices", "0000:c1:00.0").advice
+    resource["sriov"]["wholeCards"] = False
+    report = await running.examine(resources=[resource])
+    assert [finding for finding in report.worse_than_ok() if finding.check == "devices"] == []

@@ -139,6 +139,9 @@ class SriovConfig(msgspec.Struct, frozen=True, kw_only=True):
     vhost_net: Annotated[bool, Leaf(BOOL, "the container also gets /dev/vhost-net and /dev/net/tun")] = (
         msgspec.field(default=False, name="vhostNet")
     )
+    whole_cards: Annotated[
+        bool | None, Leaf(BOOL, "whether matching network cards without VFs are offered, too")
+    ] = msgspec.field(default=None, name="wholeCards")
 
 
 class GpuConfig(msgspec.Struct, frozen=True, kw_only=True):

@@ -52,7 +52,7 @@ def settings() -> tuple[Setting, ...]:
         reader = field.reader
         if reader is None:
             continue
-        default = None if field.required else reader.show(field.default)
+        default = None if field.required else "" if field.default is None else reader.show(field.default)
         setting = Setting(key, reader.help, reader.allowed, default)
         if reader.scalar and "[]" not in key:
             is_bool = isinstance(reader, Leaf) and reader.kind is BOOL

@@ -11,9 +11,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+import msgspec
+
 from numaplace.config.dump import as_document
 from numaplace.config.foreign import foreign_file
-from numaplace.config.schema import ResourceConfig
+from numaplace.config.schema import ResourceConfig, SriovConfig
 from numaplace.config.walk import build
 from numaplace.errors import ConfigError, Problems
 from numaplace.reading.document import Items, Node, Scalar, Section, kind_name, parse_document
@@ -207,7 +209,27 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
     keys.take(_OPERATOR_KEY)
     keys.refuse_rest()
     ours_in = Section(entry.where, ours, entry.key_where)
-    return build(ResourceConfig, Keys(ours_in, keys.key, keys.problems, written_as=_WRITTEN_AS))
+    resource = build(ResourceConfig, Keys(ours_in, keys.key, keys.problems, written_as=_WRITTEN_AS))
+    if resource is None or keys.take("selectors") is None:
+        return resource
+    return msgspec.structs.replace(resource, sriov=tuple(map(_with_whole_cards, resource.sriov or ())))
+
+
+def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
+    """Set ``wholeCards`` where the plugin may offer cards that numaplace leaves out without it.
+
+    The plugin offers every matching card that has no VFs (``AddTargetDevices`` in its pkg/netdevice).
+    """
+    pf_lists = (selectors.pf_names, selectors.root_devices)
+    same_without = (
+        selectors.pci_addresses
+        or selectors.acpi_indexes
+        # These never match both a VF and a card without VFs.
+        or len(selectors.devices) == 1
+        or any(len(pfs) == 1 or (pfs and all(pf.ranges for pf in pfs)) for pfs in pf_lists)
+        or (selectors.drivers and all(driver.endswith("vf") for driver in selectors.drivers))
+    )
+    return selectors if same_without else msgspec.structs.replace(selectors, whole_cards=True)
 
 
 def _selector_sets(keys: Keys) -> Node:

@@ -33,7 +33,8 @@
 - id: a list of selectors, in JSON with tabs
   text: "{\n\t\"resourceList\": [{\n\t\t\"resourceName\": \"vf\",\n\t\t\"selectors\": [{\"vendors\": [\"8086\"]}, {\"vendors\": [\"15b3\"], \"isRdma\": true}]\n\t}]\n}\n"
   resources:
-    - {name: intel.com/vf, sriov: [{vendors: ["8086"]}, {vendors: ["15b3"], rdma: true}]}
+    - name: intel.com/vf
+      sriov: [{vendors: ["8086"], wholeCards: true}, {vendors: ["15b3"], rdma: true, wholeCards: true}]
 - id: no selectors
   text: '{"resourceList": [{"resourceName": "all"}]}'
   resources:
@@ -77,7 +78,7 @@
       - {resourceName: vf, selectors: {vendors: ["8086"]}}
       - {resourceName: vf, selectors: {vendors: ["15b3"]}}
   resources:
-    - {name: intel.com/vf, sriov: {vendors: ["8086"]}}
+    - {name: intel.com/vf, sriov: {vendors: ["8086"], wholeCards: true}}
   left_out:
     - "FILE:3: resourceList[1]: intel.com/vf is given twice: the plugin does not start with that"
 - id: in the policy of NVIDIA's network operator
@@ -94,7 +95,7 @@
           {"resourceList": [{"resourcePrefix": "nvidia.com", "resourceName": "hostdev",
             "selectors": {"vendors": ["15b3"], "devices": [], "pfNames": [], "isRdma": true}}]}
   resources:
-    - {name: nvidia.com/hostdev, sriov: {vendors: ["15b3"], rdma: true}}
+    - {name: nvidia.com/hostdev, sriov: {vendors: ["15b3"], rdma: true, wholeCards: true}}
 - id: a ConfigMap in a file with all that deploys the plugin
   text: |
     apiVersion: v1
@@ -143,7 +144,7 @@
           worker-1: '{"resourceList":null}'
           worker-2: '{"resourceList":[{"resourceName":"intelnics","selectors":{"vendors":["8086"]},"SelectorObj":null}]}'
   resources:
-    - {name: openshift.io/intelnics, sriov: {vendors: ["8086"]}}
+    - {name: openshift.io/intelnics, sriov: {vendors: ["8086"], wholeCards: true}}
 - id: not as a text, in the values of a chart
   text: |
     image: {tag: v3.7.0}
@@ -151,4 +152,18 @@
       resourceList:
         - {resourceName: vf, selectors: {vendors: ["8086"]}}
   resources:
-    - {name: intel.com/vf, sriov: {vendors: ["8086"]}}
+    - {name: intel.com/vf, sriov: {vendors: ["8086"], wholeCards: true}}
+- id: whole cards where the plugin may offer them beside VFs
+  text: |
+    resourceList:
+      - {resourceName: empty, selectors: {}}
+      - {resourceName: pfs, selectors: {pfNames: [ens1, "ens2#0-3"]}}
+      - {resourceName: ranges, selectors: {pfNames: ["ens1#0", "ens2#0-3"]}}
+      - {resourceName: dpdk, selectors: {drivers: [vfio-pci]}}
+      - {resourceName: vfs, selectors: {devices: [154c, 10ed], drivers: [iavf, ixgbevf]}}
+  resources:
+    - {name: intel.com/empty, sriov: {wholeCards: true}}
+    - {name: intel.com/pfs, sriov: {pfNames: [ens1, "ens2#0-3"], wholeCards: true}}
+    - {name: intel.com/ranges, sriov: {pfNames: ["ens1#0", "ens2#0-3"]}}
+    - {name: intel.com/dpdk, sriov: {drivers: [vfio-pci], wholeCards: true}}
+    - {name: intel.com/vfs, sriov: {devices: [154c, 10ed], drivers: [iavf, ixgbevf]}}

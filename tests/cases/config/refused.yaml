@@ -14,7 +14,7 @@
         sriov:
           pfName: [ens1f0]
   problems:
-    - 'FILE:6: resources[1].sriov: unknown key "pfName": allowed are pfNames, rootDevices, vendors, devices, drivers, pciAddresses, acpiIndexes, linkTypes, rdma, vhostNet (did you mean "pfNames"?)'
+    - 'FILE:6: resources[1].sriov: unknown key "pfName": allowed are pfNames, rootDevices, vendors, devices, drivers, pciAddresses, acpiIndexes, linkTypes, rdma, vhostNet, wholeCards (did you mean "pfNames"?)'
 - id: wrong case of a key
   text: |
     kubelet: {configfile: /c}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from numaplace.devices.files import existing_directories
@@ -14,7 +14,7 @@ from numaplace.devices.roots import HostRoots
 from numaplace.devices.scan import LeftOut, Scan
 from numaplace.devices.sriov.edits import edits_of, missing_vhost_nodes
 from numaplace.devices.sriov.function import NetworkFunction, PhysicalFunction, read_pf
-from numaplace.devices.sriov.selectors import selected_by
+from numaplace.devices.sriov.selectors import NOT_REQUESTED, Selection
 from numaplace.devices.sriov.spec import SriovSpec
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, ResourceName
@@ -27,14 +27,15 @@ ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default
 class SriovSource:
     """Offers the network functions that a ``SriovSpec`` selects, by PCI address, grouped by PF.
 
-    These are VFs, in a virtual machine also without a visible PF, and cards without VFs; never one that
-    carries the host's default route.
+    These are VFs, and where ``Selection`` allows it cards without VFs, which includes the VFs of a virtual
+    machine; never a function that carries the host's default route.
 
     Keeps each PF's network device name between scans (see ``read_pf``), and which PFs have had VFs.
     """
 
     def __init__(self, spec: SriovSpec, *, resource: ResourceName, roots: HostRoots) -> None:
         self._spec = spec
+        self._selection = Selection(spec)
         self._resource = resource
         self._roots = roots
         self._bus = PciBus(roots.sysfs)
@@ -60,11 +61,28 @@ class SriovSource:
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()
         paths = {address: self._places.path_of(address) for address in self._pfs}
-        looked = [self._look(function, numa, paths) for function in functions]
+        cards = {
+            function.address: NetworkFunction(function, self._pfs[function.physfn or function.address])
+            for function in functions
+            if function.pci_class.startswith(NETWORK_CLASS)
+        }
+        self._selection.update(cards.values())
+        looked = [
+            self._look(card, numa, paths)
+            if (card := cards.get(function.address))
+            else LeftOut(function.address, f"a VF of PCI class {function.pci_class}, not of a network card")
+            for function in functions
+        ]
+        devices = tuple(found for found in looked if isinstance(found, Device))
         return Scan(
-            devices=tuple(found for found in looked if isinstance(found, Device)),
+            devices=devices,
             left_out=tuple(found for found in looked if isinstance(found, LeftOut)),
-            warnings=(*self._warnings(), *numa.warnings, *self._places.problems),
+            warnings=(
+                *self._warnings(),
+                *self._unrequested_pfs([cards[device.id] for device in devices]),
+                *numa.warnings,
+                *self._places.problems,
+            ),
         )
 
     def _read_pfs(self, functions: tuple[PciFunction, ...]) -> dict[str, PhysicalFunction]:
@@ -79,9 +97,8 @@ class SriovSource:
             for address in sorted(addresses)
         }
 
-    def _look(self, function: PciFunction, numa: NumaCheck, paths: Mapping[str, PciPath]) -> Device | LeftOut:
-        if not function.pci_class.startswith(NETWORK_CLASS):
-            return LeftOut(function.address, f"a VF of PCI class {function.pci_class}, not of a network card")
+    def _look(self, card: NetworkFunction, numa: NumaCheck, paths: Mapping[str, PciPath]) -> Device | LeftOut:
+        function = card.function
         if function.numvfs:
             return LeftOut(function.address, f"a PF with {function.numvfs} VFs: only they are offered")
         if function.address in self._had_vfs:
@@ -89,10 +106,12 @@ class SriovSource:
             return LeftOut(
                 function.address, "a PF whose VFs were removed: restart numaplace to offer it whole"
             )
-        card = NetworkFunction(function, self._pfs[function.physfn or function.address])
         if not function.driver:
             return LeftOut(card.address, "no driver is bound", passing=True)
-        selectors = selected_by(self._spec, card)
+        selectors = self._selection.selected_by(card)
+        if selectors == NOT_REQUESTED:
+            # Do not suggest the key for a card that it would not offer.
+            return LeftOut(card.address, self._needed_by_host(card) or NOT_REQUESTED)
         if isinstance(selectors, str):
             # The network device of a PF may be in a pod, too.
             return LeftOut(card.address, selectors, passing=card.function.is_vf and not card.pf.names)
@@ -120,6 +139,16 @@ class SriovSource:
                 through = "" if device == name else f" (through {device})"
                 return f"{name} carries the host's default route{through}"
         return ""
+
+    def _unrequested_pfs(self, offered: Iterable[NetworkFunction]) -> Iterator[str]:
+        """Warn of PFs that are offered whole without the key: their VFs may not have been created yet."""
+        for card in offered:
+            selectors = self._selection.selected_by(card) if card.function.is_pf else ""
+            if not isinstance(selectors, str) and not selectors.requests_cards:
+                yield (
+                    f"{card.address} has no VFs and is offered as a whole card: set sriov.wholeCards to true "
+                    "if that is intended, or to false to offer only VFs"
+                )
 
     def _warnings(self) -> tuple[str, ...]:
         present = {name for pf in self._pfs.values() for name in pf.names}

@@ -18,15 +18,50 @@ Selector = Callable[[SriovSelectors, NetworkFunction], str]
 """Returns why the function is not selected, or "" when it is."""
 
 
-def selected_by(spec: SriovSpec, card: NetworkFunction) -> SriovSelectors | str:
-    """Return the first set that selects the function, or why none does."""
-    reasons: list[str] = []
-    for selectors in spec.selectors:
-        reason = why_not(selectors, card)
-        if not reason:
-            return selectors
-        reasons.append(reason)
-    return "; ".join(dict.fromkeys(reasons))
+NOT_REQUESTED = "a whole card, and the selectors are for VFs: set wholeCards: true to offer it"
+
+
+class Selection:
+    """Selects the functions of one resource from scan to scan.
+
+    A pod that requests a VF must not get a whole card. So without ``whole_cards``, a set of selectors offers
+    a card only if it names its address or slot, or if the set is not for VFs.
+    """
+
+    def __init__(self, spec: SriovSpec) -> None:
+        self._sets = spec.selectors
+        self._for_vfs: set[SriovSelectors] = set()
+
+    def update(self, cards: Collection[NetworkFunction]) -> None:
+        """Note the sets that are for VFs. They stay so: the number of VFs changes by way of 0."""
+        for selectors in set(self._sets) - self._for_vfs:
+            if any(_is_for_vfs(selectors, card) for card in cards):
+                self._for_vfs.add(selectors)
+
+    def selected_by(self, card: NetworkFunction) -> SriovSelectors | str:
+        """Return the first set that selects the function, or why none does."""
+        reasons: list[str] = []
+        for selectors in self._sets:
+            reason = why_not(selectors, card) or self._why_not_whole(selectors, card)
+            if not reason:
+                return selectors
+            reasons.append(reason)
+        return NOT_REQUESTED if NOT_REQUESTED in reasons else "; ".join(dict.fromkeys(reasons))
+
+    def _why_not_whole(self, selectors: SriovSelectors, card: NetworkFunction) -> str:
+        if card.function.is_vf or selectors.requests_cards:
+            return ""
+        if selectors.whole_cards is False:
+            return "not a VF, and wholeCards is false"
+        return NOT_REQUESTED if selectors in self._for_vfs else ""
+
+
+def _is_for_vfs(selectors: SriovSelectors, card: NetworkFunction) -> bool:
+    """Return whether the set matches this VF, or only such properties of this PF as its VFs will have."""
+    if card.function.is_vf:
+        return not why_not(selectors, card)
+    specific = selectors.pf_names or selectors.root_devices or selectors.devices or selectors.drivers
+    return card.function.is_pf and not specific and not why_not(selectors, card)
 
 
 def why_not(selectors: SriovSelectors, card: NetworkFunction) -> str:

@@ -12,7 +12,8 @@ class SriovSelectors:
     """One set of selectors: all given fields must match, inside a field any entry may; empty: no limit.
 
     Hexadecimal fields are folded to lower case. ``rdma`` keeps functions with an RDMA device only and adds
-    its nodes; ``vhost_net`` adds ``/dev/vhost-net`` and ``/dev/net/tun``.
+    its nodes; ``vhost_net`` adds ``/dev/vhost-net`` and ``/dev/net/tun``. ``whole_cards``: whether functions
+    that are not VFs are offered; ``None`` leaves that to ``selectors.Selection``.
     """
 
     pf_names: tuple[PfSelector, ...] = ()
@@ -25,6 +26,7 @@ class SriovSelectors:
     link_types: tuple[str, ...] = ()
     rdma: bool = False
     vhost_net: bool = False
+    whole_cards: bool | None = None
 
     def __post_init__(self) -> None:
         for field in ("vendors", "devices", "pci_addresses"):
@@ -34,6 +36,11 @@ class SriovSelectors:
     def names_cards(self) -> bool:
         """Whether anything but VFs may be meant: without a selector only VFs are."""
         return self != SriovSelectors(rdma=self.rdma, vhost_net=self.vhost_net)
+
+    @property
+    def requests_cards(self) -> bool:
+        """Whether whole cards are requested explicitly: by the key, or by their address or slot."""
+        return bool(self.pci_addresses or self.acpi_indexes) if self.whole_cards is None else self.whole_cards
 
 
 @dataclass(frozen=True, slots=True)

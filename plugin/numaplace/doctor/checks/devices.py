@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from numaplace.devices.sriov.selectors import NOT_REQUESTED
 from numaplace.doctor.facts import Facts, ScanFact
 from numaplace.doctor.findings import Finding, Level
 from numaplace.doctor.text import counted, listed
@@ -49,6 +50,11 @@ _ADVICE = (
     (
         r"a PF with (\d+) VFs: it is not offered itself",
         "a GPU with VFs is shared by them: set its sriov_numvfs to 0 to offer it whole",
+    ),
+    (
+        re.escape(NOT_REQUESTED),
+        "in the resource's sriov selectors set wholeCards: true if pods may get these cards, or "
+        "wholeCards: false if they should get only VFs",
     ),
     (r"rdma: it has no RDMA device", "load the RDMA driver (irdma, mlx5_ib), or leave rdma: true out"),
 )
