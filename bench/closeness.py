@@ -7,12 +7,15 @@ import logging
 import time
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 from typing import cast
 
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
-from numaplace.daemon.preference.request import DecisionSettings, PreferredRequest
+from numaplace.daemon.preference.request import PreferredRequest
 from numaplace.daemon.runtime.logs import EventLog
+from numaplace.decision.decide import Resource
+from numaplace.decision.settings import DecisionSettings
 from numaplace.engine.options import PolicyOptions
 from numaplace.kubelet.api import podresources_pb2 as pb
 from numaplace.kubelet.podresources.convert import ListDecoder
@@ -83,7 +86,8 @@ class _Node:
         for name, found in devices.items():
             self._state.set_devices(name, found)
         options = PolicyOptions(strategy=Strategy.MOST_ALLOCATED)
-        self._settings = DecisionSettings(options, 10.0, follow_cpus=False, closeness=closeness)
+        settings = DecisionSettings(options, 10.0, follow_cpus=False, closeness=closeness)
+        self._served = {name: _Served(Resource(index, settings)) for name, index in self._index.items()}
         self._decider = Decider(
             node_state=self._state,
             poller=cast(Poller, self),
@@ -121,9 +125,7 @@ class _Node:
             taken = {had[resource] for _, had in self._running if resource in had}
             offered = frozenset(self._index[resource].rank.keys() - taken)
             call = self._decider.begin(resource)
-            request = PreferredRequest(
-                resource, offered, (), 1, self._index[resource], self._settings, call, _no_choice
-            )
+            request = PreferredRequest(resource, offered, (), 1, self._served[resource], call)
             started = time.thread_time()
             (held[resource],) = await self._decider.decide(request)
             took += time.thread_time() - started
@@ -167,8 +169,10 @@ class _NoPods:
         return
 
 
-async def _no_choice(_available: object, _must_include: object, _size: int) -> None:
-    return None
+@dataclass(frozen=True, slots=True)
+class _Served:
+    facts: Resource
+    choose: None = None
 
 
 def _device(resource: ResourceName, number: int, one: int) -> Device:

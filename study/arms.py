@@ -30,7 +30,8 @@ class Arm:
     """One way to place. The first arm of each Topology Manager policy is the baseline of the others.
 
     ``always`` is the steering mode that follows the strategy also with several sizes. ``apart``: without
-    regard to PCIe switches (``closeness: off``). ``linked``: the GPUs' plugin is NVIDIA's.
+    regard to PCIe switches (``closeness: off``). ``linked``: NVIDIA's plugin without numaplace. Behind
+    numaplace that plugin chooses the GPUs, unless numaplace is put ``first`` (``chooser: numaplace``).
     """
 
     policy: PolicyName
@@ -41,6 +42,7 @@ class Arm:
     always: bool = False
     apart: bool = False
     linked: bool = False
+    first: bool = False
 
     @property
     def name(self) -> str:
@@ -50,6 +52,7 @@ class Arm:
             "weights": self.weighted,
             "closest": self.closest,
             "closeness off": self.apart,
+            "numaplace first": self.first,
         }
         return ", ".join([name, *(mark for mark, given in marks.items() if given)])
 
@@ -86,6 +89,8 @@ def _arms(world: World, policy: PolicyName) -> Iterator[Arm]:
             yield Arm(policy, enforcement, strategy)
             if world.switches and enforcement is not Enforcement.KUBELET:
                 yield Arm(policy, enforcement, strategy, apart=True)
+            if enforcement is Enforcement.PREFERRED and GPU in world.capacity and len(world.capacity) > 1:
+                yield Arm(policy, enforcement, strategy, first=True)
             if world.weights:
                 yield Arm(policy, enforcement, strategy, weighted=True)
         if enforcement is Enforcement.STEERING:

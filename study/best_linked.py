@@ -1,16 +1,17 @@
-"""The baseline for GPUs: what NVIDIA's device plugin prefers, the best-linked set.
+"""The preference of NVIDIA's device plugin, the best-linked set: alone, and behind the relay.
 
 Follows ``bestEffortPolicy.Allocate`` of NVIDIA's go-gpuallocator: all available GPUs are divided into sets of
 the requested size; the division with the highest sum of scores counts, and of it the best set. The score of a
 set is the sum over its pairs. Pairs of one NUMA node have 20 points, others 10. NVLink adds the same to every
 pair where all GPUs are connected to all (NVSwitch), which changes nothing. What is in use does not count, and
-of equally good sets the first one wins, in the order of the kubelet's list, which is random.
+of equally good sets the first one wins, in the order of the request. The kubelet's order is random.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import combinations
 
 from numaplace.managers.devices import PreferredCall
@@ -21,18 +22,26 @@ from numaplace.simulate.simulator.chance import random_picks
 
 SAME_NODE, OTHER_NODE = 20, 10
 
+Link = Callable[[DeviceId, DeviceId], int]
+"""The score of the link between two GPUs."""
+
 _Padded = tuple[DeviceId | None, ...]
 
 
+def by_numa_node(node_of: Mapping[DeviceId, int]) -> Link:
+    """Return the link scores of a machine on which only the NUMA nodes differ."""
+    return lambda a, b: SAME_NODE if node_of[a] == node_of[b] else OTHER_NODE
+
+
 def best_linked(
-    available: Sequence[DeviceId], required: Iterable[DeviceId], size: int, *, node_of: Mapping[DeviceId, int]
+    available: Sequence[DeviceId], required: Iterable[DeviceId], size: int, *, link: Link
 ) -> tuple[DeviceId, ...]:
     """Return the set of ``size`` devices with ``required``; empty if there is none."""
     wanted = frozenset(required)
 
+    @cache
     def score(devices: _Padded) -> int:
-        nodes = [node_of[one] for one in devices if one is not None]
-        return sum(SAME_NODE if a == b else OTHER_NODE for a, b in combinations(nodes, 2))
+        return sum(link(a, b) for a, b in combinations(filter(None, devices), 2))
 
     def fits(devices: _Padded) -> bool:
         return None not in devices and wanted.issubset(devices)
@@ -71,6 +80,11 @@ def best_linked_answer(seed: str, *, node_of: Mapping[DeviceId, int]) -> Answer:
         if not node_of.keys() >= set(call.available):
             return without_preference(call, pod, container)
         shuffled = rng.sample(sorted(call.available), len(call.available))
-        return best_linked(shuffled, call.must_include, call.size, node_of=node_of)
+        return best_linked(shuffled, call.must_include, call.size, link=by_numa_node(node_of))
 
     return answer
+
+
+def best_linked_vendor(node_of: Mapping[DeviceId, int]) -> Callable[[PreferredCall], Sequence[DeviceId]]:
+    """Return NVIDIA's plugin behind the relay, which gets the GPUs in numaplace's order."""
+    return lambda call: best_linked(call.available, call.must_include, call.size, link=by_numa_node(node_of))

@@ -16,11 +16,11 @@ from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator
 
 from study.arms import Arm, scenario_of
-from study.best_linked import best_linked_answer
+from study.best_linked import best_linked_answer, best_linked_vendor
 from study.fate import Fate, Room, fate_of
 from study.node import Books, Held
 from study.traces import Job, events
-from study.worlds import World, gpu_nodes
+from study.worlds import GPU, World, gpu_nodes
 
 SOME_MEMORY_BYTES = 1024**3
 
@@ -73,7 +73,11 @@ class _Player:
         self._arm = arm
         self._warm_up = warm_up
         self._simulator = Simulator(
-            scenario_of(world, arm), answer=_answer(world, arm, f"{world.name} {seed}")
+            scenario_of(world, arm),
+            answer=_answer(world, arm, f"{world.name} {seed}"),
+            vendors={GPU: best_linked_vendor(gpu_nodes(world))}
+            if GPU in world.capacity and not arm.first
+            else {},
         )
         self._books = Books(world)
         self._held: dict[int, Held] = {}

@@ -185,9 +185,9 @@ RELAY = Row(
         ),
         Panel(
             "timeseries",
-            "Vendors' choices among equals",
-            "What became of a plugin's own preference among devices that are equally good by NUMA. failed, "
-            "late and invalid: numaplace's own choice was given.",
+            "Vendors' choices",
+            "Decisions for which the preference of a vendor's plugin was requested. failed and late: "
+            "numaplace chose instead.",
             {"{{result}}": per_second("numaplace_vendor_choices_total", "result", where=OURS)},
             "ops",
             stacked=True,

@@ -16,7 +16,6 @@ from numaplace.metrics.labels import (
     SteeredEffect,
     SteeringFailure,
     TopologyWrite,
-    VendorChoice,
     VendorRegistrationResult,
 )
 from numaplace.metrics.nri import PINNED
@@ -24,7 +23,7 @@ from numaplace.model.names import DeviceId, ResourceName, Strategy
 from numaplace.model.pci import Level
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.model.topology import NumaTopology
-from numaplace.placement.reasons import Outcome
+from numaplace.placement.reasons import Outcome, VendorChoice
 from numaplace.state.snapshot import Snapshot, build_snapshot
 from numaplace.steering.decision import SteeringDecision
 from prometheus_client.parser import text_string_to_metric_families

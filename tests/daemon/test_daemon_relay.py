@@ -75,19 +75,6 @@ async def test_placement_follows_the_strategy(relay: RelaySite) -> None:
         assert sorted(landed, key=str) == [{0}, {0}, {1}, {1}]
 
 
-async def test_the_vendor_chooses_among_equals(relay: RelaySite) -> None:
-    async with relay.serving(NVIDIA) as served:
-        plugin = await relay.vendor(NVIDIA)
-        await relay.at_kubelet(NVIDIA.resource)
-        await relay.site.admit("p", {GPU: 2})
-        asked = plugin.asked("GetPreferredAllocation")
-        assert len(asked) == 1
-        assert len(asked[0][0]) == 4, "the devices of one NUMA node"
-        assert served.count("numaplace_vendor_choices_total", result="taken") == 1
-        (decision,) = served.log.events("decision")
-        assert decision["why"].endswith("the vendor's plugin chose")
-
-
 async def test_a_lost_gpu_stops_no_pod(relay: RelaySite) -> None:
     """NVIDIA/k8s-device-plugin #2038: the plugin's own preference fails for every pod."""
     async with relay.serving(NVIDIA) as served:

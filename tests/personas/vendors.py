@@ -26,19 +26,6 @@ def shared(devices: Iterable[Device], replicas: int) -> tuple[Device, ...]:
     )
 
 
-def _spread(request: _Request, part: str, *, honours_must: bool = True) -> list[str]:
-    """Pick one by one of the parent with the fewest so far; ties are broken by the order of the request."""
-    picked = list(request.must_include_deviceIDs) if honours_must else []
-    taken = Counter(one.partition(part)[0] for one in picked)
-    left = [one for one in request.available_deviceIDs if one not in picked]
-    while len(picked) < request.allocation_size:
-        best = min(left, key=lambda one: taken[one.partition(part)[0]])
-        left.remove(best)
-        picked.append(best)
-        taken[best.partition(part)[0]] += 1
-    return picked
-
-
 def _enough(request: _Request) -> None:
     if len(request.available_deviceIDs) < request.allocation_size:
         raise RefusedError("not enough available devices to satisfy the allocation")
@@ -49,7 +36,22 @@ def _nvidia_prefers(request: _Request, devices: Mapping[str, Device]) -> list[st
     if len(set(ids)) != len(ids):
         raise CrashError(2, "a duplicate id in GetPreferredAllocation")
     _enough(request)
-    return _spread(request, "::")
+    picked = list(request.must_include_deviceIDs)
+    left = [device for device in ids if device not in picked]
+    if not any("::" in device for device in ids):
+        # alignedAlloc where all GPUs are linked alike: the first set.
+        return [*picked, *left][: request.allocation_size]
+    # greedyAlloc, `distributed`. Its candidates come from a Go map, so the order of the request is lost.
+    left.sort(key=lambda device: hashlib.sha256(f"{device} {len(left)}".encode()).digest())
+    busy = Counter(device.partition("::")[0] for device in devices.keys() - set(left))
+    taken: Counter[str] = Counter()
+    while len(picked) < request.allocation_size:
+        best = min(left, key=lambda device: (busy[gpu := device.partition("::")[0]], taken[gpu]))
+        left.remove(best)
+        picked.append(best)
+        busy[best.partition("::")[0]] += 1
+        taken[best.partition("::")[0]] += 1
+    return picked
 
 
 def _amd_prefers(request: _Request, devices: Mapping[str, Device]) -> list[str]:
@@ -66,7 +68,11 @@ def _intel_prefers(request: _Request, devices: Mapping[str, Device]) -> list[str
     if request.allocation_size == 0:
         raise CrashError(2, "size 0 in GetPreferredAllocation")
     _enough(request)
-    return _spread(request, "-", honours_must=False)
+    # nonePolicy, its default: the first id of each card in the request's order, then others. No must-include.
+    firsts: dict[str, str] = {}
+    for device in request.available_deviceIDs:
+        firsts.setdefault(device.partition("-")[0], device)
+    return list(dict.fromkeys((*firsts.values(), *request.available_deviceIDs)))[: request.allocation_size]
 
 
 def _nodes(*paths: str) -> list[pb.DeviceSpec]:

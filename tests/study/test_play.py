@@ -12,7 +12,7 @@ from numaplace.model.names import CPU, DeviceId, Strategy
 from numaplace.simulate.scenario.records import Enforcement
 
 from study.arms import Arm, arms_for
-from study.best_linked import best_linked
+from study.best_linked import best_linked, by_numa_node
 from study.fate import ADMITTED, Fate
 from study.measures import measure
 from study.play import play
@@ -57,7 +57,7 @@ def test_the_best_linked_gpus_are_those_of_nvidias_own_code() -> None:
     for case in cases:
         node_of = {DeviceId(str(number)): node for number, node in enumerate(case["nodes"])}
         required = [DeviceId(str(one)) for one in case["required"]]
-        found = best_linked(tuple(node_of), required, case["size"], node_of=node_of)
+        found = best_linked(tuple(node_of), required, case["size"], link=by_numa_node(node_of))
         assert sorted(map(int, found)) == sorted(case["set"]), case
 
 

@@ -20,7 +20,7 @@ from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName
 from numaplace.engine.pod_overrides import PodOverride
 from numaplace.engine.weights import Weights
 from numaplace.managers.admission import Scope
-from numaplace.model.names import ResourceName, Strategy
+from numaplace.model.names import Chooser, ResourceName, Strategy
 from numaplace.model.pairs import CLOSENESS_AUTO, Closeness
 from numaplace.reading.kinds import (
     BOOL,
@@ -159,6 +159,9 @@ class DeclaredConfig(msgspec.Struct, frozen=True, kw_only=True):
 class RelayConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The vendor's own plugin registers this name with numaplace."""
 
+    chooser: Annotated[
+        Chooser, Leaf(choice(Chooser), "who chooses the devices; the other party only breaks ties")
+    ] = Chooser.VENDOR
     numa_from: Annotated[
         NumaFrom | None,
         Leaf(choice(NumaFrom), "where the NUMA nodes of devices come from whose vendor publishes none"),

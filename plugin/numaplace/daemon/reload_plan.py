@@ -8,11 +8,11 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 
 from numaplace.config.schema import ClusterMode, Config, NriMode, RelayConfig, ResourceConfig
-from numaplace.daemon.preference.request import DecisionSettings
 from numaplace.daemon.relay.rules import RelayRules
 from numaplace.daemon.resources.context import ResourceSettings
-from numaplace.engine.options import PolicyOptions
-from numaplace.model.names import ResourceName
+from numaplace.decision.settings import DecisionSettings
+from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.model.names import Chooser, ResourceName
 
 
 def import_parts(config: Config) -> None:
@@ -68,8 +68,8 @@ def relay_rules_of(config: Config) -> RelayRules:
 
 def new_resources(config: Config, *, before: Config | None = None) -> Sequence[ResourceConfig]:
     """Return the resources that are new or have their devices from elsewhere than before, in their order."""
-    known = {one.name: _without_strategy(one) for one in before.resources} if before else {}
-    return [one for one in config.resources if known.get(one.name) != _without_strategy(one)]
+    known = {one.name: _source_of(one) for one in before.resources} if before else {}
+    return [one for one in config.resources if known.get(one.name) != _source_of(one)]
 
 
 def with_accepted(config: Config, names: Collection[ResourceName]) -> Config:
@@ -79,8 +79,10 @@ def with_accepted(config: Config, names: Collection[ResourceName]) -> Config:
     return msgspec.structs.replace(config, resources=(*config.resources, *more))
 
 
-def _without_strategy(resource: ResourceConfig) -> ResourceConfig:
-    return msgspec.structs.replace(resource, strategy=None)
+def _source_of(resource: ResourceConfig) -> ResourceConfig:
+    """Return the resource without the settings that only decisions read."""
+    relay = resource.relay and msgspec.structs.replace(resource.relay, chooser=Chooser.VENDOR)
+    return msgspec.structs.replace(resource, strategy=None, relay=relay)
 
 
 def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettings]:
@@ -97,6 +99,8 @@ def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettin
                 follow_cpus=config.follow_cpus,
                 pod_overrides=config.placement.pod_overrides,
                 closeness=config.closeness,
+                chooser=Chooser.NUMAPLACE if resource.relay is None else resource.relay.chooser,
+                strict=config.placement.policy is not PolicyName.BEST_EFFORT,
             ),
             config.rescan_interval_seconds,
         )

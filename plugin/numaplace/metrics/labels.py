@@ -34,16 +34,6 @@ class Alignment(StrEnum):
     """No NUMA node has all of them."""
 
 
-class VendorChoice(StrEnum):
-    """What became of a vendor's own preference among devices that are equally good by NUMA."""
-
-    TAKEN = "taken"
-    INVALID = "invalid"
-    """It was not of the right size, not of the offered devices, or left out one that must be included."""
-    LATE = "late"
-    FAILED = "failed"
-
-
 class VendorRegistrationResult(StrEnum):
     """What became of a registration of a vendor's device plugin with us."""
 

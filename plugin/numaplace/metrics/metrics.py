@@ -19,7 +19,6 @@ from numaplace.metrics.labels import (
     RegistrationResult,
     ReloadResult,
     TopologyWrite,
-    VendorChoice,
     VendorRegistrationResult,
 )
 from numaplace.metrics.live import SnapshotCollector
@@ -27,7 +26,7 @@ from numaplace.metrics.nri import NriMetrics
 from numaplace.metrics.steering import SteeringMetrics
 from numaplace.model.names import ResourceName, Strategy
 from numaplace.model.pci import Level
-from numaplace.placement.reasons import Outcome
+from numaplace.placement.reasons import Outcome, VendorChoice
 from numaplace.state.snapshot import Snapshot
 
 
@@ -69,7 +68,7 @@ class Metrics:
         )
         self._vendor_choices = families.counter(
             "vendor_choices",
-            "What became of a vendor's preference among devices that are equally good by NUMA.",
+            "Decisions for which the preference of a vendor's plugin was requested, by result.",
             "resource",
             "result",
         )

@@ -57,3 +57,10 @@ class Strategy(StrEnum):
     NONE = "none"
     MOST_ALLOCATED = "most-allocated"
     LEAST_ALLOCATED = "least-allocated"
+
+
+class Chooser(StrEnum):
+    """Who chooses a container's devices of a resource; the other party only breaks ties."""
+
+    VENDOR = "vendor"
+    NUMAPLACE = "numaplace"

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 
 from numaplace.model.device import Device, natural_key
 from numaplace.model.names import DeviceId
+from numaplace.placement.shares import Sharing, sharing_of
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class DeviceIndex:
     """Per device id its natural-order rank, NUMA mask (0 = no topology) and group; the ids on each node.
 
@@ -21,6 +23,10 @@ class DeviceIndex:
     group: Mapping[DeviceId, str]
     on_node: Mapping[int, frozenset[DeviceId]]
     grouped: bool
+
+    @cached_property
+    def sharing(self) -> Sharing:
+        return sharing_of(self.mask)
 
     def same_but_health(self, devices: Collection[Device]) -> bool:
         """Return whether the devices are those of this index: health, which changes often, is not in it."""

@@ -22,6 +22,16 @@ class Outcome(StrEnum):
     """The offered devices have no NUMA node, or too few have one: chosen by group, age and id."""
 
 
+class VendorChoice(StrEnum):
+    """The result of asking a vendor's device plugin for its preference."""
+
+    TAKEN = "taken"
+    INVALID = "invalid"
+    """The response had the wrong size, ids that were not offered, or lacked an id that must be included."""
+    LATE = "late"
+    FAILED = "failed"
+
+
 @dataclass(frozen=True, slots=True)
 class Candidate:
     """A mask that can hold the request. ``score`` is the weighted mean of ``scores``; 0 = none.
@@ -77,8 +87,11 @@ class Placement:
     """The answer and its reasons. Of ``asker``, ``rest`` and ``cpus`` are what masks were passed over for.
 
     The last of ``ids`` were picked among ``equals``, all equally good by NUMA and by their partners; empty:
-    none was left over. ``by_vendor``: which of these, the vendor's device plugin has chosen.
-    ``near`` says what their place on the PCI bus was chosen for, if it mattered.
+    none was left over. ``near`` says what their place on the PCI bus was chosen for, if it mattered.
+
+    ``vendor`` is the result of asking the vendor's device plugin, and ``by_vendor`` says that the ids are its
+    choice. ``moved_to`` is the mask of the devices' NUMA nodes if they are outside ``choice.mask``: the
+    plugin chose others, or shares were taken from less busy cards.
     """
 
     ids: tuple[DeviceId, ...]
@@ -89,3 +102,14 @@ class Placement:
     equals: frozenset[DeviceId] = frozenset()
     by_vendor: bool = False
     near: Near | None = None
+    vendor: VendorChoice | None = None
+    moved_to: int | None = None
+
+    @property
+    def mask(self) -> int | None:
+        """The NUMA nodes that the devices were taken from; ``None`` if there was no choice of nodes."""
+        return self.choice.mask if self.moved_to is None else self.moved_to or None
+
+    @property
+    def score_decided(self) -> bool:
+        return self.moved_to is None and self.choice.score_decided

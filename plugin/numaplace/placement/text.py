@@ -10,10 +10,15 @@ from numaplace.model.names import ResourceName
 from numaplace.model.quantity import quantity_text
 from numaplace.placement.closeness import Near
 from numaplace.placement.pairs import Pair, worst_level
-from numaplace.placement.reasons import MaskChoice, Outcome, Placement
+from numaplace.placement.reasons import MaskChoice, Outcome, Placement, VendorChoice
 
 MAX_PAIRS = 4
 VENDORS_CHOICE = "; among the devices there, the vendor's plugin chose"
+VENDOR_FAILED = {
+    VendorChoice.LATE: "; numaplace chose because the vendor's plugin did not respond in time",
+    VendorChoice.FAILED: "; numaplace chose because the vendor's plugin returned an error",
+    VendorChoice.INVALID: "; numaplace chose because the vendor's plugin named no offered device",
+}
 NEAR = {
     Near.PARTNERS: "; of the devices there, the nearest to its others",
     Near.FREE_PARTNERS: "; of the devices there, those near free ones that it also needs",
@@ -41,8 +46,16 @@ def scores_text(scores: Mapping[int, int]) -> str:
 
 def why(placement: Placement) -> str:
     """Return one sentence on why these devices, naming the losers and the scores that mattered."""
-    near = "" if placement.near is None else NEAR[placement.near]
-    return f"{_why(placement)}{near}{VENDORS_CHOICE if placement.by_vendor else ''}"
+    sentence = _why(placement) + ("" if placement.near is None else NEAR[placement.near])
+    if placement.moved_to is not None:
+        cause = "the vendor's plugin chose" if placement.by_vendor else "the least busy cards are on"
+        preferred = numa_text(placement.choice.mask)
+        sentence = f"{cause} {numa_text(placement.mask)}; numaplace preferred {preferred} ({sentence})"
+    elif placement.by_vendor:
+        sentence += VENDORS_CHOICE
+    if placement.by_vendor or placement.vendor is None:
+        return sentence
+    return sentence + VENDOR_FAILED[placement.vendor]
 
 
 def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:

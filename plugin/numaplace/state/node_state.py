@@ -256,7 +256,7 @@ class NodeState:
             held = 0 if container is None else snapshot.container_mask(container)
             requester, request = Requester(attribution, held, container), attribution.request
         rest = self.logs.companions.companions(resource, size) if request is None else attribution.rest
-        return Question(self.topology, snapshot, requester, rest, self.ledger.freed_at(resource))
+        return Question(self.topology, snapshot, requester, rest)
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return who requested what was just granted, by a List that was sent during the call to us."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from numaplace.model.names import DeviceId, IdsByResource, PodKey, ResourceName
+from numaplace.model.names import IdsByResource, PodKey, ResourceName
 from numaplace.model.podresources import ContainerUse, ids_by_resource
 from numaplace.model.topology import NumaTopology
 from numaplace.state.admission import Admission
@@ -51,4 +51,3 @@ class Question:
     snapshot: Snapshot | None = None
     requester: Requester | None = None
     rest: Mapping[ResourceName, int] = field(default_factory=dict)
-    freed_at: Mapping[DeviceId, float] = field(default_factory=dict)

@@ -140,7 +140,7 @@
       - {name: amd.com/gpu, relay: {numaFrom: pciaddress, directory: /x}}
   problems:
     - 'FILE:2: resources[0].relay.numaFrom: "pciaddress" is not allowed: allowed is pciAddress, gpuUuid, parentId, file (did you mean "pciAddress"?)'
-    - 'FILE:2: resources[0].relay: unknown key "directory": allowed are numaFrom, numaFile'
+    - 'FILE:2: resources[0].relay: unknown key "directory": allowed are chooser, numaFrom, numaFile'
 - id: a file of NUMA nodes that is not named, or not asked for
   text: |
     resources:

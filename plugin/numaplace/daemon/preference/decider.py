@@ -1,16 +1,17 @@
-"""One GetPreferredAllocation: fresh state within a share of the deadline, then the pure decision.
+"""One GetPreferredAllocation: read fresh state within the deadline, then run the pure decision.
 
-The answer must never fail a pod (an error would) and never be late. So the live List, and what the kubelet's
-Pods API says about a new pod, have half of the deadline together; when the List does not come, the last
-snapshot decides, and that is counted. What goes wrong after that is caught here once, counted, logged, and
-answered with must-include and the first ids.
+An error response would fail the pod. The live List and the kubelet's Pods API share half of the deadline; if
+the List is late, the last snapshot is used and that is counted. Any other failure is caught here, counted and
+logged, and the response is the vendor's choice, or must-include and the first ids.
+
+Calls to vendors' plugins are outside the deadline: without numaplace the kubelet would wait for them, too.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial, reduce
 from operator import and_
 from typing import Protocol
@@ -18,28 +19,30 @@ from typing import Protocol
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.cpus import where_cpus_will_be
 from numaplace.daemon.preference.decision_line import decision_line
-from numaplace.daemon.preference.request import Call, Choose, PreferredRequest
+from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
 from numaplace.daemon.runtime.logs import EventLog
+from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, decide
+from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.vendor import Response
 from numaplace.errors import PeerError, PodRefusedError
 from numaplace.kubelet.plugin.preference import complaint_about_answer, fallback
 from numaplace.kubelet.podresources.poller import LIVE_SHARE, Poller
+from numaplace.managers.devices import PreferredCall
 from numaplace.managers.pod import Pod
-from numaplace.metrics.labels import Alignment, FallbackReason, VendorChoice
+from numaplace.metrics.labels import Alignment, FallbackReason
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.names import DeviceId, PodKey, ResourceName
+from numaplace.model.names import DeviceId, Ids, PodKey, ResourceName
 from numaplace.placement.candidates import Fitting, fitting_masks
-from numaplace.placement.pairs import Pair, pairs_of
-from numaplace.placement.partners import partners_for
-from numaplace.placement.place import PlacementRequest, place
-from numaplace.placement.reasons import Asker, Placement
+from numaplace.placement.pairs import pairs_of
+from numaplace.placement.reasons import Asker, Placement, VendorChoice
 from numaplace.prediction.model import KubeletModel
 from numaplace.state.attribution import Specs
 from numaplace.state.question import NOBODY, Question, Requester
 
 SPECS_SHARE = 0.1
 """The part of the deadline that waiting for the API server to report a new pod may take."""
-VENDOR_SHARE = 0.25
-"""The part of the deadline that a vendor's device plugin may take to choose."""
+VENDORS_SECONDS = 45.0
+"""The limit of all calls to vendors' plugins for one decision; each call also has the relay's own limit."""
 
 
 class Pods(Protocol):
@@ -108,6 +111,12 @@ class Decider:
         self._metrics = metrics
         self._log = log
         self._clock = clock
+        self._served: dict[ResourceName, Served] = {}
+        self._advance: Advance | None = None
+
+    def serves(self, resource: ResourceName, served: Served) -> None:
+        """Register a resource, so that a container's other devices can follow its vendor's choice."""
+        self._served[resource] = served
 
     def begin(self, resource: ResourceName) -> Call:
         """Ask the kubelet for its state: a call has begun, whose request may not be here yet."""
@@ -121,8 +130,7 @@ class Decider:
         """Return ``size`` of the offered ids, and count and log why; raises only ``PodRefusedError``."""
         started = self._clock()
         try:
-            async with asyncio.timeout(ask.settings.deadline_seconds):
-                decision = await self._decide(ask)
+            decision = await self._decide(ask)
         except PodRefusedError as refused:
             self._log.warning("a pod is refused", resource=ask.resource, why=str(refused))
             raise
@@ -130,14 +138,14 @@ class Decider:
             late = isinstance(exc, TimeoutError)
             self._metrics.fell_back(
                 ask.resource,
-                strategy=ask.settings.options.strategy,
+                strategy=ask.served.facts.settings.options.strategy,
                 reason=FallbackReason.DEADLINE if late else FallbackReason.ERROR,
                 duration_seconds=self._clock() - started,
             )
             self._log.error(
                 "decision failed", exc=exc, resource=ask.resource, size=ask.size, offered=len(ask.available)
             )
-            ids = fallback(ask.available, ask.must_include, ask.size)
+            ids = await self._fallback(ask)
             self._answered(ask, ids, None)
             return ids
         # The reply leaves first: the kubelet admits nothing while it waits. Its next call comes after that.
@@ -146,59 +154,54 @@ class Decider:
         return decision.placement.ids
 
     async def _decide(self, ask: PreferredRequest) -> _Decision:
+        facts = ask.served.facts
         offered = ask.available.difference(ask.must_include) if ask.must_include else ask.available
-        if self._planner() is None and ask.size >= len(offered) + len(set(ask.must_include)):
-            question = Question(self._node_state.now.topology)
-            return _Decision(self._place(ask, offered, question), question)
-        live_until = self._clock() + ask.settings.deadline_seconds * LIVE_SHARE
-        # While the List is on its way.
         topology = self._node_state.now.topology
-        fitting = fitting_masks(offered, ask.must_include, ask.size, index=ask.index, topology=topology)
-        degraded = await self._refresh(ask)
-        fresh = degraded is None
-        specs = await self._specs(ask, live_until) if fresh else self._pods.specs
-        state = self._node_state.offered(ask.resource, offered)
-        question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
-        placement = self._place(ask, offered, question, fitting=fitting)
-        if placement.equals and ask.choose is not None:
-            placement = await self._vendors_choice(ask, ask.choose, placement)
-        return _Decision(placement, question, degraded)
-
-    async def _vendors_choice(self, ask: PreferredRequest, choose: Choose, placement: Placement) -> Placement:
-        """Return the placement with the devices that the vendor's plugin chooses among those equally good.
-
-        What it answers wrongly, late or not at all changes nothing. It is asked only what every plugin
-        answers: distinct known ids, sorted, more than are wanted.
-        """
-        known = ask.index.rank.keys()
-        fixed = [one for one in placement.ids if one not in placement.equals]
-        available = ask.index.ordered({*placement.equals, *fixed})
-        if not known >= set(available):
-            return placement
-        result, ids = await self._ask_vendor(ask, choose, available, fixed)
-        if result is not None:
-            self._metrics.vendor_chose(ask.resource, result)
-        return placement if ids is None else replace(placement, ids=ids, by_vendor=True)
-
-    async def _ask_vendor(
-        self,
-        ask: PreferredRequest,
-        choose: Choose,
-        available: Sequence[DeviceId],
-        must_include: Sequence[DeviceId],
-    ) -> tuple[VendorChoice | None, tuple[DeviceId, ...] | None]:
+        question, fitting, degraded = Question(topology), None, None
+        if self._planner() is not None or ask.size < len(offered) + len(set(ask.must_include)):
+            deadline_seconds = facts.settings.deadline_seconds
+            async with asyncio.timeout(deadline_seconds):
+                live_until = self._clock() + deadline_seconds * LIVE_SHARE
+                # While the List is on its way.
+                fitting = fitting_masks(
+                    offered, ask.must_include, ask.size, index=facts.index, topology=topology
+                )
+                degraded = await self._refresh(ask, deadline_seconds)
+                fresh = degraded is None
+                specs = await self._specs(ask, live_until, deadline_seconds) if fresh else self._pods.specs
+            state = self._node_state.offered(ask.resource, offered)
+            question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
+        state = self._node_state.now
+        served = {name: self._served[name] for name in question.rest if name in self._served}
+        resources = {name: other.facts for name, other in served.items()} | {ask.resource: facts}
+        served[ask.resource] = ask.served
+        steps = decide(
+            self._request(ask, facts.settings, question, offered=offered, fitting=fitting),
+            NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at),
+            self._advance,
+        )
+        until = asyncio.get_running_loop().time() + VENDORS_SECONDS
         try:
-            async with asyncio.timeout(ask.settings.deadline_seconds * VENDOR_SHARE):
-                answer = await choose(available, must_include, ask.size)
-        except TimeoutError:
-            return VendorChoice.LATE, None
-        except PeerError:
-            return VendorChoice.FAILED, None
-        if answer is None:
-            return None, None
-        if complaint_about_answer(answer, available=available, must_include=must_include, size=ask.size):
-            return VendorChoice.INVALID, None
-        return VendorChoice.TAKEN, (*must_include, *(one for one in answer if one not in must_include))
+            call = next(steps)
+            while True:
+                call = steps.send(await _call_vendor(served[call.resource].choose, call, until=until))
+        except StopIteration as done:
+            decided: Decided = done.value
+        self._advance = decided.advance
+        return _Decision(decided.placement, question, degraded)
+
+    async def _fallback(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
+        """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
+        available = fallback(ask.available, ask.must_include, len(ask.available) + len(ask.must_include))
+        call = PreferredCall(ask.resource, available, tuple(ask.must_include), ask.size)
+        until = asyncio.get_running_loop().time() + VENDORS_SECONDS
+        response = await _call_vendor(ask.served.choose, call, until=until)
+        if response is None or isinstance(response, VendorChoice):
+            return available[: ask.size]
+        wrong = complaint_about_answer(
+            response, available=available, must_include=ask.must_include, size=ask.size
+        )
+        return available[: ask.size] if wrong else tuple(response)
 
     def _answered(self, ask: PreferredRequest, ids: Sequence[DeviceId], requester: Requester | None) -> None:
         self._node_state.answered(
@@ -214,7 +217,7 @@ class Decider:
         given = len(latest.ids) if latest.resource == resource else 0
         return spec.effective_limits.get(resource, 0) > given
 
-    async def _specs(self, ask: PreferredRequest, live_until: float) -> Specs:
+    async def _specs(self, ask: PreferredRequest, live_until: float, deadline_seconds: float) -> Specs:
         """Return the known specs; wait a moment for one that is missing, as that of a new pod may be."""
         known = self._pods.specs.pods
         missing = [key for key in self._node_state.now.candidates(ask.resource) if key not in known]
@@ -222,68 +225,46 @@ class Decider:
             await self._pods.arrived(
                 missing,
                 timeout_seconds=max(0.0, live_until - self._clock()),
-                server_timeout_seconds=ask.settings.deadline_seconds * SPECS_SHARE,
+                server_timeout_seconds=deadline_seconds * SPECS_SHARE,
             )
         return self._pods.specs
 
-    def _place(
+    def _request(
         self,
         ask: PreferredRequest,
-        offered: frozenset[DeviceId],
+        settings: DecisionSettings,
         question: Question,
         *,
-        fitting: Fitting | None = None,
-    ) -> Placement:
-        requester, snapshot = question.requester or NOBODY, question.snapshot
-        known, cpus = requester.attribution.request, self._cpus(ask, question)
-        asker = Asker(requester.held, question.rest, None if known is None else frozenset(known), cpus)
-        options = ask.settings.options_for(requester.attribution.pod)
-        partners = partners_for(
-            ask.resource,
-            closeness=ask.settings.closeness,
-            located=self._node_state.now.located,
-            held=requester.devices,
-            must_include=ask.must_include,
-            asker=asker,
-            snapshot=snapshot,
-            strategy=options.strategy,
-        )
-        return place(
-            PlacementRequest(
-                offered,
-                ask.must_include,
-                ask.size,
-                asker,
-                freed_at=question.freed_at,
-                partners=partners,
-                fitting=fitting,
-            ),
-            index=ask.index,
-            topology=question.topology,
-            snapshot=snapshot,
-            options=options,
-        )
-
-    def _cpus(self, ask: PreferredRequest, question: Question) -> int:
-        """Return the mask of the NUMA nodes where the container's exclusive CPUs will be; 0 if not known."""
-        attribution = (question.requester or NOBODY).attribution
+        offered: Ids,
+        fitting: Fitting | None,
+    ) -> DeviceRequest:
+        requester = question.requester or NOBODY
+        attribution = requester.attribution
+        cpus = within = 0
         if (planner := self._planner()) is not None:
-            if attribution.pod is None or attribution.container is None:
-                return 0
-            return planner.plan_for(attribution.pod, attribution.container)
-        if not ask.settings.follow_cpus or question.snapshot is None:
-            return 0
-        return where_cpus_will_be(self._kubelet, attribution, question.snapshot)
+            if attribution.pod is not None and attribution.container is not None:
+                cpus = planner.plan_for(attribution.pod, attribution.container)
+                within = cpus if settings.strict else 0
+        elif settings.follow_cpus and question.snapshot is not None:
+            cpus = where_cpus_will_be(self._kubelet, attribution, question.snapshot)
+        requested = None if attribution.request is None else frozenset(attribution.request)
+        return DeviceRequest(
+            ask.resource,
+            offered,
+            tuple(dict.fromkeys(ask.must_include)),
+            ask.size,
+            Asker(requester.held, question.rest, requested, cpus),
+            pod=attribution.pod,
+            container=attribution.container,
+            held=requester.devices,
+            within=within,
+            fitting=fitting,
+        )
 
-    def _pairs(self, ask: PreferredRequest, decision: _Decision) -> Sequence[Pair]:
-        """Return the pairs of what the container has now."""
-        held = {**decision.requester.devices, ask.resource: decision.placement.ids}
-        return pairs_of(held, located=self._node_state.now.located, closeness=ask.settings.closeness)
-
-    async def _refresh(self, ask: PreferredRequest) -> FallbackReason | None:
+    async def _refresh(self, ask: PreferredRequest, deadline_seconds: float) -> FallbackReason | None:
         """Wait for a List that is newer than this call; return what is lacking if there is none."""
         try:
-            await ask.call.listed(ask.settings.deadline_seconds * LIVE_SHARE)
+            await ask.call.listed(deadline_seconds * LIVE_SHARE)
         except PeerError:
             return FallbackReason.STALE if self._poller.latest else FallbackReason.SNAPSHOT
         return None
@@ -294,12 +275,16 @@ class Decider:
             ask.resource,
             strategy=decision.placement.strategy,
             outcome=decision.placement.outcome,
-            score_decided=decision.placement.choice.score_decided,
+            score_decided=decision.placement.score_decided,
             duration_seconds=duration_seconds,
             degraded=decision.degraded,
         )
         self._decided(ask.resource, decision.placement)
-        masks = [mask for one in decision.placement.ids if (mask := ask.index.mask.get(one, 0))]
+        if decision.placement.vendor is not None:
+            self._metrics.vendor_chose(ask.resource, decision.placement.vendor)
+        facts = ask.served.facts
+        held = {**decision.requester.devices, ask.resource: decision.placement.ids}
+        masks = [mask for device in decision.placement.ids if (mask := facts.index.mask.get(device, 0))]
         if masks:
             self._metrics.aligned(
                 ask.resource, Alignment.ONE_NODE if reduce(and_, masks) else Alignment.SPLIT
@@ -308,8 +293,21 @@ class Decider:
             ask,
             decision.placement,
             decision.question,
-            pairs=self._pairs(ask, decision),
+            pairs=pairs_of(held, located=self._node_state.now.located, closeness=facts.settings.closeness),
             degraded=decision.degraded,
             now=self._clock(),
         )
         self._log.info("decision", **line, duration_ms=round(duration_seconds * 1000, 2))
+
+
+async def _call_vendor(choose: Choose | None, call: PreferredCall, *, until: float) -> Response:
+    """Return the vendor's response, or why there is none; ``until`` is by the event loop's clock."""
+    if choose is None:
+        return None
+    try:
+        async with asyncio.timeout_at(until):
+            return await choose(call.available, call.must_include, call.size)
+    except TimeoutError:
+        return VendorChoice.LATE
+    except PeerError as error:
+        return VendorChoice.LATE if error.code == "DEADLINE_EXCEEDED" else VendorChoice.FAILED

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from numaplace.daemon.preference.request import PreferredRequest
 from numaplace.metrics.labels import FallbackReason
 from numaplace.model.mask import nodes_of
+from numaplace.model.names import Chooser
 from numaplace.placement.pairs import Pair
 from numaplace.placement.reasons import Candidate, MaskChoice, Placement
 from numaplace.placement.text import why
@@ -39,11 +40,12 @@ def decision_line(
         "size": ask.size,
         "offered": len(ask.available),
         "ids": placement.ids,
-        "numa": None if choice.mask is None else nodes_of(choice.mask),
+        "numa": None if placement.mask is None else nodes_of(placement.mask),
         "structural": None if choice.structural is None else nodes_of(choice.structural),
         "strategy": placement.strategy,
         "outcome": placement.outcome,
         "rule": choice.rule,
+        "chosen_by": Chooser.VENDOR if placement.by_vendor else Chooser.NUMAPLACE,
         "why": why(placement),
         "candidates": [
             {

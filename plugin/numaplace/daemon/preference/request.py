@@ -1,41 +1,31 @@
-"""What the kubelet asks for, and by which settings it is decided."""
+"""A GetPreferredAllocation call from the kubelet, and the resource that it is about."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
-from numaplace.engine.options import PolicyOptions
-from numaplace.engine.pod_overrides import PodOverride, for_pod
+from numaplace.decision.decide import Resource
 from numaplace.kubelet.podresources.poller import LiveList
-from numaplace.managers.pod import Pod
 from numaplace.model.names import DeviceId, Ids, ResourceName
-from numaplace.model.pairs import CLOSENESS_AUTO, Closeness
-from numaplace.placement.index import DeviceIndex
 
 Choose = Callable[[Sequence[DeviceId], Sequence[DeviceId], int], Awaitable[Sequence[DeviceId] | None]]
-"""Gets available ids, must-include and size of what is equally good by NUMA; ``None``: no choice.
+"""Calls a vendor's GetPreferredAllocation with available ids, must-include and size; ``None``: no preference.
 
-``available`` are distinct known ids, sorted, must-include among them, and more than the size. The answer is
-not checked yet. ``PeerError`` when it fails.
+The available ids are distinct, include must-include, and keep their order. The response is not checked.
+Raises ``PeerError`` if the call fails or exceeds its time limit.
 """
 
 
-@dataclass(frozen=True, slots=True)
-class DecisionSettings:
-    """What a reload may change between two decisions."""
+class Served(Protocol):
+    """A resource as the decider reads it, at the time of each call."""
 
-    options: PolicyOptions
-    deadline_seconds: float
-    follow_cpus: bool
-    pod_overrides: Collection[PodOverride] = ()
-    closeness: Closeness = CLOSENESS_AUTO
+    @property
+    def facts(self) -> Resource: ...
 
-    def options_for(self, pod: Pod | None) -> PolicyOptions:
-        """Return the options for the pod that asks, if it is known."""
-        if pod is None:
-            return self.options
-        return for_pod(self.options, pod.annotations, self.pod_overrides).options
+    @property
+    def choose(self) -> Choose | None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,13 +38,11 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class PreferredRequest:
-    """A GetPreferredAllocation as the kubelet sent it, what it is about, and who may choose among equals."""
+    """A GetPreferredAllocation as the kubelet sent it."""
 
     resource: ResourceName
     available: Ids
     must_include: Sequence[DeviceId]
     size: int
-    index: DeviceIndex
-    settings: DecisionSettings
+    served: Served
     call: Call
-    choose: Choose | None

@@ -8,9 +8,9 @@ from typing import Protocol
 
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
-from numaplace.daemon.preference.request import DecisionSettings
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.daemon.runtime.logs import EventLog
+from numaplace.decision.settings import DecisionSettings
 from numaplace.kubelet.checkpoint import Checkpoint
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.metrics.metrics import Metrics

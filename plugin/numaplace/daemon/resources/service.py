@@ -7,10 +7,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from numaplace.daemon.preference.request import Call, DecisionSettings, PreferredRequest
+from numaplace.daemon.preference.request import Call, Choose, PreferredRequest
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.supply import UNKNOWN_DEVICE, Supply, allocated_ids
+from numaplace.decision.decide import Resource
+from numaplace.decision.settings import DecisionSettings
 from numaplace.errors import PeerError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.plugin.devicelist import DeviceListBroadcaster, StreamCursor
@@ -42,6 +44,15 @@ class ResourceService:
         return self._settings
 
     @property
+    def facts(self) -> Resource:
+        prefers = self.choose is not None and self._supply.options.get_preferred_allocation_available
+        return Resource(self._index, self._settings, prefers)
+
+    @property
+    def choose(self) -> Choose | None:
+        return self._supply.choose
+
+    @property
     def options(self) -> pb.DevicePluginOptions:
         options = pb.DevicePluginOptions()
         options.CopyFrom(self._supply.options)
@@ -67,6 +78,7 @@ class ResourceService:
     def put(self, devices: tuple[Device, ...]) -> None:
         if not self._index.same_but_health(devices):
             self._index = index_devices(devices)
+        self._decider.serves(self.resource, self)
         self._node_state.set_devices(self.resource, devices)
         self.topology.replace(devices)
         self._steering.reset()
@@ -107,16 +119,7 @@ class ResourceService:
             usable = available - unusable
             available = usable if len(usable) >= size else available
         return await self._decider.decide(
-            PreferredRequest(
-                self.resource,
-                available,
-                must_include,
-                size,
-                self._index,
-                self._settings,
-                call,
-                self._supply.choose,
-            )
+            PreferredRequest(self.resource, available, must_include, size, self, call)
         )
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:

@@ -48,7 +48,7 @@ class Supply(Protocol):
 
     @property
     def choose(self) -> Choose | None:
-        """Who chooses among devices that are equally good by NUMA; ``None``: it is all the same."""
+        """The vendor's GetPreferredAllocation; ``None`` if there is no vendor's plugin."""
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
         """Return what the one container gets with its devices; it reaches the kubelet with unknown fields.

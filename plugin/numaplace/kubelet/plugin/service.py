@@ -48,8 +48,8 @@ ErrorCallback = Callable[[str, Exception], None]
 Prefer = Callable[[Ids, Sequence[DeviceId], int], Awaitable[Sequence[DeviceId]]]
 """Gets available ids, must-include and a size; returns so many distinct ids, with must-include among them."""
 
-PREFERRED_LIMIT_SECONDS = 11.0
-"""The last resort: the handler keeps its own deadline, 10 s at most. A later answer is a fallback."""
+PREFERRED_LIMIT_SECONDS = 60.0
+"""The last resort: above the handler's own limits, 10 s for its deadline and 45 s for vendors' plugins."""
 
 QUIET_SECONDS = 0.1
 """A server is idle when no call has ended for so long: others may have arrived with that one."""

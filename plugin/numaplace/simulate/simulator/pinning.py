@@ -13,23 +13,25 @@ from numaplace.allocation.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
+from numaplace.decision.settings import DecisionSettings
+from numaplace.engine.options import PolicyName
 from numaplace.errors import AllocationError
 from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId, ResourceName
-from numaplace.model.pairs import Closeness
 from numaplace.model.podresources import Allocatable
 from numaplace.simulate.simulator.node import SimulatedNode
-from numaplace.simulate.simulator.preferred import PreferredPlugin
+from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
 from numaplace.simulate.simulator.results import NodeUse
 
 
 class PinningPlugin(PreferredPlugin):
     """The plugin of a node whose CPUs and memory ``allocator`` gives."""
 
-    def __init__(self, allocator: Allocator, *, closeness: Closeness) -> None:
-        super().__init__(allocator.settings.options, follow_cpus=False, closeness=closeness)
+    def __init__(self, allocator: Allocator, settings: DecisionSettings, vendors: Vendors) -> None:
+        strict = allocator.settings.policy is not PolicyName.BEST_EFFORT
+        super().__init__(replace(settings, options=allocator.settings.options, strict=strict), vendors)
         self._allocator = allocator
         self._ledger = Ledger()
         # The daemon chooses devices by the kubelet's view, which has no CPUs or memory in this mode.
@@ -50,7 +52,7 @@ class PinningPlugin(PreferredPlugin):
         """Return the plan for a pod that is about to be admitted, to explain it. Changes nothing."""
         return plan(self._allocator, self._ledger, pod, devices=self._devices(node, pod))
 
-    def _cpus_ahead(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
+    def cpus_of(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
         if not needs_plan(self._allocator, pod):
             return 0
         # Admissions do not overlap here, so the reservation need not be kept.

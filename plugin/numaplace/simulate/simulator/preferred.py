@@ -6,20 +6,19 @@ from the managers and the scenario here, complete and in time.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 
-from numaplace.engine.options import PolicyOptions
+from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, Resource, decide
+from numaplace.decision.settings import DecisionSettings
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.devices import PreferredCall, natural_order
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.mask import mask_of
-from numaplace.model.names import DeviceId, ResourceName
-from numaplace.model.pairs import Closeness
+from numaplace.model.names import Chooser, DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.placement.index import DeviceIndex, index_devices
-from numaplace.placement.partners import partners_for
-from numaplace.placement.place import PlacementRequest, place
 from numaplace.placement.reasons import Asker, Placement
 from numaplace.prediction.cpus import cpus_ahead
 from numaplace.simulate.simulator.node import SimulatedNode
@@ -30,17 +29,21 @@ Placements = Mapping[tuple[str, ResourceName], Placement]
 """The placements of one admission by container and resource, in the order in which they were made."""
 
 
-class PreferredPlugin:
-    """Plugins for all resources of a node, placing by ``options``. ``step`` is their clock.
+Vendors = Mapping[ResourceName, Callable[[PreferredCall], Sequence[DeviceId]]]
+"""GetPreferredAllocation of the vendors' plugins behind the relay, by resource."""
 
-    ``follow_cpus``: devices go where the container's CPUs will be. Only under policy ``none``.
+
+class PreferredPlugin:
+    """Plugins for all resources of a node. ``step`` is their clock.
+
+    ``settings.follow_cpus`` is for Topology Manager policy ``none`` only.
     """
 
-    def __init__(self, options: PolicyOptions, *, follow_cpus: bool, closeness: Closeness) -> None:
+    def __init__(self, settings: DecisionSettings, vendors: Vendors) -> None:
         self.step = 0
-        self._closeness = closeness
-        self._follow_cpus = follow_cpus
-        self._options = options
+        self._settings = settings
+        self._vendors = vendors
+        self._advance: Advance | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
         self._uses: dict[PodUid, PodUse] = {}
         self._freed: dict[ResourceName, dict[DeviceId, float]] = {}
@@ -61,47 +64,45 @@ class PreferredPlugin:
     ) -> Sequence[DeviceId]:
         held = node.devices.held(pod.uid, container.name)
         asked = pinned_request(pod, container)
-        asker = Asker(
-            held=mask_of(
-                one for resource, ids in held.items() for id_ in ids for one in node.nodes_of(resource, id_)
+        cpus = self.cpus_of(node, pod, container)
+        request = DeviceRequest(
+            call.resource,
+            frozenset(call.available).difference(call.must_include),
+            call.must_include,
+            call.size,
+            Asker(
+                held=mask_of(
+                    numa for name, ids in held.items() for id_ in ids for numa in node.nodes_of(name, id_)
+                ),
+                rest={name: n for name, n in asked.items() if name != call.resource and name not in held},
+                requested=frozenset(asked),
+                cpus=cpus,
             ),
-            rest={name: n for name, n in asked.items() if name != call.resource and name not in held},
-            requested=frozenset(asked),
-            cpus=self._cpus_ahead(node, pod, container),
+            pod=pod,
+            container=container.name,
+            held={name: frozenset(ids) for name, ids in held.items()},
+            within=cpus if self._settings.strict else 0,
         )
-        snapshot = self._snapshot(node, call, pod)
-        request = PlacementRequest(
-            available=call.available,
-            must_include=call.must_include,
-            size=call.size,
-            asker=asker,
-            freed_at=self.freed_at(call.resource),
-            partners=partners_for(
-                call.resource,
-                closeness=self._closeness,
-                located=node.located,
-                held={resource: frozenset(ids) for resource, ids in held.items()},
-                must_include=call.must_include,
-                asker=asker,
-                snapshot=snapshot,
-                strategy=self._options.strategy,
-            ),
+        resources = {name: self._resource(node, name) for name in asked if name in node.devices.resources}
+        facts = NodeFacts(
+            node.topology, self._snapshot(node, call, pod), node.located, resources, self.freed_at
         )
-        placement = self.decide(request, container.name, self.index(node, call.resource), node, snapshot)
-        self._placements[container.name, call.resource] = placement
-        return placement.ids
+        steps = decide(request, facts, self._advance)
+        try:
+            vendor_call = next(steps)
+            while True:
+                vendor_call = steps.send(self._vendors[vendor_call.resource](vendor_call))
+        except StopIteration as done:
+            decided: Decided = done.value
+        self._advance = decided.advance
+        self._placements[container.name, call.resource] = decided.placement
+        return decided.placement.ids
 
-    def decide(
-        self,
-        request: PlacementRequest,
-        container: str,
-        index: DeviceIndex,
-        node: SimulatedNode,
-        snapshot: Snapshot,
-    ) -> Placement:
-        """Return the answer to what the container is asked for."""
-        del container
-        return place(request, index=index, topology=node.topology, snapshot=snapshot, options=self._options)
+    def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:
+        if name not in self._vendors:
+            return Resource(self.index(node, name), self._settings)
+        relayed = replace(self._settings, chooser=Chooser.VENDOR)
+        return Resource(self.index(node, name), relayed, has_preference=True)
 
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         return self._freed.get(resource, {})
@@ -117,8 +118,9 @@ class PreferredPlugin:
             for resource, ids in node.devices.held(uid, container).items():
                 self._freed.setdefault(resource, {}).update(dict.fromkeys(ids, float(self.step)))
 
-    def _cpus_ahead(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
-        if not self._follow_cpus:
+    def cpus_of(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
+        """Return the mask of the NUMA nodes that the container's CPUs will come from; 0 if unknown."""
+        if not self._settings.follow_cpus:
             return 0
         return cpus_ahead(node.cpu_policy, node.cpu.state, pod, container.name, topology=node.topology)
 

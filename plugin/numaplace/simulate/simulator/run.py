@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from numaplace.allocation.plan import PodPlan
+from numaplace.decision.settings import DecisionSettings
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.policy import PolicyResult
@@ -20,7 +21,7 @@ from numaplace.simulate.simulator.enforcement import plugin_options
 from numaplace.simulate.simulator.managers import managers_for
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.pinning import PinningPlugin, decisions_of
-from numaplace.simulate.simulator.preferred import PreferredPlugin
+from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
 from numaplace.simulate.simulator.results import (
     ContainerResult,
     Created,
@@ -50,11 +51,16 @@ class Simulator:
 
     ``observe`` is called with the node's use whenever the Topology Manager is about to decide. ``answer`` is
     GetPreferredAllocation of the plugins that do not place by the scenario's strategy; they have none if it
-    is not given.
+    is not given. ``vendors`` are the plugins behind the relay.
     """
 
     def __init__(
-        self, scenario: Scenario, *, observe: Observer | None = None, answer: Answer | None = None
+        self,
+        scenario: Scenario,
+        *,
+        observe: Observer | None = None,
+        answer: Answer | None = None,
+        vendors: Vendors | None = None,
     ) -> None:
         """Make the node with its initial state; ``ScenarioError`` where a kubelet would not start."""
         managers = managers_for(scenario)
@@ -64,14 +70,16 @@ class Simulator:
         self._policy_merge = managers.merge
         self._pinning: PinningPlugin | None = None
         self._plugin: PreferredPlugin | None = None
+        settings = DecisionSettings(
+            plugin_options(scenario.placement),
+            deadline_seconds=0.0,
+            follow_cpus=scenario.placement.follow_cpus and managers.merge is None,
+            closeness=self._closeness,
+        )
         if managers.allocator is not None:
-            self._plugin = self._pinning = PinningPlugin(managers.allocator, closeness=self._closeness)
+            self._plugin = self._pinning = PinningPlugin(managers.allocator, settings, vendors or {})
         elif managers.how.plugin_prefers:
-            self._plugin = PreferredPlugin(
-                plugin_options(scenario.placement),
-                follow_cpus=scenario.placement.follow_cpus and managers.merge is None,
-                closeness=self._closeness,
-            )
+            self._plugin = PreferredPlugin(settings, vendors or {})
         self.node = SimulatedNode(
             managers,
             scenario.machine.devices,

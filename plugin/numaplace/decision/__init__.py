@@ -1,0 +1,1 @@
+"""One GetPreferredAllocation, decided the same way by the daemon and the simulator."""
