@@ -11,6 +11,9 @@ from effort import examples
 from hypothesis import HealthCheck, settings
 from in_memory import short_folder
 
+# Collecting tests creates almost no garbage.
+gc.disable()
+
 # The same examples in each run: what fails, fails again. Being slow on a busy machine is no failure.
 settings.register_profile(
     "repeatable",
@@ -30,6 +33,7 @@ def root() -> Iterator[Path]:
 
 
 def pytest_collection_finish() -> None:
-    """Spare the garbage collector what stays until the end: thousands of tests and their cases."""
-    gc.collect()
+    """Exempt the collected tests from garbage collection, and run it rarely: it took 6 % of the CPU time."""
     gc.freeze()
+    gc.set_threshold(50_000, 20, 100)
+    gc.enable()

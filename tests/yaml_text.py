@@ -1,4 +1,4 @@
-"""Reads the tests' own YAML: with libyaml, ten times as fast, for there is much of it."""
+"""Read and write the tests' own YAML with libyaml, which is ten times as fast."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Any
 import yaml
 
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 def read_yaml(text: str) -> Any:
@@ -15,3 +16,7 @@ def read_yaml(text: str) -> Any:
 
 def read_all_yaml(text: str) -> list[Any]:
     return list(yaml.load_all(text, Loader=_LOADER))
+
+
+def write_yaml(document: Any) -> str:
+    return yaml.dump(document, Dumper=_DUMPER)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any
@@ -87,11 +86,3 @@ def client_of(url: str, limits: Limits | None = None) -> Iterator[ApiClient]:
         yield client
     finally:
         client.close()
-
-
-async def until(condition: Callable[[], Any], limit_seconds: float = 60.0) -> Any:
-    end = time.monotonic() + limit_seconds
-    while not (value := condition()):
-        assert time.monotonic() < end, "it did not come about"
-        await asyncio.sleep(0.005)
-    return value

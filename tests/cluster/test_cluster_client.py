@@ -6,10 +6,11 @@ import asyncio
 from typing import Any
 
 import pytest
-from cluster_tools import client_of, raw_server, read_request, until
+from cluster_tools import client_of, raw_server, read_request
 from numaplace.cluster.client import CONFLICT, ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.errors import PeerError
+from waiting import until
 
 THINGS = "/apis/example.com/v1/things"
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
-from cluster_tools import NODE, client_of, until
+from cluster_tools import NODE, client_of
 from numaplace.cluster.client import ApiClient
 from numaplace.cluster.events import Note, event_name, event_object
 from numaplace.cluster.fake import FakeApiServer
@@ -20,6 +20,7 @@ from numaplace.cluster.sender import (
     SenderClocks,
 )
 from numaplace.errors import PeerError
+from waiting import until
 
 NOTE = Note("default", "p", "uid-p", "main", "NUMAPlaced", "on NUMA 1", "vf-1")
 AT = datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone(timedelta(hours=1)))

@@ -6,12 +6,13 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 import pytest
-from cluster_tools import NODE, client_of, pod_json, until
+from cluster_tools import NODE, client_of, pod_json
 from numaplace.cluster.client import ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.pods import PodStore
 from numaplace.cluster.watch import PodWatch, WatchObserver, WatchTimes
 from numaplace.errors import PeerError
+from waiting import until
 
 
 @dataclass

@@ -19,7 +19,6 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-import yaml
 from host_model import HostModel
 from in_memory import short_folder
 from msgspec.structs import replace
@@ -49,6 +48,8 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
 from numaplace.model.topology import NumaTopology
 from prometheus_client.parser import text_string_to_metric_families
+from waiting import LIMIT_SECONDS, until
+from yaml_text import write_yaml
 
 VF = ResourceName("intel.com/vf")
 GPU = ResourceName("nvidia.com/gpu")
@@ -56,7 +57,6 @@ NODES = (0, 1)
 VFS_PER_NODE = 8
 GPUS_PER_NODE = 4
 SIZES = {VF: VFS_PER_NODE * 2, GPU: GPUS_PER_NODE * 2}
-LIMIT_SECONDS = 60.0
 SCAN_PAUSE_SECONDS = 20.0
 PATIENT = Times(delivery_seconds=LIMIT_SECONDS, confirm_seconds=2 * LIMIT_SECONDS)
 """A busy machine may keep the kubelet from taking a list for a while."""
@@ -78,15 +78,6 @@ class Clock:
 
     def skip(self, seconds: float) -> None:
         self.skipped_seconds += seconds
-
-
-async def until(condition: Any, what: str = "the condition", *, limit_seconds: float = LIMIT_SECONDS) -> Any:
-    """Return the first true value of the condition."""
-    end = time.monotonic() + limit_seconds
-    while not (value := condition()):
-        assert time.monotonic() < end, f"{what} did not come about in {limit_seconds} s"
-        await asyncio.sleep(0.01)
-    return value
 
 
 def free_port() -> int:
@@ -180,9 +171,14 @@ class Served:
 
     def count(self, name: str, **labels: str) -> float:
         """A counter's value without a scrape; the sum over labels that are not given."""
-        lines = self.metrics.render()[0].decode().splitlines()
-        found = samples("\n".join(line for line in lines if line.startswith(name)) + "\n")
-        return total(found, name, **labels)
+        # Tests poll this, and rendering all metrics takes a hundred times as long.
+        registry = self.metrics._registry
+        return sum(
+            sample.value
+            for family in registry._names_to_collectors.get(name, registry).collect()
+            for sample in family.samples
+            if sample.name == name and labels.items() <= sample.labels.items()
+        )
 
     async def rescan(self, resource: str, times: int = 2) -> None:
         """Look at the host so often, with time between that makes a change believed."""
@@ -268,7 +264,7 @@ class Site:
 
     def write(self, document: Mapping[str, Any], name: str = "config.yaml") -> Path:
         file = self.root / name
-        file.write_text(yaml.safe_dump(json.loads(json.dumps(document))))
+        file.write_text(write_yaml(json.loads(json.dumps(document))))
         return file
 
     def load(self, **changes: Any) -> Loaded:

@@ -97,7 +97,7 @@ async def relay_site(site: Site) -> AsyncIterator[RelaySite]:
 
 
 async def soon(condition: Any, what: str = "the condition") -> Any:
-    return await until(condition, what, limit_seconds=20.0)
+    return await until(condition, what)
 
 
 async def settled() -> None:

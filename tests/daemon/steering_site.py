@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -11,6 +12,7 @@ from typing import Any
 import yaml
 from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, pod, until
 from numaplace.engine.options import PolicyName
+from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
 from numaplace.kubelet.emulator import Admission, ContainerSpec
 from numaplace.managers.admission import Scope
 from numaplace.model.names import ResourceName
@@ -138,3 +140,15 @@ def home(site: Site, admission: Admission) -> set[int]:
 
 
 __all__ = ["GPU", "VF"]
+
+
+def write_checkpoint(site, *ids):
+    entry = {
+        "PodUID": "u",
+        "ContainerName": "main",
+        "ResourceName": GPU,
+        "DeviceIDs": {"0": list(ids)},
+        "AllocResp": "",
+    }
+    document = {"Data": {"PodDeviceEntries": [entry], "RegisteredDevices": {}}, "Checksum": 1}
+    (site.kubelet.device_plugins_dir / CHECKPOINT).write_text(json.dumps(document))

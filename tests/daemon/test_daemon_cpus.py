@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cluster_site import created, env_of, known
 from daemon_site import GPU, VF, Served, Site, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.engine.options import PolicyName
 from steering_site import placed, steering, steering_site
-from test_daemon_cluster import created, env_of, known
 
 CPUS = 2
 GIB = 1 << 30

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cluster_site import connected, created, known
 from daemon_site import MACHINE, VF, Served, Site, build_site, pod, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.engine.options import PolicyName
@@ -19,7 +20,6 @@ from numaplace.kubelet.emulator import Admission, ContainerSpec
 from numaplace.model.names import MEMORY, ResourceName, is_memory
 from numaplace.model.quantity import parse_quantity
 from steering_site import GIB, hidden, home, placed, quiet, steered, steering_site
-from test_daemon_cluster import connected, created, known
 from yaml_text import read_yaml
 
 PAGES = ResourceName("hugepages-2Mi")

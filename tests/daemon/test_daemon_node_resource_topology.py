@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
 
+from cluster_site import NODE, PATH, attributes, created, env_of, free, known
 from daemon_site import GPU, GPUS_PER_NODE, VF, Served, Site, http_anywhere, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import OBJECTS
 from numaplace.daemon.cluster import topology_publisher
 from numaplace.slices import at_once
 from numaplace.state.pods_fingerprint import fingerprint
-from test_daemon_cluster import NODE, created, env_of, known
 
-PATH = f"{OBJECTS}/{NODE}"
 FINGERPRINT = "nodeTopologyPodsFingerprint"
 ON = {"nodeResourceTopology": True}
 
@@ -28,21 +27,6 @@ async def publishing(site: Site, api: FakeApiServer, **changes: Any) -> AsyncIte
     changes = {"cluster": ON, "kubelet": kubelet, "http": http_anywhere(), **changes}
     async with site.serving(env=env_of(site, api), **changes) as served:
         yield served
-
-
-def attributes(api: FakeApiServer) -> Mapping[str, str]:
-    found = api.objects.by_path.get(PATH, {})
-    return {one["name"]: one["value"] for one in found.get("attributes", ())}
-
-
-def free(api: FakeApiServer, resource: str) -> list[int]:
-    """Return what each zone has left."""
-    return [
-        int(one["available"])
-        for zone in api.objects.by_path.get(PATH, {}).get("zones", ())
-        for one in zone["resources"]
-        if one["name"] == resource
-    ]
 
 
 def shows(api: FakeApiServer, *pods: str) -> bool:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 import pytest
+from cluster_site import env_of
 from daemon_site import GPU, VF, Served, Site, http_anywhere, pod, until
 from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.kubelet.emulator import ContainerSpec, Faults
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.values import Container, Pod, Resources
-from test_daemon_cluster import env_of
 
 CPUS = {0: "0-7", 1: "8-15"}
 RESULTS = "numaplace_nri_containers_total"

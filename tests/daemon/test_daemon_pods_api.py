@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from cluster_site import NODE, connected, created, env_of, known, settled
 from daemon_site import GPU, GPUS_PER_NODE, VF, Served, Site, pod, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.kubelet.emulator import ContainerSpec, Faults, PodSpec
-from test_daemon_cluster import NODE, connected, created, env_of, known, settled
 
 USED = "the kubelet's Pods API is used"
 

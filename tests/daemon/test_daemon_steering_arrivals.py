@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from cluster_site import created, env_of, known
 from daemon_site import GPU, GPUS_PER_NODE, until
 from numaplace.engine.options import PolicyName
 from steering_site import hidden, placed, quiet, reasons, steered, steering_site
-from test_daemon_cluster import created, env_of, known
 
 ONE = {"requests": [{GPU: 1, "cpu": 3, "memory": "1Gi"}]}
 REFUSING = [PolicyName.SINGLE_NUMA_NODE, PolicyName.RESTRICTED]

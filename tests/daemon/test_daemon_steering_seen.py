@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cluster_site import created, env_of, known, settled
 from daemon_site import GPU, GPUS_PER_NODE, Served, Site, http_anywhere, until
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.cluster.fake import FakeApiServer
 from steering_site import placed, steered, steering, steering_site
-from test_daemon_cluster import created, env_of, known, settled
 
 
 @pytest.fixture

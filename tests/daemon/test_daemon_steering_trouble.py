@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import json
 
 import pytest
+from cluster_site import NODE, created, env_of
 from daemon_site import GPU, VF, Clock, RecordedLog, Served, until
 from numaplace.daemon.node import Node
 from numaplace.daemon.resources.published import PublishedTopology
@@ -13,7 +13,6 @@ from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
 from numaplace.engine.options import PolicyName
 from numaplace.errors import NumaplaceError
-from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
 from numaplace.metrics.metrics import Metrics
 from steering_site import (
     hidden,
@@ -25,8 +24,8 @@ from steering_site import (
     steered,
     steering,
     steering_site,
+    write_checkpoint,
 )
-from test_daemon_cluster import NODE, created, env_of
 
 GPUS = {"requests": [{GPU: 1, "cpu": 2, "memory": "2Gi"}]}
 NO_DECLARED = {"requests": []}
@@ -179,18 +178,6 @@ async def test_a_kubelet_that_restarts_is_told_all_until_it_lists_its_pods_again
         assert hidden(site, GPU) == set()
         write_checkpoint(site, held)
         await until(lambda: hidden(site, GPU) == {0})
-
-
-def write_checkpoint(site, *ids):
-    entry = {
-        "PodUID": "u",
-        "ContainerName": "main",
-        "ResourceName": GPU,
-        "DeviceIDs": {"0": list(ids)},
-        "AllocResp": "",
-    }
-    document = {"Data": {"PodDeviceEntries": [entry], "RegisteredDevices": {}}, "Checksum": 1}
-    (site.kubelet.device_plugins_dir / CHECKPOINT).write_text(json.dumps(document))
 
 
 async def test_the_first_list_after_a_restart_shows_all(site):

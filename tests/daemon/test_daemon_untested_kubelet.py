@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from cluster_site import NODE, env_of
 from daemon_site import GPU, Site, until
 from numaplace.cluster.fake import FakeApiServer
 from steering_site import GPU_REQUEST, home, placed, reasons, steered, steering_site
-from test_daemon_cluster import NODE, env_of
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cluster_site import NODE, env_of
 from daemon_site import GPU, NODES, Site
 from hypothesis import given
 from hypothesis import strategies as st
@@ -37,7 +38,6 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import MEMORY, ResourceName, Strategy
 from numaplace.model.podresources import Allocatable, MemoryBlock
 from numaplace.model.topology import NumaTopology
-from test_daemon_cluster import NODE, env_of
 
 TOPOLOGY = NumaTopology(NODES, {node: frozenset(range(8 * node, 8 * node + 8)) for node in NODES})
 CPUS = CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu, cpu // 8) for cpu in range(16)})

@@ -8,7 +8,7 @@ import pytest
 from numaplace.daemon.steering.times import Times
 from numaplace.model.names import DeviceId
 from numaplace.model.podresources import ContainerUse, DeviceBlock, PodUse
-from test_steerer_histories import DEVICES, GPU, VF, World
+from steering_world import DEVICES, GPU, VF, World
 
 AT_REST = (("list", 0), ("wait", 2), ("list", 0), ("grant", 0), ("list", 0), ("wait", 4), ("list", 0))
 

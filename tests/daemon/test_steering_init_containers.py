@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from cluster_site import NODE, env_of
 from daemon_site import GPU, VF, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.daemon.steering.times import Times
@@ -10,9 +11,18 @@ from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import NO_FAULTS, ContainerSpec, Faults, PodSpec
 from numaplace.managers.admission import Scope
 from numaplace.state.ledger import GRANT_GRACE_SECONDS
-from steering_site import GIB, hidden, home, placed, quiet, quiet_lists, steered, steering, steering_site
-from test_daemon_cluster import NODE, env_of
-from test_daemon_steering_trouble import write_checkpoint
+from steering_site import (
+    GIB,
+    hidden,
+    home,
+    placed,
+    quiet,
+    quiet_lists,
+    steered,
+    steering,
+    steering_site,
+    write_checkpoint,
+)
 
 
 def container(name, devices, *, cpus=2, gib=2):

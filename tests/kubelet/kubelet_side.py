@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import grpc
@@ -13,16 +12,9 @@ from grpc import aio
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.kubelet.api import podresources_pb2 as pr
+from waiting import until as eventually  # noqa: F401
 
 PATIENCE_SECONDS = 60.0
-
-
-async def eventually(condition: Callable[[], object], *, seconds: float = PATIENCE_SECONDS) -> None:
-    """Return once the condition holds; fail when it does not within the limit."""
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "the condition did not come true in time"
-        await asyncio.sleep(0.005)
 
 
 class Registered:

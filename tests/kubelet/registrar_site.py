@@ -6,11 +6,12 @@ import asyncio
 import contextlib
 
 import pytest
-from kubelet_side import KubeletSide, eventually
+from kubelet_side import KubeletSide
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.kubelet.plugin.registration import Registrar, RegistrationTimes
 from numaplace.kubelet.plugin.watch import SocketWatch
 from plugin_handlers import Handler
+from waiting import until
 
 QUICK = RegistrationTimes(
     register_timeout_seconds=5, first_retry_seconds=0.01, longest_retry_seconds=0.05, stable_seconds=0.0
@@ -64,7 +65,7 @@ def own_sockets(directory) -> set[str]:
 
 async def settled(kubelet: KubeletSide, plugin: Plugin, *, registrations: int) -> None:
     """Return once the kubelet has the list by that registration, and nothing of a former one is left."""
-    await eventually(
+    await until(
         lambda: (
             plugin.registrar.registered
             and len(kubelet.accepted) >= registrations

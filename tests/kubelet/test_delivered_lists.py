@@ -6,7 +6,6 @@ import asyncio
 
 import pytest
 from in_memory import short_folder
-from kubelet_side import eventually
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.kubelet.channel import open_channel
@@ -14,6 +13,7 @@ from numaplace.kubelet.plugin.devicelist import DeviceList, DeviceListBroadcaste
 from numaplace.kubelet.plugin.server import PluginServer
 from numaplace.model.device import Device
 from plugin_handlers import Handler
+from waiting import until
 
 
 @pytest.fixture
@@ -55,7 +55,7 @@ async def test_every_open_stream_counts(served):
     for stream in streams:
         assert [one.ID for one in (await stream.read()).devices] == ["c", "d"]
         stream.cancel()
-    await eventually(lambda: not handler.board.followed)
+    await until(lambda: not handler.board.followed)
 
 
 async def test_a_stream_that_does_not_write_is_waited_for_in_vain():

@@ -9,8 +9,8 @@ import os
 
 import pytest
 from asyncinotify import Inotify
-from kubelet_side import eventually
 from numaplace.kubelet.directories import DirectoryWatch
+from waiting import until
 
 
 class Follower:
@@ -40,7 +40,7 @@ async def test_all_who_follow_a_directory_hear_of_a_change_whatever_its_path(sho
         for follower, path in zip(followers, (real, real, link), strict=True):
             directories.follow(path, follower.changed)
         (real / "file").write_text("x")
-        await eventually(lambda: all("file" in one.seen for one in followers))
+        await until(lambda: all("file" in one.seen for one in followers))
 
 
 async def test_who_follows_no_more_hears_nothing(short_dir):
@@ -50,11 +50,11 @@ async def test_who_follows_no_more_hears_nothing(short_dir):
             directories.follow(short_dir, follower.changed)
         directories.unfollow(short_dir, gone.changed)
         (short_dir / "first").write_text("x")
-        await eventually(lambda: "first" in left.seen)
+        await until(lambda: "first" in left.seen)
         directories.unfollow(short_dir, left.changed)
         directories.follow(short_dir, gone.changed)
         (short_dir / "second").write_text("x")
-        await eventually(lambda: "second" in gone.seen)
+        await until(lambda: "second" in gone.seen)
     assert "first" not in gone.seen
     assert "second" not in left.seen
 
@@ -67,10 +67,10 @@ async def test_a_device_that_is_closed_is_no_change(short_dir):
         directories.follow(short_dir, follower.changed)
         os.close(os.open(short_dir / "null", os.O_RDWR))
         (short_dir / "file").write_text("x")
-        await eventually(lambda: "file" in follower.seen)
+        await until(lambda: "file" in follower.seen)
         assert "null" not in follower.seen
         (short_dir / "null").unlink()
-        await eventually(lambda: "null" in follower.seen)
+        await until(lambda: "null" in follower.seen)
 
 
 async def test_a_directory_that_appears_later_is_followed_when_asked_again(short_dir):
@@ -81,7 +81,7 @@ async def test_a_directory_that_appears_later_is_followed_when_asked_again(short
         directory.mkdir()
         directories.follow(directory, follower.changed)
         (directory / "file").write_text("x")
-        await eventually(lambda: "file" in follower.seen)
+        await until(lambda: "file" in follower.seen)
 
 
 async def test_inotify_that_comes_back_is_reported(short_dir, monkeypatch):
@@ -99,9 +99,9 @@ async def test_inotify_that_comes_back_is_reported(short_dir, monkeypatch):
     )
     directories.follow(short_dir, follower.changed)
     task = asyncio.create_task(directories.run())
-    await eventually(lambda: "restored" in reports)
+    await until(lambda: "restored" in reports)
     assert reports == [f"inotify: {os.strerror(errno.EMFILE)}", "restored"]
     (short_dir / "file").write_text("x")
-    await eventually(lambda: "file" in follower.seen)
+    await until(lambda: "file" in follower.seen)
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

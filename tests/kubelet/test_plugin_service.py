@@ -10,13 +10,13 @@ from effort import examples
 from grpc import aio
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from kubelet_side import eventually
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.kubelet.channel import new_server, open_channel, unix_target
 from numaplace.kubelet.plugin.service import DeviceList, DevicePluginService
 from numaplace.model.device import ContainerEdits, Device, DeviceNode, Mount
 from plugin_handlers import Handler
+from waiting import until
 
 
 class Served:
@@ -143,7 +143,7 @@ async def test_a_change_between_two_streams_is_not_lost(served):
     first = served.watch()
     await first.read()
     first.cancel()
-    await eventually(lambda: served.streams == 0)
+    await until(lambda: served.streams == 0)
     served.handler.publish("new")
     assert ids_of(await served.watch().read()) == ["new"]
 
@@ -180,7 +180,7 @@ async def test_draining_ends_all_streams_without_a_message(served):
         assert await stream.read() is aio.EOF
         assert await stream.code() == grpc.StatusCode.OK
     assert await served.watch().read() is aio.EOF
-    await eventually(lambda: served.streams == 0)
+    await until(lambda: served.streams == 0)
 
 
 async def test_a_list_beyond_the_kubelets_limit_is_cut_and_reported(served):

@@ -6,10 +6,11 @@ import socket
 import grpc
 import pytest
 from google.protobuf import json_format
-from kubelet_side import PodResourcesSide, eventually, pod
+from kubelet_side import PodResourcesSide, pod
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.api import podresources_pb2 as pr
 from numaplace.kubelet.podresources.client import connect
+from waiting import until
 
 
 class Calls(list):
@@ -143,7 +144,7 @@ async def test_a_replaced_socket_is_followed_though_the_old_server_lives(short_d
 async def test_closing_ends_a_call_in_flight_with_an_error_not_a_cancellation(podresources, client):
     podresources.gate = asyncio.Event()
     call = asyncio.create_task(client.list(timeout_seconds=30))
-    await eventually(lambda: podresources.calls)
+    await until(lambda: podresources.calls)
     await client.close()
     assert await code_of(call) == "CANCELLED"
 

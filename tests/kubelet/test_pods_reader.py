@@ -7,7 +7,6 @@ import time
 from contextlib import asynccontextmanager
 
 import pytest
-from kubelet_side import eventually
 from numaplace.errors import PeerError
 from numaplace.kubelet.podsapi.reader import PodsReader, ReaderTimes
 from numaplace.managers.device_manager import PodUid
@@ -15,6 +14,7 @@ from numaplace.managers.pod import Pod
 from numaplace.model.observation import Observation
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.state.list_change import ListChange
+from waiting import until
 
 PATIENCE_SECONDS = 60.0
 
@@ -110,7 +110,7 @@ async def test_a_reply_that_was_on_its_way_when_a_pod_came_is_followed_by_anothe
     side = Side(api)
     side.list("a")
     first = asyncio.create_task(side.ask("a"))
-    await eventually(lambda: api.calls == 1)
+    await until(lambda: api.calls == 1)
     api.names.add("b")
     side.list("a", "b")
     second = asyncio.create_task(side.ask("b"))
@@ -132,7 +132,7 @@ async def test_a_socket_that_hangs_costs_one_decision_its_patience():
     assert time.monotonic() - started < PATIENCE_SECONDS
     assert api.calls == 1
     api.gate.set()
-    await eventually(lambda: side.known == ["a-1"])
+    await until(lambda: side.known == ["a-1"])
 
 
 @pytest.mark.parametrize("code", ["NO_SOCKET", "UNIMPLEMENTED", "RESOURCE_EXHAUSTED"])
@@ -145,13 +145,13 @@ async def test_a_failure_is_found_to_be_over_in_the_background(code):
     await side.ask("a")
     assert api.calls == 1
     async with side.running():
-        await eventually(lambda: api.calls >= 3)
+        await until(lambda: api.calls >= 3)
         api.fail = ""
-        await eventually(lambda: side.known)
+        await until(lambda: side.known)
         assert side.read[-1] is None
         side.list("a", "b")
         api.names.add("b")
-        await eventually(lambda: len(side.known) == 2)
+        await until(lambda: len(side.known) == 2)
 
 
 async def test_after_a_restart_of_the_kubelet_decisions_wait_again():
@@ -171,7 +171,7 @@ async def test_a_call_that_was_made_for_a_pod_before_its_list_is_enough():
     side.list("old")
     api.names.add("new")
     side.reader.expect()
-    await eventually(lambda: api.calls == 1)
+    await until(lambda: api.calls == 1)
     side.list("old", "new")
     assert await side.ask("new") == ["new-1", "old-1"]
     assert api.calls == 1
@@ -182,6 +182,6 @@ async def test_a_call_before_a_list_tells_nothing_of_a_successor_in_it():
     side = Side(api)
     side.list("a", holding=True)
     side.reader.expect()
-    await eventually(lambda: side.known)
+    await until(lambda: side.known)
     side.list("a")
     assert await side.ask("a") == ["a-2"]

@@ -6,10 +6,10 @@ import itertools
 import time
 
 import pytest
-from kubelet_side import eventually
 from numaplace.errors import PeerError
 from numaplace.kubelet.podresources.poller import Poller, PollerTimes
 from numaplace.model.podresources import Allocatable, PodUse
+from waiting import until
 
 
 class Source:
@@ -103,7 +103,7 @@ async def test_a_caller_never_gets_a_list_that_was_sent_before_it_asked(source):
     poller = poller_of(source)
     source.gates[1] = asyncio.Event()
     early = asyncio.create_task(poller.live(timeout_seconds=30))
-    await eventually(lambda: source.lists == 1)
+    await until(lambda: source.lists == 1)
     late = await poller.live(timeout_seconds=30)
     assert name_in(late) == "list-2"
     source.gates[1].set()
@@ -115,7 +115,7 @@ async def test_an_older_list_that_answers_later_does_not_become_the_latest(sourc
     poller = poller_of(source, on_observation=lambda one: seen.append(name_in(one)))
     source.gates[1] = asyncio.Event()
     early = asyncio.create_task(poller.live(timeout_seconds=30))
-    await eventually(lambda: source.lists == 1)
+    await until(lambda: source.lists == 1)
     await poller.live(timeout_seconds=30)
     source.gates[1].set()
     await early
@@ -127,9 +127,9 @@ async def test_while_calls_hang_further_callers_share_the_one_that_waits(source)
     poller = poller_of(source, in_flight=2)
     source.gates = {1: asyncio.Event(), 2: asyncio.Event()}
     first = asyncio.create_task(poller.live(timeout_seconds=30))
-    await eventually(lambda: source.lists == 1)
+    await until(lambda: source.lists == 1)
     second = asyncio.create_task(poller.live(timeout_seconds=30))
-    await eventually(lambda: source.lists == 2)
+    await until(lambda: source.lists == 2)
     others = [asyncio.create_task(poller.live(timeout_seconds=30)) for _ in range(5)]
     with pytest.raises(PeerError) as caught:
         await poller.live(timeout_seconds=0.05)
@@ -174,14 +174,14 @@ async def test_run_lists_on_its_interval_and_tells_of_each(source):
         times=PollerTimes(interval_seconds=0.02),
     )
     async with running(poller):
-        await eventually(lambda: len(seen) >= 4)
+        await until(lambda: len(seen) >= 4)
     assert seen[:4] == ["list-1", "list-2", "list-3", "list-4"]
 
 
 async def test_a_live_list_puts_off_the_next_of_the_interval(source):
     poller = poller_of(source, interval_seconds=1000)
     async with running(poller):
-        await eventually(lambda: poller.latest)
+        await until(lambda: poller.latest)
         await poller.live(timeout_seconds=10)
         assert source.lists == 2
 
@@ -189,14 +189,14 @@ async def test_a_live_list_puts_off_the_next_of_the_interval(source):
 async def test_run_survives_errors_and_asks_for_the_capacity_again_afterwards(source):
     poller = poller_of(source, interval_seconds=0.01, first_retry_seconds=0.01)
     async with running(poller):
-        await eventually(lambda: poller.latest)
+        await until(lambda: poller.latest)
         source.fail = "UNAVAILABLE"
         failed_from = source.lists
-        await eventually(lambda: source.lists >= failed_from + 3)
+        await until(lambda: source.lists >= failed_from + 3)
         asked = source.allocatables
         source.capacity = Allocatable(cpus=frozenset({1, 2}))
         source.fail = ""
-        await eventually(lambda: poller.latest.allocatable == source.capacity)
+        await until(lambda: poller.latest.allocatable == source.capacity)
         assert source.allocatables > asked
 
 
@@ -204,7 +204,7 @@ async def test_errors_are_retried_ever_more_slowly(source):
     source.fail = "UNAVAILABLE"
     poller = poller_of(source, first_retry_seconds=0.02, longest_retry_seconds=0.08)
     async with running(poller):
-        await eventually(lambda: source.lists >= 5)
+        await until(lambda: source.lists >= 5)
     gaps = [b - a for a, b in itertools.pairwise(source.times)]
     for gap, least in zip(gaps, (0.02, 0.04, 0.08, 0.08), strict=False):
         assert gap >= least * 0.95
@@ -213,10 +213,10 @@ async def test_errors_are_retried_ever_more_slowly(source):
 async def test_a_request_refreshes_the_capacity_at_once(source):
     poller = poller_of(source, interval_seconds=1000, allocatable_interval_seconds=1000)
     async with running(poller):
-        await eventually(lambda: poller.latest)
+        await until(lambda: poller.latest)
         source.capacity = Allocatable(cpus=frozenset({7}))
         poller.refresh_allocatable()
-        await eventually(lambda: poller.latest.allocatable == source.capacity)
+        await until(lambda: poller.latest.allocatable == source.capacity)
 
 
 async def test_a_capacity_that_is_followed_is_as_new_as_the_list(source):
@@ -250,7 +250,7 @@ async def test_a_followed_capacity_that_cannot_be_had_does_not_fail_the_list(sou
 async def test_the_capacity_is_refreshed_on_its_slow_interval(source):
     poller = poller_of(source, interval_seconds=0.01, allocatable_interval_seconds=0.02)
     async with running(poller):
-        await eventually(lambda: source.allocatables >= 3)
+        await until(lambda: source.allocatables >= 3)
         assert source.lists >= source.allocatables
 
 
@@ -266,10 +266,10 @@ async def test_a_kubelet_without_the_capacity_call_is_still_listed(source):
 async def test_a_capacity_that_cannot_be_had_any_more_stays_as_it_was(source):
     poller = poller_of(source, interval_seconds=0.01, allocatable_interval_seconds=0)
     async with running(poller):
-        await eventually(lambda: poller.latest)
+        await until(lambda: poller.latest)
         source.fail_allocatable = "UNKNOWN"
         asked = source.allocatables
-        await eventually(lambda: source.allocatables > asked + 1)
+        await until(lambda: source.allocatables > asked + 1)
         assert poller.latest.allocatable == source.capacity
 
 
@@ -277,10 +277,10 @@ async def test_stopping_fails_those_who_wait(source):
     source.gates = {1: asyncio.Event()}
     poller = poller_of(source)
     async with running(poller):
-        await eventually(lambda: source.lists == 1)
+        await until(lambda: source.lists == 1)
         source.gates[2] = asyncio.Event()
         waiting = asyncio.create_task(poller.live(timeout_seconds=30))
-        await eventually(lambda: source.lists == 2)
+        await until(lambda: source.lists == 2)
     with pytest.raises(PeerError) as caught:
         await waiting
     assert caught.value.code == "CANCELLED"
@@ -292,7 +292,7 @@ async def test_a_crash_while_a_list_waits_for_its_turn_is_over_with_the_next_run
     poller = poller_of(source)
     source.gates[1] = asyncio.Event()
     run = asyncio.create_task(poller.run())
-    await eventually(lambda: source.lists == 1)
+    await until(lambda: source.lists == 1)
     source.crash = RuntimeError("on purpose")
     source.gates[1].set()
     for _ in range(ticks):

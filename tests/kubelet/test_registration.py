@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 
-from kubelet_side import KubeletSide, eventually
+from kubelet_side import KubeletSide
 from numaplace.kubelet.plugin.registration import RegistrationTimes
 from plugin_handlers import RESOURCE, Handler
 from registrar_site import Plugin, running, settled
+from waiting import until
 
 
 async def test_it_serves_first_and_registers_with_the_same_options(short_dir, kubelet):
@@ -28,7 +29,7 @@ async def test_it_serves_first_and_registers_with_the_same_options(short_dir, ku
 async def test_two_resources_share_a_watch_and_have_their_own_sockets(short_dir, kubelet):
     one, two = Plugin(short_dir), Plugin(short_dir, Handler("x", resource="example.com/other"))
     async with running(one), running(two):
-        await eventually(lambda: len(kubelet.accepted) == 2)
+        await until(lambda: len(kubelet.accepted) == 2)
         assert len({one.endpoint for one in kubelet.accepted}) == 2
 
 
@@ -53,7 +54,7 @@ async def test_a_kubelet_that_replaces_only_its_own_socket_is_noticed(short_dir,
         await settled(kubelet, plugin, registrations=1)
         await other.start(clean=False)
         await settled(other, plugin, registrations=1)
-        await eventually(lambda: kubelet.last.stream_ended)
+        await until(lambda: kubelet.last.stream_ended)
         assert [] not in kubelet.last.lists
     await other.stop()
 
@@ -68,7 +69,7 @@ async def test_a_late_notice_about_the_same_kubelet_is_no_restart(short_dir, kub
             await asyncio.sleep(0)
         (short_dir / "noise.sock").touch()
         plugin.handler.publish("still the first stream")
-        await eventually(lambda: ["still the first stream"] in kubelet.last.lists)
+        await until(lambda: ["still the first stream"] in kubelet.last.lists)
         assert kubelet.attempts == 1
 
 
@@ -79,7 +80,7 @@ async def test_a_deleted_own_socket_is_served_anew_and_the_old_stream_ends_after
         first = kubelet.last
         (short_dir / first.endpoint).unlink()
         await settled(kubelet, plugin, registrations=2)
-        await eventually(lambda: first.stream_ended)
+        await until(lambda: first.stream_ended)
         assert [] not in first.lists
 
 
@@ -91,7 +92,7 @@ async def test_an_old_kubelet_that_confuses_two_servers_of_a_resource_ends_with_
         (short_dir / kubelet.last.endpoint).unlink()
         await settled(kubelet, plugin, registrations=3)
         plugin.handler.publish("kept")
-        await eventually(lambda: ["kept"] in kubelet.last.lists)
+        await until(lambda: ["kept"] in kubelet.last.lists)
         assert kubelet.attempts == 3
 
 
@@ -107,6 +108,6 @@ async def test_a_kubelet_that_never_opens_its_stream_is_asked_again(short_dir, k
     kubelet.abandon_streams = True
     plugin = Plugin(short_dir, times=RegistrationTimes(first_retry_seconds=0.01, stream_start_seconds=0.1))
     async with running(plugin):
-        await eventually(lambda: len(kubelet.accepted) >= 2)
+        await until(lambda: len(kubelet.accepted) >= 2)
         kubelet.abandon_streams = False
-        await eventually(lambda: kubelet.last.lists)
+        await until(lambda: kubelet.last.lists)

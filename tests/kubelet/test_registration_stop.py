@@ -11,18 +11,18 @@ from dataclasses import replace
 import grpc
 import pytest
 from grpc import aio
-from kubelet_side import eventually
 from numaplace.errors import InputError
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from registrar_site import QUICK, Plugin, own_sockets, running, settled
+from waiting import until
 
 
 async def test_stopping_ends_the_stream_without_an_empty_list_and_removes_the_socket(short_dir, kubelet):
     plugin = Plugin(short_dir)
     async with running(plugin):
         await settled(kubelet, plugin, registrations=1)
-    await eventually(lambda: kubelet.last.stream_ended)
+    await until(lambda: kubelet.last.stream_ended)
     assert kubelet.last.lists == [["d0", "d1"]]
     assert not own_sockets(short_dir)
     assert not plugin.registrar.registered
@@ -62,7 +62,7 @@ async def test_the_kubelets_connection_lasts_as_long_as_a_call(short_dir, kubele
         nonlocal ended_before_answer
         asked.set()
         with suppress(AssertionError):
-            await eventually(lambda: kubelet.last.stream_ended, seconds=0.3)
+            await until(lambda: kubelet.last.stream_ended, limit_seconds=0.3)
             ended_before_answer = True
         return available[:size]
 
@@ -76,7 +76,7 @@ async def test_the_kubelets_connection_lasts_as_long_as_a_call(short_dir, kubele
             await asyncio.wait_for(asked.wait(), 30)
             await plugin.registrar.stop()
             assert await call.code() == grpc.StatusCode.OK
-    await eventually(lambda: kubelet.last.stream_ended)
+    await until(lambda: kubelet.last.stream_ended)
     assert not ended_before_answer
 
 
@@ -95,7 +95,7 @@ async def test_sockets_of_killed_processes_are_removed(short_dir, kubelet):
         bound.bind(str(dead))
     os.utime(dead, (1, 1))
     async with running(Plugin(short_dir)):
-        await eventually(lambda: not dead.exists())
+        await until(lambda: not dead.exists())
 
 
 def test_a_directory_that_leaves_no_room_is_the_users_error(tmp_path):
@@ -108,9 +108,9 @@ async def test_stopping_in_the_middle_of_a_handover(short_dir, kubelet):
         plugin = Plugin(short_dir)
         accepted = len(kubelet.accepted)
         async with running(plugin):
-            await eventually(lambda before=accepted: len(kubelet.accepted) > before and kubelet.last.lists)
+            await until(lambda before=accepted: len(kubelet.accepted) > before and kubelet.last.lists)
             (short_dir / kubelet.last.endpoint).unlink()
-            await eventually(lambda before=accepted: len(kubelet.accepted) > before + 1)
+            await until(lambda before=accepted: len(kubelet.accepted) > before + 1)
             for _ in range(number):
                 await asyncio.sleep(0)
         assert not own_sockets(short_dir)

@@ -10,10 +10,11 @@ import time
 import grpc
 import pytest
 from grpc import aio
-from kubelet_side import KubeletSide, eventually
+from kubelet_side import KubeletSide
 from numaplace.kubelet.plugin.registration import RegistrationTimes
 from numaplace.model.pacing import Backoff
 from registrar_site import Plugin, own_sockets, running, settled
+from waiting import until
 
 
 async def test_an_absent_kubelet_is_waited_for_without_attempts(short_dir):
@@ -53,7 +54,7 @@ async def test_a_dead_socket_of_the_kubelet_is_said_once_and_waited_for(short_di
         dead.bind(str(short_dir / "kubelet.sock"))
     plugin = Plugin(short_dir)
     async with running(plugin):
-        await eventually(lambda: plugin.refusals)
+        await until(lambda: plugin.refusals)
         assert "nobody listens" in plugin.refusals[0]
         assert not plugin.registrar.registered
         await kubelet.start()
@@ -64,7 +65,7 @@ async def test_a_refusing_kubelet_is_asked_for_ever_each_time_by_another_name(sh
     kubelet.refuse = "not today"
     plugin = Plugin(short_dir)
     async with running(plugin):
-        await eventually(lambda: kubelet.attempts >= 4)
+        await until(lambda: kubelet.attempts >= 4)
         assert "not today" in plugin.refusals[0]
         assert plugin.registrar.registrations == 0
         kubelet.refuse = ""
@@ -76,7 +77,7 @@ async def test_a_new_kubelet_ends_a_long_back_off(short_dir, kubelet):
     times = RegistrationTimes(first_retry_seconds=1000, longest_retry_seconds=1000)
     plugin = Plugin(short_dir, times=times)
     async with running(plugin):
-        await eventually(lambda: plugin.refusals)
+        await until(lambda: plugin.refusals)
         kubelet.refuse = ""
         await kubelet.restart()
         await settled(kubelet, plugin, registrations=1)
@@ -90,7 +91,7 @@ async def test_attempts_become_rarer_up_to_the_longest_pause(short_dir, kubelet)
         short_dir, times=times, chance=lambda: 0.0, on_registered=lambda *_: at.append(time.monotonic())
     )
     async with running(plugin):
-        await eventually(lambda: len(at) >= 5)
+        await until(lambda: len(at) >= 5)
     gaps = [after - before for before, after in itertools.pairwise(at)]
     for gap, least in zip(gaps, (0.02, 0.04, 0.08, 0.08), strict=False):
         assert gap >= least * 0.95
@@ -109,7 +110,7 @@ async def test_no_pause_is_longer_than_the_longest(short_dir, kubelet, monkeypat
     monkeypatch.setattr(Backoff, "pause", pause)
     times = RegistrationTimes(first_retry_seconds=0.02, longest_retry_seconds=0.08)
     async with running(Plugin(short_dir, times=times, chance=lambda: 1.0)):
-        await eventually(lambda: len(pauses) >= 4)
+        await until(lambda: len(pauses) >= 4)
     assert pauses[:4] == [0.02, 0.04, 0.08, 0.08]
 
 
@@ -136,7 +137,7 @@ async def test_a_server_that_is_no_kubelet_is_survived(short_dir, handlers):
     plugin = Plugin(short_dir)
     kubelet = KubeletSide(short_dir)
     async with running(plugin):
-        await eventually(lambda: len(plugin.refusals) >= 2)
+        await until(lambda: len(plugin.refusals) >= 2)
         await server.stop(0)
         await kubelet.start()
         await settled(kubelet, plugin, registrations=1)
@@ -151,4 +152,4 @@ async def test_a_kubelet_that_hangs_in_register_costs_the_timeout_only(short_dir
             short_dir, times=RegistrationTimes(register_timeout_seconds=0.1, first_retry_seconds=0.01)
         )
         async with running(plugin):
-            await eventually(lambda: len(plugin.refusals) >= 2)
+            await until(lambda: len(plugin.refusals) >= 2)

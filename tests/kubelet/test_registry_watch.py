@@ -12,13 +12,13 @@ import time
 import grpc
 import pytest
 from grpc import aio
-from kubelet_side import eventually
 from numaplace.kubelet.api import pluginregistration_pb2 as pb
 from numaplace.kubelet.api import pluginregistration_pb2_grpc as rpc
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.kubelet.registry.info import RegisteredPlugin
 from numaplace.kubelet.registry.watch import ATTEMPTS_AT_ONCE, MAX_SOCKETS, RegistryWatch
 from numaplace.kubelet.sockets import socket_identity
+from waiting import until
 
 NEVER_SECONDS = 1000.0
 SEEN_BY_VENDOR = "/var/lib/kubelet/plugins_registry"
@@ -96,7 +96,7 @@ class Site:
         runs = (self.watch.run, self._inotify) if inotify else (self.watch.run,)
         tasks = [asyncio.create_task(run()) for run in runs]
         self._stack.push_async_callback(ended, tasks)
-        await eventually(self.directory.is_dir)
+        await until(self.directory.is_dir)
 
     async def serve(self, socket_name=SOCKET, /, *, kind=Plugin, **info):
         plugin = kind(self.directory / socket_name, **info)
@@ -160,7 +160,7 @@ def abandoned(path):
 
 async def test_a_plugin_is_found_handed_over_and_told(site):
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     path = site.directory / SOCKET
     assert site.plugins == [RegisteredPlugin(RESOURCE, path, path, socket_identity(path))]
     assert plugin.statuses == [True]
@@ -173,7 +173,7 @@ async def test_a_plugin_that_is_there_before_the_watch_is_found(make_site, short
     async with contextlib.AsyncExitStack() as stack:
         plugin = await Site(short_dir / "reg", stack).serve()
         site = await make_site()
-        await eventually(lambda: plugin.statuses)
+        await until(lambda: plugin.statuses)
     assert site.resources == [RESOURCE]
 
 
@@ -182,7 +182,7 @@ async def test_inotify_is_enough_and_so_is_polling(make_site, options):
     site = await make_site(**options)
     for name in ("a.sock", "b.sock"):
         plugin = await site.serve(name)
-        await eventually(lambda plugin=plugin: plugin.statuses)
+        await until(lambda plugin=plugin: plugin.statuses)
 
 
 async def test_the_folder_is_private_and_what_is_in_it_stays(make_site, short_dir):
@@ -191,8 +191,8 @@ async def test_the_folder_is_private_and_what_is_in_it_stays(make_site, short_di
     inode = directory.stat().st_ino
     abandoned(directory / "left.sock")
     site = await make_site()
-    await eventually(lambda: stat.S_IMODE(directory.stat().st_mode) == 0o700)
-    await eventually(lambda: site.said_of("left.sock"))
+    await until(lambda: stat.S_IMODE(directory.stat().st_mode) == 0o700)
+    await until(lambda: site.said_of("left.sock"))
     assert directory.stat().st_ino == inode
     assert (directory / "left.sock").is_socket()
 
@@ -200,9 +200,9 @@ async def test_the_folder_is_private_and_what_is_in_it_stays(make_site, short_di
 async def test_a_folder_that_has_gone_is_made_again(make_site):
     site = await make_site()
     site.directory.rename(site.directory.with_name("old"))
-    await eventually(site.directory.is_dir)
+    await until(site.directory.is_dir)
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
 
 
 async def test_a_folder_that_cannot_be_made_is_said_once_and_tried_again(make_site, short_dir):
@@ -211,12 +211,12 @@ async def test_a_folder_that_cannot_be_made_is_said_once_and_tried_again(make_si
         site = Site(short_dir / "reg", stack)
         task = asyncio.create_task(site.watch.run())
         stack.push_async_callback(ended, [task])
-        await eventually(lambda: site.troubles)
+        await until(lambda: site.troubles)
         assert site.watch.troubles == dict(site.troubles)
         (short_dir / "reg").unlink()
-        await eventually(site.directory.is_dir)
+        await until(site.directory.is_dir)
         plugin = await site.serve()
-        await eventually(lambda: plugin.statuses)
+        await until(lambda: plugin.statuses)
         assert len(site.troubles) == 1
         assert site.watch.troubles == {}
 
@@ -224,14 +224,14 @@ async def test_a_folder_that_cannot_be_made_is_said_once_and_tried_again(make_si
 async def test_subfolders_count_as_in_the_kubelet(site):
     (site.directory / "vendor" / "deep").mkdir(parents=True)
     plugin = await site.serve("vendor/deep/x.sock")
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert site.plugins[0].endpoint == site.directory / "vendor/deep/x.sock"
 
 
 async def test_a_restarted_plugin_is_asked_again(site):
     for number in range(1, 4):
         plugin = await site.serve()
-        await eventually(lambda plugin=plugin: plugin.statuses)
+        await until(lambda plugin=plugin: plugin.statuses)
         assert site.resources == [RESOURCE] * number
         await plugin.stop()
         assert not plugin.path.exists()
@@ -240,20 +240,20 @@ async def test_a_restarted_plugin_is_asked_again(site):
 
 async def test_a_plugin_that_takes_the_place_of_another_is_asked(site):
     old = await site.serve("a.sock")
-    await eventually(lambda: old.statuses)
+    await until(lambda: old.statuses)
     new = await site.serve("b.sock", endpoint=f"{SEEN_BY_VENDOR}/a.sock", name="intel.com/other")
-    await eventually(lambda: new.statuses)
+    await until(lambda: new.statuses)
     os.rename(site.directory / "b.sock", site.directory / "a.sock")
-    await eventually(lambda: len(new.statuses) == 2)
+    await until(lambda: len(new.statuses) == 2)
     assert site.resources == [RESOURCE, "intel.com/other", "intel.com/other"]
 
 
 async def test_while_nothing_changes_a_plugin_is_asked_once(site):
     plugin = await site.serve("a.sock")
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     for number in range(5):
         other = await site.serve(f"b{number}.sock")
-        await eventually(lambda other=other: other.statuses)
+        await until(lambda other=other: other.statuses)
     assert (plugin.asked, plugin.statuses) == (1, [True])
 
 
@@ -262,13 +262,13 @@ async def test_one_that_hangs_is_said_once_and_holds_up_nobody(make_site):
     hanging = Plugin(site.directory / "hanging.sock")
     hanging.gate.clear()
     await hanging.start()
-    await eventually(lambda: hanging.asked >= 3)
+    await until(lambda: hanging.asked >= 3)
     other = await site.serve("other.sock", name="example.com/other")
-    await eventually(lambda: other.statuses)
+    await until(lambda: other.statuses)
     assert len(site.said_of("hanging.sock")) == 1
     assert "hanging.sock" in site.watch.troubles
     hanging.gate.set()
-    await eventually(lambda: hanging.statuses and not site.watch.troubles)
+    await until(lambda: hanging.statuses and not site.watch.troubles)
     assert site.resources == ["example.com/other", RESOURCE]
     await hanging.stop()
 
@@ -276,15 +276,15 @@ async def test_one_that_hangs_is_said_once_and_holds_up_nobody(make_site):
 async def test_an_abandoned_socket_is_said_once_until_it_has_gone(site):
     path = site.directory / SOCKET
     abandoned(path)
-    await eventually(lambda: site.watch.troubles)
+    await until(lambda: site.watch.troubles)
     path.unlink()
-    await eventually(lambda: not site.watch.troubles)
+    await until(lambda: not site.watch.troubles)
     abandoned(path)
-    await eventually(lambda: site.watch.troubles)
+    await until(lambda: site.watch.troubles)
     assert len(site.said_of(SOCKET)) == 1
     path.unlink()
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert site.resources == [RESOURCE]
 
 
@@ -306,9 +306,9 @@ REFUSED = [
 async def test_what_is_no_device_plugin_is_said_once_and_left_alone(site, info, said):
     """Told nothing: a negative status would end some plugins for good, a positive one would be wrong."""
     plugin = await site.serve(**info)
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     other = await site.serve("other.sock")
-    await eventually(lambda: other.statuses)
+    await until(lambda: other.statuses)
     assert site.resources == [RESOURCE]
     [reason] = site.said_of(SOCKET)
     assert said in reason
@@ -320,14 +320,14 @@ async def test_what_is_no_device_plugin_is_said_once_and_left_alone(site, info, 
 @pytest.mark.parametrize("name", ["cpu", "memory", "nvidia.com/gpu", "kubernetes.io/x", "hugepages-2Mi"])
 async def test_which_names_are_allowed_is_for_others_to_say(site, name):
     plugin = await site.serve(name=name)
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert (site.resources, plugin.statuses) == ([name], [True])
 
 
 async def test_a_socket_of_a_foreign_user_is_not_called(make_site):
     site = await make_site(trusted_users={os.geteuid() + 1})
     plugin = await site.serve()
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     assert f"user {os.geteuid()}" in site.watch.troubles[SOCKET]
     assert site.plugins == []
     assert plugin.asked == 0
@@ -338,14 +338,14 @@ async def test_a_socket_is_called_once_it_has_become_roots(site):
     path = site.directory / SOCKET
     abandoned(path)
     os.chown(path, 4242, 4242)
-    await eventually(lambda: "4242" in site.watch.troubles.get(SOCKET, ""))
+    await until(lambda: "4242" in site.watch.troubles.get(SOCKET, ""))
     path.unlink()
     hidden = await site.serve(".hidden")
     os.chown(hidden.path, 4242, 4242)
     os.link(hidden.path, path)
-    await eventually(lambda: site.watch.troubles)
+    await until(lambda: site.watch.troubles)
     os.chown(path, 0, 0)
-    await eventually(lambda: hidden.statuses)
+    await until(lambda: hidden.statuses)
     assert len(site.said_of(SOCKET)) == 1
 
 
@@ -369,7 +369,7 @@ async def test_nothing_outside_of_the_folder_is_called(site, short_dir, endpoint
     evil = listener(short_dir / "evil.sock")
     (site.directory / "folder").mkdir()
     plugin = await site.serve(endpoint=endpoint)
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert site.plugins[0].endpoint == site.directory / SOCKET
     assert callers(evil) == 0
     evil.close()
@@ -378,7 +378,7 @@ async def test_nothing_outside_of_the_folder_is_called(site, short_dir, endpoint
 async def test_an_endpoint_that_is_not_used_is_said_once_for_all_restarts(site):
     for _ in range(3):
         plugin = await site.serve(endpoint="/run/vendor/service.sock")
-        await eventually(lambda plugin=plugin: plugin.statuses)
+        await until(lambda plugin=plugin: plugin.statuses)
         await plugin.stop()
     assert site.troubles == [(SOCKET, "its endpoint '/run/vendor/service.sock' is not used")]
 
@@ -387,7 +387,7 @@ async def test_an_endpoint_that_is_not_used_is_said_once_for_all_restarts(site):
 async def test_a_second_socket_in_the_folder_is_the_endpoint(site, name):
     with listener(site.directory / name):
         plugin = await site.serve(endpoint=f"{SEEN_BY_VENDOR}/{name}")
-        await eventually(lambda: plugin.statuses)
+        await until(lambda: plugin.statuses)
     assert site.plugins[0].endpoint == site.directory / name
     assert site.plugins[0].socket == site.directory / SOCKET
 
@@ -395,9 +395,9 @@ async def test_a_second_socket_in_the_folder_is_the_endpoint(site, name):
 async def test_another_plugins_socket_is_not_the_endpoint(site):
     """Some vendors' plugins end, or lose updates, when a second client calls."""
     victim = await site.serve("victim.sock", name="amd.com/gpu")
-    await eventually(lambda: victim.statuses)
+    await until(lambda: victim.statuses)
     plugin = await site.serve(endpoint=f"{SEEN_BY_VENDOR}/victim.sock")
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert [one.endpoint.name for one in site.plugins] == ["victim.sock", SOCKET]
 
 
@@ -405,7 +405,7 @@ async def test_a_link_as_the_endpoint_is_not_followed(site, short_dir):
     with listener(short_dir / "evil.sock"):
         (site.directory / ".evil.sock").symlink_to(short_dir / "evil.sock")
         plugin = await site.serve(endpoint=f"{SEEN_BY_VENDOR}/.evil.sock")
-        await eventually(lambda: plugin.statuses)
+        await until(lambda: plugin.statuses)
     assert site.plugins[0].endpoint == site.directory / SOCKET
 
 
@@ -417,7 +417,7 @@ async def test_links_files_and_hidden_names_are_not_called(site, short_dir):
     below = listener(site.directory / ".dot" / "x.sock")
     (site.directory / "file.sock").write_text("")
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert [callers(one) for one in (outside, hidden, below)] == [0, 0, 0]
     assert site.resources == [RESOURCE]
     [(where, reason)] = site.troubles
@@ -433,13 +433,13 @@ async def test_any_name_can_be_called_below_a_long_path(make_site, short_dir, na
     async with contextlib.AsyncExitStack() as stack:
         plugin = await Site(short_dir, stack).serve("s")
         os.link(short_dir / "s", site.directory / name)
-        await eventually(lambda: plugin.statuses)
+        await until(lambda: plugin.statuses)
     assert site.plugins[0].endpoint == site.directory / name
 
 
 async def test_a_name_with_a_line_break_is_one_line_in_the_log(site):
     abandoned(site.directory / "line\nbreak.sock")
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     assert site.troubles[0][0] == r"'line\nbreak.sock'"
 
 
@@ -447,20 +447,20 @@ async def test_a_status_that_does_not_arrive_is_sent_again_and_nothing_else(site
     plugin = Plugin(site.directory / SOCKET)
     plugin.failures_left = 2
     await plugin.start()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert (plugin.asked, plugin.statuses, site.resources) == (1, [True], [RESOURCE])
     assert len(site.said_of(SOCKET)) == 1
     assert "told to fail" in site.said_of(SOCKET)[0]
-    await eventually(lambda: not site.watch.troubles)
+    await until(lambda: not site.watch.troubles)
     await plugin.stop()
 
 
 async def test_a_plugin_that_takes_no_status_is_used_nevertheless(site):
     plugin = await site.serve(kind=Asked)
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     assert site.resources == [RESOURCE]
     other = await site.serve("other.sock")
-    await eventually(lambda: other.statuses)
+    await until(lambda: other.statuses)
     assert plugin.asked == 1
     assert len(site.troubles) == 1
 
@@ -469,9 +469,9 @@ async def test_a_server_without_the_service_is_asked_once(site):
     server = aio.server()
     server.add_insecure_port(f"unix:{site.directory / SOCKET}")
     await server.start()
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     other = await site.serve("other.sock")
-    await eventually(lambda: other.statuses)
+    await until(lambda: other.statuses)
     assert len(site.troubles) == 1
     await server.stop(0)
 
@@ -484,16 +484,16 @@ async def test_of_200_sockets_64_are_called_the_newest_first(make_site):
         os.utime(site.directory / f"{number:03}.sock", (now - 200 + number, now - 200 + number))
     called = set()
     newest = set(range(199 - MAX_SOCKETS, 199))
-    await eventually(lambda: len(called_now(silent, called)) >= MAX_SOCKETS)
+    await until(lambda: len(called_now(silent, called)) >= MAX_SOCKETS)
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     assert called_now(silent, called) == newest
     [reason] = site.said_of(str(site.directory))
     assert reason == "more than 64 sockets: 135 are left out"
     for number, one in enumerate(silent):
         one.close()
         (site.directory / f"{number:03}.sock").unlink()
-    await eventually(lambda: not site.watch.troubles)
+    await until(lambda: not site.watch.troubles)
 
 
 def called_now(silent, called):
@@ -504,11 +504,11 @@ def called_now(silent, called):
 async def test_registered_plugins_keep_their_places_beside_newer_sockets(make_site):
     site = await make_site()
     plugin = await site.serve()
-    await eventually(lambda: plugin.statuses)
+    await until(lambda: plugin.statuses)
     silent = [listener(site.directory / f"{number:03}.sock") for number in range(200)]
-    await eventually(lambda: site.troubles)
+    await until(lambda: site.troubles)
     late = await site.serve("late.sock", name="example.com/late")
-    await eventually(lambda: late.statuses)
+    await until(lambda: late.statuses)
     assert (plugin.asked, site.resources) == (1, [RESOURCE, "example.com/late"])
     for one in silent:
         one.close()
@@ -526,14 +526,14 @@ async def test_sockets_that_are_made_without_end_are_called_at_a_limited_rate(ma
         names = [f"{round_}-{number}.sock" for number in range(32)]
         made = [listener(site.directory / name) for name in names]
         seen = {f"plugin {name}" for name in names}
-        await eventually(lambda seen=seen: seen <= {task.get_name() for task in asyncio.all_tasks()})
+        await until(lambda seen=seen: seen <= {task.get_name() for task in asyncio.all_tasks()})
         if round_ < 2:
             # A call whose connection is closed connects again, as gRPC does: sockets count, not connections.
-            await eventually(lambda made=made: called.update(filter(callers, made)) or called >= set(made))
+            await until(lambda made=made: called.update(filter(callers, made)) or called >= set(made))
         else:
             assert sum(map(callers, made)) == 0
             now[0] += 10.0
-            await eventually(lambda made=made: any(map(callers, made)))
+            await until(lambda made=made: any(map(callers, made)))
         for name, one in zip(names, made, strict=True):
             (site.directory / name).unlink()
             one.close()
@@ -543,10 +543,10 @@ async def test_sockets_that_are_made_without_end_are_called_at_a_limited_rate(ma
 async def test_more_files_and_folders_than_are_looked_at_are_said_once(site):
     for number in range(40):
         (site.directory / f"f{number}").mkdir()
-    await eventually(lambda: any("folders" in reason for _, reason in site.troubles))
+    await until(lambda: any("folders" in reason for _, reason in site.troubles))
     for number in range(1100):
         (site.directory / f"{number}").write_text("")
-    await eventually(lambda: any("files" in reason for _, reason in site.troubles))
+    await until(lambda: any("files" in reason for _, reason in site.troubles))
     assert len(site.troubles) == 2
 
 
@@ -554,8 +554,8 @@ async def test_sockets_that_have_gone_are_forgotten(site):
     for number in range(3):
         path = site.directory / f"{number}.sock"
         abandoned(path)
-        await eventually(lambda: site.watch.troubles)
+        await until(lambda: site.watch.troubles)
         path.unlink()
-        await eventually(lambda: not site.watch.troubles)
+        await until(lambda: not site.watch.troubles)
     # All that is left: the test, the watch, inotify.
-    await eventually(lambda: len(asyncio.all_tasks()) <= 3)
+    await until(lambda: len(asyncio.all_tasks()) <= 3)

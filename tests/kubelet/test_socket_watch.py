@@ -9,10 +9,10 @@ import time
 
 import pytest
 from asyncinotify import Inotify
-from kubelet_side import eventually
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.kubelet.plugin.watch import SocketWatch
 from numaplace.kubelet.sockets import remove_leftovers, socket_identity
+from waiting import until
 
 NEVER_SECONDS = 1000.0
 
@@ -61,7 +61,7 @@ async def test_inotify_alone_sees_the_kubelet_come_and_go(short_dir):
     async with running(short_dir) as watch:
         come = asyncio.create_task(watch.until(watch.kubelet))
         await asyncio.sleep(0)
-        await eventually(lambda: inotify_is_watching())
+        await until(lambda: inotify_is_watching())
         with listening(watch.kubelet_path):
             assert await within(come) == socket_identity(watch.kubelet_path)
             gone = asyncio.create_task(watch.until(lambda: watch.kubelet() is None or None))
@@ -107,10 +107,10 @@ async def test_after_the_directory_was_replaced_inotify_follows_the_new_one(shor
     directory = short_dir / "dp"
     directory.mkdir()
     async with running(directory, poll_seconds=0.02):
-        await eventually(inotify_is_watching)
+        await until(inotify_is_watching)
         directory.rename(short_dir / "old")
         directory.mkdir()
-        await eventually(lambda: watched_inode() == directory.stat().st_ino)
+        await until(lambda: watched_inode() == directory.stat().st_ino)
 
 
 def watched_inode() -> int:
@@ -125,15 +125,15 @@ def watched_inode() -> int:
 async def test_the_kubelets_checkpoint_wakes_nobody(short_dir):
     looks = []
     async with running(short_dir) as watch:
-        await eventually(inotify_is_watching)
+        await until(inotify_is_watching)
         waiter = asyncio.create_task(watch.until(lambda: looks.append(None)))
-        await eventually(lambda: looks)
+        await until(lambda: looks)
         for _ in range(20):
             (short_dir / ".tmp").write_text("{}")
             (short_dir / ".tmp").rename(short_dir / "kubelet_internal_checkpoint")
         before = len(looks)
         with listening(short_dir / "other.sock"):
-            await eventually(lambda: len(looks) > before)
+            await until(lambda: len(looks) > before)
         waiter.cancel()
     assert before <= 2
 
@@ -157,11 +157,11 @@ def test_only_a_socket_counts(short_dir):
 
 async def test_an_idle_watch_looks_once_per_poll_and_not_more(short_dir):
     async with running(short_dir, poll_seconds=0.05) as watch:
-        await eventually(inotify_is_watching)
+        await until(inotify_is_watching)
         looks = []
         began = time.monotonic()
         waiter = asyncio.create_task(watch.until(lambda: looks.append(None)))
-        await eventually(lambda: len(looks) >= 6)
+        await until(lambda: len(looks) >= 6)
         assert time.monotonic() - began >= 0.19
         waiter.cancel()
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -24,6 +23,7 @@ from numaplace.nri.values import (
     Runtime,
     Update,
 )
+from waiting import until
 
 
 def runtime_at(root: Path, behaviour: Behaviour | None = None, *, containers: int = 0) -> FakeRuntime:
@@ -37,12 +37,6 @@ def runtime_at(root: Path, behaviour: Behaviour | None = None, *, containers: in
 
 def container_named(name: str) -> Container:
     return Container(name, "p", name, ContainerState.RUNNING, resources=Resources(cpu_shares=2048))
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(20):
-        while not condition():  # noqa: ASYNC110 - state of several objects
-            await asyncio.sleep(0.005)
 
 
 @pytest.mark.parametrize("own_calls", [True, False], ids=["calls", "state-change"])

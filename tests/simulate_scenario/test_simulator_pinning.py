@@ -7,6 +7,7 @@ import json
 
 import pytest
 from effort import examples
+from generated_scenarios import assert_disjoint, scenarios
 from hypothesis import given, settings
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
@@ -14,7 +15,6 @@ from numaplace.errors import ScenarioError
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
 from scenario_cases import parse, pinned, stated, variants
-from test_simulator_properties import assert_disjoint, scenarios
 
 REFUSED = {"refused": "UnexpectedAdmissionError"}
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import POLICIES
@@ -59,7 +60,7 @@ class Hardware:
     nodes_of_a_socket: int = 1
     threads: int = 1
 
-    @property
+    @cached_property
     def topology(self) -> NumaTopology:
         first, cpus = 0, {}
         for node in range(self.nodes):
@@ -69,6 +70,13 @@ class Hardware:
         return NumaTopology(tuple(range(self.nodes)), cpus)
 
     def cpu_policy(self):
+        return self._cpu_policy
+
+    def memory_policy(self):
+        return self._memory_policy
+
+    @cached_property
+    def _cpu_policy(self):
         if not self.cpus:
             return NoneCpuPolicy()
         topology = self.topology
@@ -82,12 +90,14 @@ class Hardware:
             CpuTopology.of(details), self.cpu_options, count=len(reserved), reserved_cpus=reserved
         )
 
-    def memory_policy(self):
+    @cached_property
+    def _memory_policy(self):
         if not self.memory_gib:
             return NoneMemoryPolicy(machine_memory({node: {} for node in range(self.nodes)}, {}))
         sizes = {node: {MEMORY: (self.memory_gib[node] + 1) * GIB} for node in range(self.nodes)}
         return static_policy(machine_memory(sizes, {node: {MEMORY: GIB} for node in sizes}))
 
+    @cached_property
     def device_tables(self) -> dict[ResourceName, dict[DeviceId, Device]]:
         tables: dict[ResourceName, dict[DeviceId, Device]] = {}
         for resource, all_nodes in self.devices.items():
@@ -116,7 +126,7 @@ class Machine:
     def __init__(self, hardware: Hardware, *, options: PolicyOptions | None = None) -> None:
         self.hardware = hardware
         self.topology = hardware.topology
-        self.tables = hardware.device_tables()
+        self.tables = hardware.device_tables
         self.cpu = StatefulProvider(hardware.cpu_policy())
         self.memory = StatefulProvider(hardware.memory_policy())
         self.devices = DeviceManager()
@@ -140,16 +150,22 @@ class Machine:
     def publish(self, withheld: Withheld) -> None:
         for resource, table in self.tables.items():
             nodes = published(table, in_use=self.devices.in_use(resource), withheld=withheld.get(resource, 0))
-            self.devices.publish(resource, [replace(table[id_], nodes=nodes[id_]) for id_ in table])
+            devices = [
+                device if device.nodes == nodes[id_] else replace(device, nodes=nodes[id_])
+                for id_, device in table.items()
+            ]
+            self.devices.publish(resource, devices)
 
     def create(self, name: str, request: Request, *, withheld: Withheld | None = None) -> Outcome:
         self.log.append(("create", name, request, withheld or {}))
-        self.publish(withheld or {})
+        if withheld:
+            self.publish(withheld)
         pod = replace(request.pod(), uid=PodUid(name), name=name)
         outcome = self.kubelet.admit(pod)
         if outcome.admitted:
             self.kubelet.start(pod)
-        self.publish({})
+        if withheld:
+            self.publish({})
         return outcome
 
     def delete(self, name: str) -> None:

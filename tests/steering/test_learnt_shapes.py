@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 from effort import in_chunks
+from never_worse import assert_not_worse, case
 from numaplace.engine.options import PolicyName
 from numaplace.model.names import CPU, MEMORY, Strategy
 from numaplace.prediction.request import Request
 from numaplace.steering.choose import SteeringSettings, choose
 from numaplace.steering.decision import Reason
 from steering_machine import GIB, GPU, VF, Hardware, Machine, per_node, request
-from test_never_worse import assert_not_worse, case
 
 REFUSING = [PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE]
 MOST = SteeringSettings(strategy=Strategy.MOST_ALLOCATED)

@@ -8,12 +8,12 @@ import pytest
 from effort import in_chunks
 from hypothesis import given
 from hypothesis import strategies as st
+from never_worse import assert_not_worse, case
 from numaplace.engine.options import PolicyName
 from numaplace.managers.device_hints import HintRequest, device_hints
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId
 from numaplace.steering.choose import choose
-from test_never_worse import assert_not_worse, case
 
 
 @pytest.mark.parametrize("policy", [PolicyName.BEST_EFFORT, PolicyName.SINGLE_NUMA_NODE])

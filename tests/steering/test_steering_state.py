@@ -29,7 +29,7 @@ def read(pods, *, allocatable=None, hardware=HARDWARE):
         topology=hardware.topology,
         allocatable=allocatable,
         pods=pods,
-        devices=hardware.device_tables(),
+        devices=hardware.device_tables,
         taken_at_seconds=0.0,
     )
     return state_of(snapshot, cpu=node.cpu, memory=node.memory)

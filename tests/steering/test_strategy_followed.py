@@ -30,13 +30,13 @@ def kep_pick(machine, one, *, strategy, weights):
 
 
 def play(hardware, requests, *, known, strategy=LEAST, weights="", seed=0, steps=60, always=False):
-    """Create and delete at random; return (are all picks the KEP's, how many are not the stock kubelet's).
+    """Create and delete at random; return (all picks are the KEP's, some pick is not the stock kubelet's).
 
     Best-effort admits a size that no node has left and spreads it: no exposed set serves that and a small
     size, and it leaves nodes with CPUs but no devices. Such states are passed over, such pods not created.
     """
     rng, machine = Random(seed), Machine(hardware)
-    equal = moved = total = 0
+    equal, moved, total = 0, False, 0
     for step in range(steps):
         if machine.kubelet.pods and rng.random() < 0.4:
             machine.delete(rng.choice(sorted(machine.kubelet.pods)))
@@ -46,9 +46,9 @@ def play(hardware, requests, *, known, strategy=LEAST, weights="", seed=0, steps
             continue
         one = rng.choice(requests)
         wanted = kep_pick(machine, one, strategy=strategy, weights=weights)
-        stock = pick(machine.copy().create("new", one))
+        stock = None if moved else pick(machine.copy().create("new", one))
         got = pick(machine.create(f"p{step}", one, withheld=decision.withheld))
-        equal, moved, total = equal + (got == wanted), moved + (got != stock), total + 1
+        equal, moved, total = equal + (got == wanted), moved or got != stock, total + 1
     return equal == total, moved
 
 
@@ -64,7 +64,7 @@ def test_least_allocated_on_equal_nodes_is_the_keps_in_every_state(nodes, policy
     for seed in range(part(3)):
         same, moved = play(hardware, requests, known=requests, seed=seed, steps=steps, always=True)
         assert same
-        assert moved > 0
+        assert moved
 
 
 @pytest.mark.parametrize("policy", ALIGNING)
@@ -77,7 +77,7 @@ def test_weights_that_single_out_a_resource_are_the_keps(policy, weights):
     for seed in range(part(3)):
         same, moved = play(hardware, requests, known=requests, weights=weights, seed=seed, always=True)
         assert same
-        assert moved > 0
+        assert moved
 
 
 @pytest.mark.parametrize("policy", ALIGNING)

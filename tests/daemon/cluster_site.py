@@ -1,0 +1,74 @@
+"""The daemon with a fake API server: credentials, pods, and the NodeResourceTopology object."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from typing import Any
+
+import yaml
+from daemon_site import Served, Site, until
+from numaplace.cluster.fake import FakeApiServer
+from numaplace.cluster.node_resource_topology import OBJECTS
+from numaplace.state.placed_pods import SETTLED_SECONDS
+
+NODE = "worker-1"
+
+
+def env_of(site: Site, api: FakeApiServer) -> dict[str, str]:
+    file = site.root / "kubeconfig"
+    cluster = {"name": "k", "cluster": {"server": api.url}}
+    context = {"name": "c", "context": {"cluster": "k", "user": "u"}}
+    document = {
+        "clusters": [cluster],
+        "contexts": [context],
+        "users": [{"name": "u", "user": {"token": "t"}}],
+    }
+    file.write_text(yaml.safe_dump({"current-context": "c", **document}))
+    return {"KUBECONFIG": str(file), "NODE_NAME": NODE}
+
+
+def created(api: FakeApiServer, name: str, limits: Mapping[str, Any], phase: str = "Pending") -> None:
+    """Have a pod of one container; what it does not request is what limits it, as an API server fills in."""
+    amounts = {str(one): str(amount) for one, amount in limits.items()}
+    resources = {"limits": amounts, "requests": amounts}
+    containers = [{"name": "main", "image": "x", "resources": resources}]
+    metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}"}
+    spec = {"nodeName": NODE, "containers": containers}
+    api.put({"metadata": metadata, "spec": spec, "status": {"phase": phase}})
+
+
+@asynccontextmanager
+async def connected(site: Site, api: FakeApiServer, **changes: Any) -> AsyncIterator[Served]:
+    site.poll_seconds = 0.1
+    async with site.serving(env=env_of(site, api), **changes) as served:
+        await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
+        yield served
+
+
+async def known(served: Served, name: str) -> None:
+    await until(lambda: served.knows(name))
+
+
+async def settled(served: Served) -> None:
+    """Let Lists show the pods unchanged for so long that they count as placed."""
+    await served.listed(2)
+    served.clock.skip(SETTLED_SECONDS)
+
+
+PATH = f"{OBJECTS}/{NODE}"
+
+
+def attributes(api: FakeApiServer) -> Mapping[str, str]:
+    found = api.objects.by_path.get(PATH, {})
+    return {one["name"]: one["value"] for one in found.get("attributes", ())}
+
+
+def free(api: FakeApiServer, resource: str) -> list[int]:
+    """Return what each zone has left."""
+    return [
+        int(one["available"])
+        for zone in api.objects.by_path.get(PATH, {}).get("zones", ())
+        for one in zone["resources"]
+        if one["name"] == resource
+    ]
