@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from numaplace.cli.pinned import nri_document, nri_section
-from numaplace.doctor.nri_page import NriFact, read_nri
+from numaplace.api.codec import decode
+from numaplace.api.nri import NriStatus
+from numaplace.cli.inspect_output import nri_section
 
 PAGE = """{"mode": "exclusive", "connected": true, "runtime": "containerd v2", "new": 1, "containers": [
  {"namespace": "default", "pod": "a", "container": "c", "cpus": "0-3,8", "numaNodes": [0]},
@@ -13,7 +14,7 @@ PAGE = """{"mode": "exclusive", "connected": true, "runtime": "containerd v2", "
 
 
 def test_the_tables():
-    lines = [line.split("  ") for line in nri_section(read_nri(PAGE)).splitlines()]
+    lines = [line.split("  ") for line in nri_section(decode(PAGE, NriStatus)).splitlines()]
     assert [[cell.strip() for cell in line if cell.strip()] for line in lines] == [
         ["PINNED POD", "CONTAINER", "CPUS", "USE", "NUMA NODES", "MEMORY FROM"],
         ["default/a", "c", "0-3,8", "shared", "0", "any"],
@@ -25,14 +26,6 @@ def test_the_tables():
     ]
 
 
-def test_the_document():
-    assert nri_document(None) is None
-    found = nri_document(read_nri(PAGE))
-    assert (found["mode"], found["connected"]) == ("exclusive", True)
-    assert found["containers"][1]["memoryNodes"] == [1]
-    assert found["numaNodes"][1] == {"id": 1, "shared": "5-7", "exclusive": "4"}
-
-
 def test_without_containers_and_without_a_runtime():
-    assert nri_section(NriFact("follow", connected=True)) == "No container is pinned (nri.mode follow)."
-    assert nri_section(NriFact("follow", reason="no socket")) == "Containers are not pinned: no socket."
+    assert nri_section(NriStatus("follow", connected=True)) == "No container is pinned (nri.mode follow)."
+    assert nri_section(NriStatus("follow", reason="no socket")) == "Containers are not pinned: no socket."

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from numaplace.cli.relayed import relay_document, relay_section
-from numaplace.doctor.relay_page import read_relay
+from numaplace.api.codec import decode
+from numaplace.api.relay import RelayStatus
+from numaplace.cli.inspect_output import relay_document, relay_section
 
 PAGE = """{"directory": "/d", "listening": true, "resources": [
  {"resource": "nvidia.com/gpu", "endpoint": "nvidia-gpu.sock", "state": "serving", "devices": 8},
@@ -12,7 +13,7 @@ PAGE = """{"directory": "/d", "listening": true, "resources": [
 
 
 def test_the_table_names_the_plugin():
-    page = read_relay(PAGE)
+    page = decode(PAGE, RelayStatus)
     lines = [line.split("  ") for line in relay_section(page).splitlines()]
     shown = [[cell.strip() for cell in line if cell.strip()] for line in lines]
     assert shown == [
@@ -24,8 +25,7 @@ def test_the_table_names_the_plugin():
 
 
 def test_the_document_has_it_too():
-    assert relay_document(None) is None
-    first, second, third = relay_document(read_relay(PAGE))
+    first, second, third = relay_document(decode(PAGE, RelayStatus))
     assert first == {
         "resource": "nvidia.com/gpu",
         "plugin": "the NVIDIA device plugin",

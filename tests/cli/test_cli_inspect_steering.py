@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import json
 import socket
@@ -15,10 +16,11 @@ from typing import Any
 
 import pytest
 from cli_runner import Runner
+from numaplace.api.client import DaemonClient
 from numaplace.cli.console import Console
-from numaplace.cli.inspection import steering_of
+from numaplace.cli.inspection import daemon_client
 from numaplace.config.schema import Config, HttpConfig
-from numaplace.doctor.pages import get_page
+from numaplace.errors import PeerError
 
 GPU = "nvidia.com/gpu"
 KUBELET = {
@@ -92,7 +94,7 @@ def test_withheld_devices_count_on_their_own_numa_nodes(run: Runner, sysfs: Path
     argv = ("inspect", "--socket", f"fake:{replies}", "--sysfs", str(sysfs))
     with daemon_with(PAGE) as url:
         shown = json.loads(run(*argv, "--daemon", url, "-o", "json").out)
-    assert shown["steering"] == PAGE
+    assert shown["steering"]["withheld"] == PAGE["withheld"]
     (gpu,) = shown["resources"]
     assert [(one["allocatable"], one["free"]) for one in gpu["numaNodes"]] == [(3, 2), (1, 1)]
     alone = json.loads(Runner()(*argv, "-o", "json").out)
@@ -162,16 +164,20 @@ def test_why_nothing_is_withheld(
 
 
 def test_the_daemon_on_this_machine_is_asked_unless_another_socket_is_named() -> None:
-    with daemon_with(PAGE) as url:
-        config = Config(http=HttpConfig(address=url.removeprefix("http://")))
-        found = steering_of(None, config, elsewhere=False)
-        assert found is not None
-        assert found.document == PAGE
-        assert steering_of(None, config, elsewhere=True) is None
-        assert steering_of("none", config, elsewhere=False) is None
-        assert steering_of(url, config, elsewhere=True) == found
-        assert steering_of(None, Config(http=HttpConfig(address="")), elsewhere=False) is None
-    assert steering_of(None, config, elsewhere=False) is None, "no daemon there"
+    config = Config(http=HttpConfig(address=":9000"))
+    assert daemon_client(None, config, elsewhere=False).url == "http://127.0.0.1:9000"
+    assert daemon_client(None, config, elsewhere=True) is None
+    assert daemon_client("none", config, elsewhere=False) is None
+    assert daemon_client("http://[::1]:1/proxy/", config, elsewhere=True).url == "http://[::1]:1/proxy"
+    assert daemon_client(None, Config(http=HttpConfig(address="")), elsewhere=False) is None
+
+
+@pytest.mark.parametrize(
+    "url", ["localhost:9477", "http://localhost:x", "http://[", "http://höst", "ftp://x"]
+)
+def test_an_invalid_daemon_url(run: Runner, sysfs: Path, replies: Path, url: str) -> None:
+    result = run("inspect", "--socket", f"fake:{replies}", "--sysfs", str(sysfs), "--daemon", url)
+    assert (result.code, f'invalid URL "{url}"' in result.err) == (2, True)
 
 
 @pytest.mark.parametrize("page", ["ok", {"other": 1}])
@@ -194,8 +200,9 @@ def test_a_page_that_comes_byte_by_byte_has_an_end() -> None:
                     time.sleep(0.02)
 
         threading.Thread(target=drip, daemon=True).start()
-        url = f"http://127.0.0.1:{server.getsockname()[1]}/steering"
-        assert get_page(url, 0.3) == (0, "no whole answer within 0 s")
+        client = DaemonClient(f"http://127.0.0.1:{server.getsockname()[1]}", timeout_seconds=0.3)
+        with pytest.raises(PeerError, match="in time"):
+            asyncio.run(client.get("/steering"))
 
 
 def test_texts_of_others_do_not_control_the_terminal() -> None:

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 from cli_runner import Runner
+from numaplace.api.codec import decode
+from numaplace.api.topology import PciTopology
+from numaplace.cli.inspect_output import pairs_section
 from numaplace.cli.matrix import as_document, as_text, matrix_of
-from numaplace.cli.paired import pairs_document, pairs_section
 from numaplace.devices.fake import FakeHost
-from numaplace.doctor.topology_page import read_topology_page
 from numaplace.model.topology import NumaTopology
 
 PAGE = (Path(__file__).parents[2] / "docs/cli.md").read_text()
@@ -102,7 +103,7 @@ def test_a_folder_that_is_no_sysfs(run: Runner, tmp_path: Path) -> None:
 def test_a_daemon_that_was_named_has_to_answer(run: Runner) -> None:
     result = run("topology", "--daemon", "http://127.0.0.1:1")
     assert result.code == 2
-    assert "no numaplace daemon with a page /topology answers there" in result.err
+    assert "--daemon http://127.0.0.1:1" in result.err
 
 
 DAEMON = """{"devices": [
@@ -114,24 +115,16 @@ DAEMON = """{"devices": [
 
 
 def test_what_a_daemon_knows() -> None:
-    page = read_topology_page(DAEMON)
+    page = decode(DAEMON, PciTopology)
     assert page is not None
     matrix = matrix_of(page.devices, NumaTopology((0, 1), {1: frozenset({4, 5})}))
     rows = [line.split() for line in as_text(matrix).splitlines()]
     assert rows[1] == ["GPU0", "X", "PIX", "1", "4-5"]
     assert ["NIC0", "intel.com/vf", "v1", "v2", "v9", "and", "1", "more"] in rows
     assert as_document(matrix)["devices"][1]["ids"] == ["v10", "v9", "v1", "v2"]
-    assert pairs_document(page) == [
-        {
-            "namespace": "ns",
-            "pod": "p",
-            "container": "main",
-            "pairs": [{"ids": ["GPU-b", "v1"], "level": "PIX"}],
-        }
-    ]
     assert pairs_section(page).splitlines()[1].split() == ["ns/p", "main", "GPU-b", "v1", "PIX"]
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"devices": [{"ids": 1}]}'])
 def test_a_page_that_is_none(text: str) -> None:
-    assert read_topology_page(text) is None
+    assert decode(text, PciTopology) is None

@@ -24,7 +24,7 @@ NEVER = (
     "difflib",
     "google.protobuf.json_format",
     "numaplace.cli.demo",
-    "numaplace.cli.report",
+    "numaplace.cli.inspect_output",
     "numaplace.doctor",
     "numaplace.kubelet.emulator",
     "numaplace.kubelet.podresources.fake",

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 
+from numaplace.api.codec import decode, encode
+from numaplace.api.steering import Steering
 from numaplace.config.schema import SteeringMode
 from numaplace.daemon.steering.kubelet_probe import KnownKubelet
-from numaplace.daemon.steering.page import SteeringView, hidden_nodes, steering_document
+from numaplace.daemon.steering.page import SteeringView, hidden_nodes, steering_response
 from numaplace.daemon.steering.status import SteeringStatus
-from numaplace.doctor.steering_page import WithheldFact, read_steering
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, Strategy
@@ -41,7 +42,7 @@ def test_what_the_kubelet_is_not_told() -> None:
 def test_a_decision_on_the_page() -> None:
     status = SteeringStatus(KNOWN, decided(), None, 2, "declared")
     view = SteeringView(SteeringMode.AUTO, status, {GPU: {DeviceId("g1"): (0,), DeviceId("g2"): (0,)}})
-    document = steering_document(view)
+    document = json.loads(encode(steering_response(view)))
     assert document["withheld"] == [
         {
             "resource": GPU,
@@ -57,36 +58,21 @@ def test_a_decision_on_the_page() -> None:
     assert document["breaker"] == {"open": False, "secondsLeft": None, "trips": 2}
 
 
-def test_it_is_read_as_it_was_written() -> None:
-    status = SteeringStatus(KNOWN, decided(), None, 2, "declared")
-    view = SteeringView(SteeringMode.AUTO, status, {GPU: {DeviceId("g1"): (0,)}})
-    document = steering_document(view)
-    fact = read_steering(json.dumps(document))
-    assert fact is not None
-    assert fact.document == document
-    assert fact.withheld == {GPU: WithheldFact((0,), {DeviceId("g1"): (0,)})}
-    assert (fact.policy, fact.scope, fact.source) == ("restricted", "container", KNOWN.source)
-    assert (fact.open_seconds, fact.trips, fact.requests_source) == (None, 2, "declared")
-    assert "without steering NUMA 0" in fact.requests[0]
-
-
 def test_nothing_withheld_has_a_code_and_a_sentence() -> None:
     unknown = KnownKubelet(problem="kubelet.configFile is not set")
     decision = SteeringDecision(refusals=(Refusal(Reason.POLICY_UNKNOWN, what="it is not known"),))
     status = SteeringStatus(unknown, decision, 12.34, 1, "none")
-    fact = read_steering(json.dumps(steering_document(SteeringView(SteeringMode.AUTO, status))))
-    assert fact is not None
-    assert fact.refusals == (("policy-unknown", "it is not known"),)
-    assert (fact.policy, fact.problem, fact.open_seconds) == ("", "kubelet.configFile is not set", 12.3)
+    response = decode(encode(steering_response(SteeringView(SteeringMode.AUTO, status))), Steering)
+    assert response.reasons() == [("policy-unknown", "it is not known")]
+    assert (response.kubelet.policy, response.kubelet.problem) == (None, "kubelet.configFile is not set")
+    assert (response.breaker.open, response.breaker.seconds_left) == (True, 12.3)
 
 
 def test_steering_that_is_off() -> None:
-    fact = read_steering(json.dumps(steering_document(SteeringView(SteeringMode.OFF))))
-    assert fact is not None
-    assert (fact.mode, fact.withheld, fact.refusals) == ("off", {}, ())
+    assert steering_response(SteeringView(SteeringMode.OFF)) == Steering("off")
 
 
 def test_a_page_of_something_else() -> None:
     for text in ("", "ok", "[]", "{}", '{"mode": 3}', '{"mode": "auto", "withheld": [{}]}'):
-        assert read_steering(text) is None
-    assert read_steering('{"mode": "auto", "new": 1}') is not None
+        assert decode(text, Steering) is None
+    assert decode('{"mode": "auto", "new": 1}', Steering) is not None

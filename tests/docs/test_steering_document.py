@@ -8,11 +8,12 @@ from pathlib import Path
 
 import yaml
 from doc_commands import blocks
+from msgspec import to_builtins
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.schema import SteeringMode
 from numaplace.daemon.steering.kubelet_probe import KnownKubelet
-from numaplace.daemon.steering.page import SteeringView, steering_document
+from numaplace.daemon.steering.page import SteeringView, steering_response
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.doctor.checks.steering import LASTING
 from numaplace.steering.decision import Reason, SteeringDecision
@@ -65,5 +66,5 @@ def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
 
 def test_every_key_of_the_page_is_explained() -> None:
     status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared")
-    written = steering_document(SteeringView(SteeringMode.AUTO, status))
+    written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status)))
     assert {key.removesuffix("[]") for key in first_cells("The page `/steering`")} == written.keys()

@@ -13,11 +13,11 @@ import pytest
 from doctor_site import Patient
 from hypothesis import given
 from hypothesis import strategies as st
+from numaplace.api.steering import Kubelet, Steering
 from numaplace.doctor.checks.kubelet_config import kubelet_config
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Level
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.kubelet.config.distributions import DISTRIBUTIONS, Distribution
 from numaplace.kubelet.config.read import KubeletSettings, look_at_kubelet, settings_of
 
@@ -335,7 +335,7 @@ async def test_a_configuration_that_only_the_daemon_knows(running: Patient, poli
     """In the daemon's pod no file may be seen, while the daemon has it from configz."""
     running.kubelet_file().unlink()
     facts = await running.facts()
-    page = SteeringFact("auto", policy=policy, scope="pod", source="configz")
+    page = Steering("auto", Kubelet(policy=policy, scope="pod", source="configz"))
     (found,) = kubelet_config(replace(facts, daemon=DaemonFact("http://x", 200, steering=page)))
     assert found.level is Level.OK
     assert word in found.summary

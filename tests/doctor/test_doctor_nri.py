@@ -8,16 +8,17 @@ from typing import Any
 
 import pytest
 from doctor_site import Patient, Report
+from numaplace.api.codec import decode
+from numaplace.api.nri import NriContainer, NriStatus
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, PathKind, Sample
 from numaplace.doctor.findings import Level
-from numaplace.doctor.nri_page import NriFact, PinnedFact, read_nri
 from numaplace.model.podresources import Allocatable
 
 FOLLOW = {"nri": {"mode": "follow", "socket": "/nowhere/nri.sock"}}
 
 
-async def examined(patient: Patient, page: NriFact | None, *, others: int = 0, **facts: Any) -> Report:
+async def examined(patient: Patient, page: NriStatus | None, *, others: int = 0, **facts: Any) -> Report:
     found = await patient.facts(**FOLLOW)
     samples = (Sample("numaplace_nri_containers_total", {"result": "others"}, others),)
     daemon = DaemonFact("http://127.0.0.1:9477", 200, "ready", samples, nri=page)
@@ -29,12 +30,12 @@ async def test_without_the_mode_nothing_is_asked(running: Patient) -> None:
 
 
 async def test_a_runtime_without_nri(running: Patient) -> None:
-    found = (await examined(running, NriFact("follow"))).problem("nri", "/nowhere/nri.sock does not exist")
+    found = (await examined(running, NriStatus("follow"))).problem("nri", "/nowhere/nri.sock does not exist")
     assert "disable = false" in found.advice
 
 
 async def test_a_runtime_that_refuses_us(running: Patient) -> None:
-    page = NriFact("follow", reason="the runtime has closed the connection")
+    page = NriStatus("follow", reason="the runtime has closed the connection")
     report = await examined(running, page, nri_socket=PathKind.SOCKET)
     assert "has closed" in report.problem("nri", "is not connected").detail
     report = await examined(running, None, nri_socket=PathKind.SOCKET)
@@ -43,7 +44,9 @@ async def test_a_runtime_that_refuses_us(running: Patient) -> None:
 
 
 async def test_a_runtime_that_is_connected(running: Patient) -> None:
-    page = NriFact("follow", connected=True, runtime="containerd v2", containers=(PinnedFact("d", "p", "c"),))
+    page = NriStatus(
+        "follow", connected=True, runtime="containerd v2", containers=(NriContainer("d", "p", "c"),)
+    )
     (await examined(running, page)).one("nri", Level.OK, "containerd v2 is connected: 1 containers")
     report = await examined(running, page, others=3)
     assert "another NRI plugin" in report.warning("nri", "3 times").advice
@@ -52,12 +55,14 @@ async def test_a_runtime_that_is_connected(running: Patient) -> None:
 async def test_a_kubelet_that_pins_by_itself(running: Patient) -> None:
     facts = await running.facts(**FOLLOW)
     seen = replace(facts.pod_resources, capacity=Allocatable(cpus=frozenset({1})))
-    report = await examined(running, NriFact("follow", connected=True), pod_resources=seen)
+    report = await examined(running, NriStatus("follow", connected=True), pod_resources=seen)
     assert "cpuManagerPolicy: none" in report.warning("nri", "the kubelet's CPU manager").advice
 
 
 async def test_exclusive_cpus_beside_a_kubelet_with_a_policy(running: Patient) -> None:
-    page = NriFact("exclusive", connected=True, reason="the kubelet's Topology Manager policy is restricted")
+    page = NriStatus(
+        "exclusive", connected=True, reason="the kubelet's Topology Manager policy is restricted"
+    )
     assert "restricted" in (await examined(running, page)).warning("nri", "the kubelet's work").detail
 
 
@@ -76,4 +81,4 @@ async def test_the_socket_is_looked_at_and_not_connected_to(running: Patient) ->
 
 @pytest.mark.parametrize("text", ["", "[]", '{"containers": 1}'])
 def test_a_page_that_is_none(text: str) -> None:
-    assert read_nri(text) is None
+    assert decode(text, NriStatus) is None

@@ -15,17 +15,16 @@ import pytest
 from daemon.daemon_site import http_anywhere
 from doctor_site import GPU_ONLY, VF_ONLY, Patient
 from emulator.smallplugin import SmallPlugin, device
+from numaplace.api.codec import decode
+from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.doctor.checks.cluster import CALLS, CONNECTED
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, LimitsFact, Sample
 from numaplace.doctor.findings import Level
-from numaplace.doctor.node_resource_topology_page import read_published
-from numaplace.doctor.pages import samples
 from numaplace.kubelet.emulator import Faults
-from numaplace.metrics.labels import FallbackReason
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.names import ResourceName, Strategy
-from prometheus_client.parser import text_string_to_metric_families
+from numaplace.metrics.parse import parse_samples
+from numaplace.model.names import ResourceName
 
 VF, NVIDIA = "intel.com/vf", "nvidia.com/gpu"
 OWN_NAME = Path("/proc/self/comm").read_text().strip()
@@ -258,7 +257,7 @@ async def test_what_schedulers_are_told(
     running: Patient, page: str | None, level: Level, summary: str
 ) -> None:
     facts = await running.facts(cluster={"nodeResourceTopology": True})
-    published = None if page is None else read_published(page)
+    published = None if page is None else decode(page, PublisherStatus)
     daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *watched(1)), published=published)
     (_, found) = [one for one in examine(replace(facts, daemon=daemon)) if one.check == "cluster"]
     assert (found.level, summary in found.summary) == (level, True)
@@ -268,18 +267,21 @@ def test_the_daemon_has_the_metrics_that_are_read() -> None:
     assert {CONNECTED, CALLS} <= set(Metrics(version="1", clock=lambda: 0.0).names())
 
 
-def test_metrics_are_read_as_prometheus_reads_them() -> None:
-    metrics = Metrics(version='1 "quoted" \\ {odd}', clock=lambda: 0.0)
-    metrics.fell_back(
-        ResourceName(VF), strategy=Strategy.NONE, reason=FallbackReason.STALE, duration_seconds=0.25
-    )
-    text = metrics.render()[0].decode()
-    wanted = {
-        (one.name, frozenset(one.labels), one.value)
-        for family in text_string_to_metric_families(text)
-        for one in family.samples
-    }
-    assert {(one.name, frozenset(one.labels), one.value) for one in samples(text)} == wanted
+@pytest.mark.parametrize(
+    "line",
+    [
+        "numaplace_a",
+        'numaplace_a{b="c 1',
+        "numaplace_a{b} 1",
+        "numaplace_a x y z",
+        "numaplace_a 1 " + "9" * 400,
+    ],
+)
+def test_a_malformed_metric_line_loses_only_itself(line: str) -> None:
+    version = '1 "quoted" \\ {odd}'
+    text = Metrics(version=version, clock=lambda: 0.0).render()[0].decode()
+    found = DaemonFact("http://x", samples=tuple(parse_samples(f"{line}\n{text}")))
+    assert [sample.labels for sample in found.values("numaplace_build_info")] == [{"version": version}]
 
 
 async def test_no_inotify_instance_left(running: Patient) -> None:

@@ -7,17 +7,18 @@ from dataclasses import replace
 import pytest
 from doctor_site import Patient, Report
 from emulator.smallplugin import SmallPlugin, device
+from numaplace.api.codec import decode
+from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Level
-from numaplace.doctor.relay_page import ParkedFact, RelayedFact, RelayFact, read_relay
 from numaplace.model.names import ResourceName
 
 DIRECTORY = "/var/lib/numaplace/device-plugins"
 RELAYED = [{"name": "nvidia.com/gpu", "relay": {}}]
 
 
-async def examined(patient: Patient, page: RelayFact | None) -> Report:
+async def examined(patient: Patient, page: RelayStatus | None) -> Report:
     facts = await patient.facts(resources=RELAYED)
     return Report(
         examine(replace(facts, daemon=DaemonFact("http://127.0.0.1:9477", 200, "ready", relay=page)))
@@ -33,14 +34,14 @@ async def examined(patient: Patient, page: RelayFact | None) -> Report:
     ],
 )
 async def test_who_supplies_a_resource(running: Patient, state: str, level: Level, words: str) -> None:
-    one = RelayedFact("nvidia.com/gpu", "nvidia-gpu.sock", state, 12.0, 8, 7, "it ended")
-    report = await examined(running, RelayFact(DIRECTORY, listening=True, resources=(one,)))
+    one = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", state, 12.0, 8, 7, reason="it ended")
+    report = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(one,)))
     assert "nvidia-gpu.sock, for 12 s" in report.one("relay", level, words).detail
 
 
 async def test_what_to_change_where_none_has_registered(running: Patient) -> None:
-    waiting = RelayedFact("nvidia.com/gpu", state="waiting")
-    page = RelayFact(DIRECTORY, listening=True, resources=(waiting,))
+    waiting = VendorPlugin("nvidia.com/gpu", state="waiting")
+    page = RelayStatus(DIRECTORY, listening=True, resources=(waiting,))
     assert (
         DIRECTORY
         in (await examined(running, page)).warning("relay", "no device plugin has registered").advice
@@ -59,8 +60,10 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
 
 
 async def test_registrations_that_are_not_used(running: Patient) -> None:
-    parked = tuple(ParkedFact(f"example.com/r{number}", "x.sock", "not wanted") for number in range(12))
-    report = await examined(running, RelayFact(DIRECTORY, listening=True, parked=parked))
+    parked = tuple(
+        IgnoredRegistration(f"example.com/r{number}", "x.sock", "not wanted") for number in range(12)
+    )
+    report = await examined(running, RelayStatus(DIRECTORY, listening=True, parked=parked))
     assert report.warning("relay", "example.com/r0").detail == "not wanted"
     report.warning("relay", "2 more registrations")
 
@@ -68,10 +71,10 @@ async def test_registrations_that_are_not_used(running: Patient) -> None:
 async def test_a_daemon_without_a_relay_and_one_that_does_not_listen(running: Patient) -> None:
     report = await examined(running, None)
     report.warning("relay", "another configuration")
-    report = await examined(running, RelayFact(DIRECTORY))
+    report = await examined(running, RelayStatus(DIRECTORY))
     report.problem("relay", "cannot register with numaplace")
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{", '{"resources": 1}'])
 def test_a_page_that_is_none(text: str) -> None:
-    assert read_relay(text) is None
+    assert decode(text, RelayStatus) is None

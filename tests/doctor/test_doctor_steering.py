@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 from doctor_site import GPU_ONLY, Patient, Report
+from numaplace.api.codec import decode
+from numaplace.api.steering import Breaker, Kubelet, NotWithheld, Steering, Withheld
 from numaplace.doctor.checks.declared_requests import too_large
 from numaplace.doctor.checks.steering import judged, reported
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.steering_page import SteeringFact, WithheldFact, read_steering
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, DeviceBlock, MemoryBlock
 
@@ -116,26 +117,32 @@ async def test_a_kubelet_that_only_the_daemon_knows(running: Patient) -> None:
     alone = judged(unseen)
     assert alone is not None
     assert alone.level is Level.UNKNOWN
-    told = replace(
-        unseen, daemon=DaemonFact("http://x", 200, steering=SteeringFact("auto", policy="restricted"))
-    )
+    told = replace(unseen, daemon=DaemonFact("http://x", 200, steering=response()))
     assert judged(told) is None
 
 
-def one(**page: Any) -> Finding:
-    (finding,) = reported(SteeringFact(**{"mode": "auto", "policy": "restricted", **page}))
+def response(mode="auto", policy="restricted", version=None, refusals=(), **fields: Any) -> Steering:
+    reasons = tuple(NotWithheld(code, text=text) for code, text in refusals)
+    return Steering(mode, Kubelet(policy=policy, version=version), refusals=reasons, **fields)
+
+
+def one(**fields: Any) -> Finding:
+    (finding,) = reported(response(**fields))
     return finding
 
 
 def test_what_is_withheld_is_told() -> None:
-    finding = one(withheld={GPU: WithheldFact((0, 1, 3))}, requests_source="seen", trips=2)
+    finding = one(withheld=(Withheld(GPU, (0, 1, 3)),), requests_source="seen", breaker=Breaker(trips=2))
     assert finding.level is Level.OK
     assert "nvidia.com/gpu on NUMA 0-1,3" in finding.summary
     assert finding.detail == "requests: seen; the circuit breaker has opened 2 times"
 
 
 def test_an_open_circuit_breaker_is_a_warning() -> None:
-    finding = one(open_seconds=41.5, trips=1, refusals=(("held-off-after-a-refusal", "refused: ns/p"),))
+    finding = one(
+        breaker=Breaker(open=True, seconds_left=41.5, trips=1),
+        refusals=(("held-off-after-a-refusal", "refused: ns/p"),),
+    )
     assert finding.level is Level.WARNING
     assert finding.summary.endswith("42 s more: refused: ns/p")
     assert "once" in finding.detail
@@ -180,7 +187,7 @@ async def test_what_cannot_be_predicted_is_told_once(running: Patient) -> None:
     """Doctor and the daemon come to the same conclusion."""
     running.kubelet_file(topologyManagerPolicy="restricted", featureGates={"PodLevelResourceManagers": True})
     facts = await steered(running)
-    page = SteeringFact("auto", policy="restricted", refusals=(("policy-unknown", "because"),))
+    page = response(refusals=(("policy-unknown", "because"),))
     told = replace(facts, daemon=DaemonFact("http://x", 200, steering=page))
     (warning,) = (one for one in examine(told, CHECK) if one.level is Level.WARNING)
     assert "PodLevelResourceManagers" in warning.summary
@@ -193,7 +200,7 @@ async def test_a_file_that_the_running_kubelet_has_not_read(running: Patient) ->
     finding = judged(changed)
     assert finding is not None
     assert (finding.level, "restart the kubelet" in finding.advice) == (Level.WARNING, True)
-    told = replace(changed, daemon=DaemonFact("http://x", 200, steering=SteeringFact("auto")))
+    told = replace(changed, daemon=DaemonFact("http://x", 200, steering=Steering("auto")))
     assert judged(told) is None
 
 
@@ -233,9 +240,9 @@ def test_one_reason_for_several_resources_is_told_once() -> None:
         {"reason": "several-sizes", "resources": ["c"], "text": "several sizes, x and z"},
         {"reason": "nothing-to-gain", "resources": [], "text": "nothing"},
     ]
-    fact = read_steering(json.dumps({"mode": "auto", "refusals": reasons}))
+    fact = decode(json.dumps({"mode": "auto", "refusals": reasons}), Steering)
     assert fact is not None
-    assert [text for _, text in fact.refusals] == [
+    assert [text for _, text in fact.reasons()] == [
         "a, b: several sizes, x and y",
         "c: several sizes, x and z",
         "nothing",
@@ -256,9 +263,7 @@ async def test_withheld_devices_are_not_called_broken(running: Patient) -> None:
 
 async def test_a_kubelet_that_was_not_tested(running: Patient) -> None:
     running.kubelet_file(topologyManagerPolicy="restricted")
-    page = SteeringFact(
-        "auto", policy="restricted", version="v1.99.0", refusals=(("kubelet-not-tested", "x"),)
-    )
+    page = response(version="v1.99.0", refusals=(("kubelet-not-tested", "x"),))
 
     async def told(**steering: Any) -> list[Finding]:
         facts = replace(

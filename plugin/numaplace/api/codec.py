@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import TypeVar
+from typing import ClassVar, TypeVar
 
 import msgspec
 
@@ -12,6 +12,12 @@ _T = TypeVar("_T")
 
 class Record(msgspec.Struct, frozen=True, rename="camel"):
     """An immutable JSON object with camelCase keys."""
+
+
+class Endpoint(Record, frozen=True):
+    """The response to a GET request for ``PATH``."""
+
+    PATH: ClassVar[str]
 
 
 def encode(response: object) -> bytes:

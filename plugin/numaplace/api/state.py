@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
 from itertools import cycle, islice
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import msgspec
 
-from numaplace.api.codec import Record
+from numaplace.api.codec import Endpoint, Record
 from numaplace.devices.host import parse_cpulist
 from numaplace.engine.options import PolicyName
 from numaplace.managers.cpu.bits import cpu_list
@@ -118,11 +118,13 @@ class Pod(Record, frozen=True):
     memory: tuple[Memory, ...] = ()
 
 
-class State(Record, frozen=True):
+class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
     ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
     """
+
+    PATH: ClassVar[str] = "/state"
 
     version: str
     numa_nodes: tuple[NumaNode, ...]

@@ -6,8 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from numaplace.cli.outcome import percent
-from numaplace.cli.report import NOTHING, amount
-from numaplace.cli.table import BOLD, YELLOW, paint, render_table
+from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, paint, render_table
 from numaplace.managers.pod import Container
 from numaplace.model.names import CPU
 from numaplace.model.ranges import ranges

@@ -9,8 +9,7 @@ from typing import Any
 
 from numaplace.cli import convert
 from numaplace.cli.console import Console, add_output_option
-from numaplace.cli.report import NOTHING
-from numaplace.cli.table import render_table
+from numaplace.cli.table import NOTHING, render_table
 from numaplace.config.checks import SOURCES
 from numaplace.config.dump import as_document
 from numaplace.config.load import load_config

@@ -13,7 +13,7 @@ from numaplace.config.load import Loaded, load_config
 from numaplace.daemon.resources.sources import source_of
 from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.findings import is_ok
-from numaplace.doctor.look import Reach, look
+from numaplace.doctor.look import ProbeOptions, look
 from numaplace.kubelet.config.read import USUAL_FILE
 
 
@@ -64,10 +64,10 @@ def main(argv: Sequence[str], console: Console) -> int:
     return 0 if is_ok(findings) else 1
 
 
-def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> Reach:
+def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> ProbeOptions:
     """Return what to examine under a configuration; ``InputError`` if selectors are wrong."""
     config = loaded.config
-    return Reach(
+    return ProbeOptions(
         config=config,
         sources={one.name: source_of(one, config.host) for one in config.resources if one.relay is None},
         config_warnings=loaded.warnings,

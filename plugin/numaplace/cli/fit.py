@@ -9,9 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from numaplace.cli.console import Console, command_parser
-from numaplace.cli.fleet import FleetNode, add_fleet_options, look_at_fleet
-from numaplace.cli.report import NOTHING, amount
-from numaplace.cli.table import GREEN, paint, render_table
+from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
+from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
 from numaplace.errors import InputError
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import CPU, Amounts, PodKey, ResourceName, is_extended_resource, is_memory
@@ -62,7 +61,7 @@ def parser() -> ArgumentParser:
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     request = parse_request(arguments.request)
-    nodes = look_at_fleet(arguments, console)
+    nodes = read_fleet(arguments, console)
     answers = sorted((_answer(node, request) for node in nodes), key=lambda one: one.order)
     if arguments.output != "table":
         document = {"request": dict(request), "nodes": [_document(one) for one in answers]}

@@ -10,19 +10,18 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import urlsplit
 
+from numaplace.api.client import TIMEOUT_SECONDS, DaemonClient
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.cli.console import Console, add_config_option, add_output_option
-from numaplace.cluster.credentials import NODE_NAME_ENV, Server
+from numaplace.cluster.credentials import NODE_NAME_ENV
 from numaplace.config.load import load_config
-from numaplace.doctor.daemons import fetch_states
-from numaplace.doctor.pages import url_of
 from numaplace.errors import NO_PEER_ANSWERS, InputError, PeerError
 from numaplace.state.view import NodeView
 
-NOT_ALLOWED = "403"
+FORBIDDEN = "403"
+MAX_CONCURRENT_REQUESTS = 256
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,52 +42,66 @@ def add_fleet_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--daemons",
         metavar="FILE",
-        help="the nodes to look at, one on each line: its name, a blank, and the URL of its daemon's pages, "
-        "or the output of numaplace state; - is the standard input (default: the daemon on this machine)",
+        help="the nodes to read, one per line: the name, a space, and the daemon's URL or the output of "
+        "numaplace state; - is standard input (default: the daemon on this machine)",
     )
     add_output_option(parser)
 
 
-def look_at_fleet(arguments: Namespace, console: Console) -> tuple[FleetNode, ...]:
-    """Return the nodes by name. ``InputError`` for a wrong list, ``PeerError`` if no daemon answers."""
+def read_fleet(arguments: Namespace, console: Console) -> tuple[FleetNode, ...]:
+    """Return the nodes by name. ``InputError`` for an invalid list, ``PeerError`` if no daemon responds."""
     if arguments.daemons is None:
-        return (_this_node(arguments, console),)
+        name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)
+        body = asyncio.run(_fetch_states({name: client}))[name]
+        if isinstance(body, PeerError):
+            raise PeerError(f"the daemon does not answer at {client.url}: {body}", code=body.code)
+        return (_node(name, body),)
     lines = dict(_lines(_text_of(arguments.daemons), where=f"--daemons {arguments.daemons}"))
-    urls = {name: _server(text) for name, text in lines.items() if text.startswith("http://")}
-    pages = asyncio.run(fetch_states(urls))
-    if len(urls) > 1 and sum(isinstance(page, PeerError) for page in pages.values()) >= len(urls) - 1:
-        # ``kubectl numaplace`` takes another way then, by the exit code.
-        raise PeerError(f"no other daemon can be read: {_first_problem(pages)}", code=NO_PEER_ANSWERS)
-    return tuple(_node(name, pages.get(name, text)) for name, text in sorted(lines.items()))
+    # Only the host and the port of a URL count.
+    clients = {
+        name: DaemonClient("/".join(text.split("/")[:3]))
+        for name, text in lines.items()
+        if text.startswith("http://")
+    }
+    bodies = asyncio.run(_fetch_states(clients))
+    failures = [f"{name}: {body}" for name, body in bodies.items() if isinstance(body, PeerError)]
+    if len(clients) > 1 and len(failures) >= len(clients) - 1:
+        # This exit code makes ``kubectl numaplace`` fall back to reading each daemon in its own pod.
+        raise PeerError(f"no other daemon can be read: {failures[0]}", code=NO_PEER_ANSWERS)
+    return tuple(_node(name, bodies.get(name, text)) for name, text in sorted(lines.items()))
 
 
-def _first_problem(pages: Mapping[str, bytes | PeerError]) -> str:
-    return next(f"{name}: {page}" for name, page in pages.items() if isinstance(page, PeerError))
-
-
-def own_url(arguments: Namespace, console: Console) -> str:
-    """Return where the pages of the daemon on this machine are, by its configuration file (``--config``)."""
+def local_daemon(
+    arguments: Namespace, console: Console, *, timeout_seconds: float = TIMEOUT_SECONDS
+) -> DaemonClient:
+    """Return the client for the daemon on this machine, found by its configuration (``--config``)."""
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
     if config.http.listen is None:
-        raise InputError("http.address is off: the daemon has no pages to read")
-    return url_of(config.http.listen)
+        raise InputError("http.address is off: the daemon has no endpoints to read")
+    return DaemonClient.local(config.http.listen, timeout_seconds=timeout_seconds)
 
 
-def _this_node(arguments: Namespace, console: Console) -> FleetNode:
-    name, url = console.env.get(NODE_NAME_ENV) or platform.node(), own_url(arguments, console)
-    page = asyncio.run(fetch_states({name: _server(url)}))[name]
-    if isinstance(page, PeerError):
-        raise PeerError(f"the daemon does not answer at {url}: {page}", code=page.code)
-    return _node(name, page)
+async def _fetch_states(clients: Mapping[str, DaemonClient]) -> Mapping[str, bytes | PeerError]:
+    slots = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
+
+    async def fetch(client: DaemonClient) -> bytes | PeerError:
+        async with slots:
+            try:
+                return await client.get(State.PATH)
+            except PeerError as error:
+                return error
+
+    return dict(zip(clients, await asyncio.gather(*map(fetch, clients.values())), strict=True))
 
 
-def _node(name: str, page: str | bytes | PeerError) -> FleetNode:
-    if isinstance(page, PeerError):
-        refused = "its daemon does not know this one as another daemon" if page.code == NOT_ALLOWED else ""
-        return FleetNode(name, problem=refused or f"its daemon does not answer: {page}")
-    if isinstance(page, str) and page.startswith("!"):
-        return FleetNode(name, problem=page[1:].strip())
-    state = decode(page, State)
+def _node(name: str, body: str | bytes | PeerError) -> FleetNode:
+    if isinstance(body, PeerError):
+        if body.code == FORBIDDEN:
+            return FleetNode(name, problem="403 Forbidden: this pod is not a recognised peer")
+        return FleetNode(name, problem=f"its daemon does not answer: {body}")
+    if isinstance(body, str) and body.startswith("!"):
+        return FleetNode(name, problem=body[1:].strip())
+    state = decode(body, State)
     with suppress(ValueError, InputError):
         if state is not None:
             return FleetNode(name, state, state.view())
@@ -111,18 +124,10 @@ def _lines(text: str, *, where: str) -> Iterator[tuple[str, str]]:
         name, _, rest = line.strip().partition(" ")
         if not rest.strip().startswith(("http://", "{", "!")):
             raise InputError(
-                f"{where}: line {number}: allowed is a node's name, a blank, and an address such as "
-                "http://10.1.2.3:9477, a page /state, or ! and why there is none"
+                f"{where}: line {number}: expected a node name, a space, and then a URL such as "
+                "http://10.1.2.3:9477, the output of numaplace state, or ! and an error message"
             )
         yield name, rest.strip()
-
-
-def _server(url: str) -> Server:
-    try:
-        found = urlsplit(url)
-        return Server(found.hostname or "", found.port or 80)
-    except ValueError as error:
-        raise InputError(f"{url}: {error}") from error
 
 
 def problems_text(nodes: Iterable[FleetNode]) -> str:

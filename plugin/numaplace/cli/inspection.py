@@ -9,28 +9,24 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from numaplace.api.client import DaemonClient
+from numaplace.api.nri import NriStatus
+from numaplace.api.relay import RelayStatus
 from numaplace.api.state import State
+from numaplace.api.steering import Steering
+from numaplace.api.topology import PciTopology
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser, result_text
-from numaplace.cli.report import as_document, as_tables
+from numaplace.cli.inspect_output import DaemonDetails, as_document, as_tables
 from numaplace.cli.steering import own_nodes, placed_allocatable, placed_pods
 from numaplace.config.load import load_config
 from numaplace.config.schema import Config
 from numaplace.devices.host import read_topology
-from numaplace.doctor.pages import (
-    look_at_nri,
-    look_at_relay,
-    look_at_state,
-    look_at_steering,
-    look_at_topology,
-    url_of,
-)
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.podresources.client import connect
+from numaplace.model.podresources import Allocatable, PodUse
 from numaplace.state.view import NodeView
 
 TIMEOUT_SECONDS = 10.0
-DAEMON_SECONDS = 3.0
 WATCH_SECONDS = 2.0
 WATCH_RANGE = (0.1, 3600)
 _SCHEMES = ("unix:", "fake:")
@@ -51,15 +47,14 @@ def parser() -> ArgumentParser:
         nargs="?",
         type=_interval,
         const=WATCH_SECONDS,
-        help="look again all the time, after so many seconds (default: %(const)g), and show what is there "
-        "whenever it has changed; Ctrl-C ends it",
+        help="refresh every SECONDS (default: %(const)g) and print changes, until Ctrl-C",
     )
     add_output_option(made)
     return made
 
 
 def add_node_options(made: ArgumentParser | _ArgumentGroup) -> None:
-    """Add what says where the kubelet, ``/sys`` and the daemon are."""
+    """Add the options that locate the kubelet, ``/sys`` and the daemon."""
     default = Config()
     add_config_option(made)
     made.add_argument(
@@ -77,8 +72,8 @@ def add_node_options(made: ArgumentParser | _ArgumentGroup) -> None:
     made.add_argument(
         "--daemon",
         metavar="URL",
-        help="the daemon's pages, for what steering withholds, or none (default: http.address on this "
-        "machine; none with --socket)",
+        help="the daemon's URL, for withheld topology and pinned CPUs, or none (default: http.address on "
+        "this machine; none with --socket)",
     )
 
 
@@ -89,76 +84,87 @@ def _interval(text: str) -> float:
     except ValueError:
         seconds = 0.0
     if not low <= seconds <= high:
-        raise ArgumentTypeError(
-            f'"{text}" is not allowed: allowed is a number of seconds from {low} to {high}'
-        )
+        raise ArgumentTypeError(f'invalid interval "{text}": must be between {low} and {high} seconds')
     return seconds
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    """Print the node's state; return the exit code. ``InputError`` when the configuration is refused."""
+    """Print the node's state; return the exit code. ``InputError`` for an invalid configuration."""
     arguments = parser().parse_args(argv)
-    text = _look(arguments, console)
+    text = asyncio.run(_render(arguments, console))
     console.say(text)
     while arguments.watch is not None:
         console.flush()
         time.sleep(arguments.watch)
-        before, text = text, _look_again(arguments, console, before=text)
+        before, text = text, _refresh(arguments, console, before=text)
         if text != before:
             console.clear()
             console.say(text)
     return 0
 
 
-def _look_again(arguments: Namespace, console: Console, *, before: str) -> str:
-    """Return what is there now; while the kubelet is away, say so and return what was there."""
+def _refresh(arguments: Namespace, console: Console, *, before: str) -> str:
+    """Render the state again. While the kubelet is unavailable, warn and keep the previous output."""
     try:
-        return _look(arguments, console)
+        return asyncio.run(_render(arguments, console))
     except PeerError as error:
         console.warn(f"numaplace: {error}")
         return before
 
 
-def _look(arguments: Namespace, console: Console) -> str:
-    """Return the node's state as text, in the form that was asked for."""
+async def _render(arguments: Namespace, console: Console) -> str:
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
-    address = address_of(arguments.socket or str(config.kubelet.pod_resources_socket))
-    elsewhere = arguments.socket is not None
-    steering = steering_of(arguments.daemon, config, elsewhere=elsewhere)
-    url = daemon_url(arguments.daemon, config, elsewhere=elsewhere) if steering is not None else None
-    relay = None if url is None else look_at_relay(url, timeout_seconds=DAEMON_SECONDS)
-    nri = None if url is None else look_at_nri(url, timeout_seconds=DAEMON_SECONDS)
-    topology = None if url is None else look_at_topology(url, timeout_seconds=DAEMON_SECONDS)
+    view, client, steering = await read_node(arguments, config)
+    details = DaemonDetails()
+    if client is not None:
+        details = DaemonDetails(
+            steering,
+            await client.read(RelayStatus),
+            await client.read(NriStatus),
+            await client.read(PciTopology),
+        )
+    if arguments.output != "table":
+        return result_text(as_document(view.snapshot, details), arguments.output)
+    return as_tables(view.snapshot, details, colour=console.colour)
+
+
+async def read_node(
+    arguments: Namespace, config: Config
+) -> tuple[NodeView, DaemonClient | None, Steering | None]:
+    """Build the view from the kubelet, which has the device ids. ``arguments`` are the node options.
+
+    A daemon that responds adds withheld device topology and the CPUs and memory assigned through NRI. Its
+    client and its ``/steering`` response are returned as well.
+    """
+    address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
     sysfs = arguments.sysfs or config.host.sysfs
     if not (sysfs / "devices/system").is_dir():
         raise InputError(f"--sysfs {sysfs}: is not a mounted sysfs: it has no devices/system")
-    state = None if url is None or nri is None else look_at_state(url, timeout_seconds=DAEMON_SECONDS)
-    snapshot = asyncio.run(read_view(address, sysfs=sysfs, steering=steering, state=state)).snapshot
-    if arguments.output != "table":
-        return result_text(as_document(snapshot, steering, relay, nri, topology), arguments.output)
-    return as_tables(snapshot, steering, relay, nri, topology, colour=console.colour)
+    client = daemon_client(arguments.daemon, config, elsewhere=arguments.socket is not None)
+    steering = await client.read(Steering) if client else None
+    if steering is None:
+        if client is not None and arguments.daemon is not None:
+            raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /steering")
+        client = None
+    allocatable, pods = await _read_kubelet(address)
+    nodes = own_nodes(steering)
+    view = NodeView.of(read_topology(sysfs), placed_allocatable(allocatable, nodes), placed_pods(pods, nodes))
+    if client is not None and not view.manages_compute and (state := await client.read(State)):
+        with suppress(ValueError, InputError):
+            if (daemon_view := state.view()) is not None and daemon_view.manages_compute:
+                view = view.with_nri(daemon_view)
+    return view, client, steering
 
 
-def steering_of(given: str | None, config: Config, *, elsewhere: bool) -> SteeringFact | None:
-    """Return the daemon's page ``/steering``; ``InputError`` if the daemon that was named has none."""
-    if given is not None and given != "none":
-        found = look_at_steering(given.rstrip("/"), timeout_seconds=DAEMON_SECONDS)
-        if found is None:
-            raise InputError(f"--daemon {given}: no numaplace daemon with a page /steering answers there")
-        return found
-    url = daemon_url(given, config, elsewhere=elsewhere)
-    return None if url is None else look_at_steering(url, timeout_seconds=DAEMON_SECONDS)
-
-
-def daemon_url(given: str | None, config: Config, *, elsewhere: bool) -> str | None:
-    """Return where the daemon's pages are to be looked for; ``None``: nowhere."""
-    if given is not None:
-        return None if given == "none" else given.rstrip("/")
+def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> DaemonClient | None:
+    """Return the client for ``--daemon``. By default it is the local daemon, unless ``elsewhere``."""
+    if option is not None:
+        return None if option == "none" else DaemonClient(option)
     listen = config.http.listen
-    return None if elsewhere or listen is None else url_of(listen)
+    return None if elsewhere or listen is None else DaemonClient.local(listen)
 
 
-def address_of(text: str) -> str:
+def _socket_address(text: str) -> str:
     """Return the PodResources address of ``--socket``; ``InputError`` when there is no such socket."""
     address = text if text.startswith(_SCHEMES) else f"unix:{text}"
     path = Path(address.partition(":")[2])
@@ -174,13 +180,7 @@ def address_of(text: str) -> str:
     return address
 
 
-async def read_view(
-    address: str, *, sysfs: Path, steering: SteeringFact | None, state: State | None
-) -> NodeView:
-    """Build the view from the kubelet, which has the device ids. ``PeerError`` if it does not respond.
-
-    The daemon, if there is one, adds withheld device topology and the CPUs and memory assigned through NRI.
-    """
+async def _read_kubelet(address: str) -> tuple[Allocatable, tuple[PodUse, ...]]:
     client = connect(address, observe=lambda _method, _code: None)
     try:
         allocatable = await client.allocatable(timeout_seconds=TIMEOUT_SECONDS)
@@ -190,10 +190,4 @@ async def read_view(
         raise PeerError(f"{error} ({error.code}): {advice}", code=error.code) from error
     finally:
         await client.close()
-    nodes = own_nodes(steering)
-    view = NodeView.of(read_topology(sysfs), placed_allocatable(allocatable, nodes), placed_pods(pods, nodes))
-    if state is not None and not view.manages_compute:
-        with suppress(ValueError, InputError):
-            if (daemon := state.view()) is not None and daemon.manages_compute:
-                return view.with_nri(daemon)
-    return view
+    return allocatable, pods

@@ -11,16 +11,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from numaplace import __version__
-from numaplace.api.state import State
+from numaplace.api.steering import Steering
 from numaplace.cli.console import Console
-from numaplace.cli.inspection import (
-    DAEMON_SECONDS,
-    TIMEOUT_SECONDS,
-    address_of,
-    daemon_url,
-    read_view,
-    steering_of,
-)
+from numaplace.cli.inspection import TIMEOUT_SECONDS, read_node
 from numaplace.cluster.client import ApiClient
 from numaplace.cluster.configz import fetch_configz
 from numaplace.cluster.credentials import NODE_NAME_ENV, find_credentials
@@ -32,8 +25,6 @@ from numaplace.devices.functions_by_id import find_places
 from numaplace.devices.memory import read_memory
 from numaplace.devices.roots import HostRoots
 from numaplace.doctor.look import look_at_configuration
-from numaplace.doctor.pages import look_at_state
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.podsapi.client import PodsApi
 from numaplace.managers.pod import Pod
@@ -45,16 +36,7 @@ def write_scenario(arguments: Namespace, console: Console) -> int:
     """Print the scenario; ``InputError`` or ``PeerError`` if the kubelet cannot be asked."""
     file = console.config_file(arguments.config)
     config = load_config(file, env=console.env, flags={}).config
-    elsewhere = arguments.socket is not None
-    address = address_of(arguments.socket or str(config.kubelet.pod_resources_socket))
-    steering = steering_of(arguments.daemon, config, elsewhere=elsewhere)
-    url = None if steering is None else daemon_url(arguments.daemon, config, elsewhere=elsewhere)
-    state = None if url is None else look_at_state(url, timeout_seconds=DAEMON_SECONDS)
-    node = asyncio.run(
-        _Reader(config, console.env, arguments, elsewhere=elsewhere).read(
-            address, steering, state, known=file is not None
-        )
-    )
+    node = asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None))
     scenario = scenario_of(node)
     if arguments.output != "table":
         for notes in scenario.notes.values():
@@ -69,24 +51,19 @@ def write_scenario(arguments: Namespace, console: Console) -> int:
 
 
 class _Reader:
-    """Reads a node once. ``elsewhere``: the kubelet's socket is not this machine's: no other source is."""
+    """Reads a node once. With ``--socket`` the kubelet may be remote, so local sources are not used."""
 
-    def __init__(
-        self, config: Config, env: Mapping[str, str], arguments: Namespace, *, elsewhere: bool
-    ) -> None:
+    def __init__(self, config: Config, env: Mapping[str, str], arguments: Namespace) -> None:
         self._config = config
         self._env = env
-        self._elsewhere = elsewhere
+        self._arguments = arguments
+        self._elsewhere = arguments.socket is not None
         self._sysfs = arguments.sysfs or config.host.sysfs
         self._kubelet_file = arguments.kubelet_config
 
-    async def read(
-        self, address: str, steering: SteeringFact | None, state: State | None, *, known: bool
-    ) -> LiveNode:
+    async def read(self, *, known: bool) -> LiveNode:
         config, sysfs = self._config, self._sysfs
-        if not (sysfs / "devices/system").is_dir():
-            raise InputError(f"--sysfs {sysfs}: is not a mounted sysfs: it has no devices/system")
-        view = await read_view(address, sysfs=sysfs, steering=steering, state=state)
+        view, _, steering = await read_node(self._arguments, config)
         kubelet, specs = self._kubelet(steering), await self._pods_api()
         if not kubelet.document or kubelet.problem or not specs:
             configz, more = await self._server(kubelet, specs)
@@ -102,11 +79,11 @@ class _Reader:
             config=config if known else None,
         )
 
-    def _kubelet(self, steering: SteeringFact | None) -> KubeletFacts:
+    def _kubelet(self, steering: Steering | None) -> KubeletFacts:
         known = KubeletFacts(
             problem="it is another node's",
-            policy="" if steering is None else steering.policy,
-            scope="" if steering is None else steering.scope,
+            policy=(steering and steering.kubelet.policy) or "",
+            scope=(steering and steering.kubelet.scope) or "",
         )
         if self._elsewhere and self._kubelet_file is None:
             return known

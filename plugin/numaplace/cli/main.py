@@ -45,7 +45,7 @@ COMMANDS = {
     "inspect": Command("numaplace.cli.inspection", "show what is allocated on which NUMA node, live"),
     "nodes": Command("numaplace.cli.nodes", "show nodes at a glance: what is free, and what is off"),
     "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or what is in its way"),
-    "report": Command("numaplace.cli.misaligned", "show containers on more NUMA nodes than they need"),
+    "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
     "state": Command("numaplace.cli.state", "print what the daemon knows of its node, as one line of JSON"),
     "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
     "doctor": Command("numaplace.cli.doctor", "check this node: what is wrong, and what to do"),

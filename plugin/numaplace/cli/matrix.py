@@ -7,9 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from numaplace.cli.report import NOTHING
-from numaplace.cli.table import GREEN, paint, render_table
-from numaplace.doctor.topology_page import PlacedFact
+from numaplace.api.topology import PciDevices
+from numaplace.cli.table import GREEN, NOTHING, paint, render_table
 from numaplace.model.device import natural_key
 from numaplace.model.pci import GPUDIRECT, DeviceKind, Level, level_between, nodes_of_site
 from numaplace.model.ranges import ranges
@@ -28,7 +27,7 @@ _LEGEND = (
 class Matrix:
     """The devices by their short names, such as ``GPU0``, in the order of the PCI bus."""
 
-    devices: Mapping[str, PlacedFact]
+    devices: Mapping[str, PciDevices]
     topology: NumaTopology
 
     def levels(self, name: str) -> Mapping[str, Level]:
@@ -43,17 +42,17 @@ class Matrix:
         return sorted(cpu for node in nodes for cpu in self.topology.cpus.get(node, ()))
 
 
-def matrix_of(devices: Iterable[PlacedFact], topology: NumaTopology) -> Matrix:
+def matrix_of(devices: Iterable[PciDevices], topology: NumaTopology) -> Matrix:
     """Name the devices: GPUs first, then NICs, each in the order of the PCI bus."""
     kinds = list(_PREFIXES)
 
-    def order(one: PlacedFact) -> tuple[object, ...]:
-        return kinds.index(DeviceKind(one.kind)), natural_key(one.place[0]), natural_key(one.ids[0])
+    def order(one: PciDevices) -> tuple[object, ...]:
+        return kinds.index(one.kind), natural_key(one.place[0]), natural_key(one.ids[0])
 
     numbers: Counter[str] = Counter()
     named = {}
     for one in sorted(devices, key=order):
-        prefix = _PREFIXES[DeviceKind(one.kind)]
+        prefix = _PREFIXES[one.kind]
         named[f"{prefix}{numbers[prefix]}"] = one
         numbers[prefix] += 1
     return Matrix(named, topology)

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from numaplace.cli.console import Console, command_parser
-from numaplace.cli.fleet import FleetNode, add_fleet_options, look_at_fleet, problems_text
-from numaplace.cli.report import NOTHING, amount, unit_of
-from numaplace.cli.table import YELLOW, paint, render_table
+from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, unit_of
 
 
 def parser() -> ArgumentParser:
@@ -26,7 +25,7 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
-    nodes = look_at_fleet(arguments, console)
+    nodes = read_fleet(arguments, console)
     if arguments.output != "table":
         console.say_result({"nodes": [_document(node) for node in nodes]}, arguments.output)
     else:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from numaplace.cli.report import NOTHING, amount, sizes
-from numaplace.cli.table import YELLOW, paint, render_table
+from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, sizes
 from numaplace.engine.compare import Rule
 from numaplace.engine.score import utilization_score
 from numaplace.model.mask import nodes_of, union_of

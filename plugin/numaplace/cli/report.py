@@ -1,243 +1,116 @@
-"""What ``numaplace inspect`` shows: a snapshot as a JSON document and as tables. Pure."""
+"""``numaplace report``: running containers on more NUMA nodes than they need, and what would change that."""
 
 from __future__ import annotations
 
-import textwrap
-from collections.abc import Iterable, Iterator
+import time
+from argparse import ArgumentParser
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
-from numaplace.cli.paired import pairs_document, pairs_section
-from numaplace.cli.pinned import nri_document, nri_section
-from numaplace.cli.relayed import relay_document, relay_section
-from numaplace.cli.steering import steering_section
-from numaplace.cli.table import YELLOW, human_bytes, paint, render_table
-from numaplace.doctor.nri_page import NriFact
-from numaplace.doctor.relay_page import RelayFact
-from numaplace.doctor.steering_page import SteeringFact
-from numaplace.doctor.topology_page import TopologyFact
+from numaplace.cli.console import Console, command_parser
+from numaplace.cli.fit import held_by, pods_document, pods_text
+from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.table import NOTHING, render_table
+from numaplace.doctor.text import counted
 from numaplace.model.mask import nodes_of
-from numaplace.model.names import CPU, MEMORY, DeviceId, ResourceName, is_memory
-from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.model.names import Amounts, PodKey
 from numaplace.model.ranges import ranges
-from numaplace.state.snapshot import Snapshot
-from numaplace.state.usage import NO_USAGE, Usage
-
-NOTHING = "-"
-NOWHERE = "none"
-_DEVICES_WIDTH = 90
+from numaplace.prediction.room import Room, find_room
+from numaplace.state.misaligned import Misaligned, amounts_with_topology, misaligned_containers
 
 
-def unit_of(resource: ResourceName) -> str:
-    """Return ``cpus``, ``bytes`` or ``devices``."""
-    if resource == CPU:
-        return "cpus"
-    return "bytes" if is_memory(resource) else "devices"
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A container; ``room`` is where it would be aligned if its pod started anew."""
+
+    node: str
+    found: Misaligned
+    amounts: Amounts
+    created_seconds: int
+    room: Room
+    held: Mapping[PodKey, Amounts]
 
 
-def amount(resource: ResourceName, number: int) -> str:
-    return human_bytes(number) if unit_of(resource) == "bytes" else str(number)
-
-
-def sizes(blocks: Iterable[MemoryBlock]) -> str:
-    """Return the blocks' sizes, each with its type unless it is plain memory."""
-    return (
-        ", ".join(
-            human_bytes(block.size_bytes) + (f" {block.type}" if block.type != MEMORY else "")
-            for block in blocks
-            if block.size_bytes
-        )
-        or NOTHING
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "report",
+        "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
+        "they need, how old their pods are, and which pods would have to leave before such a\n"
+        "container could be aligned. A kubelet never moves what runs: the pod has to start anew.",
+        epilog="example: numaplace report",
     )
+    add_fleet_options(made)
+    return made
 
 
-def as_document(
-    snapshot: Snapshot,
-    steering: SteeringFact | None = None,
-    relay: RelayFact | None = None,
-    nri: NriFact | None = None,
-    topology: TopologyFact | None = None,
-) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys and order are described in ``docs/cli.md``."""
-    machine = snapshot.topology
-    return {
-        "numaNodes": [{"id": node, "cpus": sorted(machine.cpus.get(node, ()))} for node in machine.nodes],
-        "resources": [_resource(snapshot, resource) for resource in snapshot.resources],
-        "pods": [_pod(snapshot, pod) for pod in sorted(snapshot.pods, key=lambda pod: pod.key)],
-        "steering": None if steering is None else steering.document,
-        "pairs": pairs_document(topology),
-        "relay": relay_document(relay),
-        "nri": nri_document(nri),
-    }
-
-
-def _resource(snapshot: Snapshot, resource: ResourceName) -> dict[str, Any]:
-    return {
-        "name": resource,
-        "unit": unit_of(resource),
-        "largestSingleNodeFit": snapshot.largest_single_node_fit(resource),
-        "withoutNumaNode": without_numa_node(snapshot, resource),
-        "numaNodes": [
-            {
-                "id": node,
-                "allocatable": usage.allocatable,
-                "allocated": usage.allocated,
-                "free": usage.free,
-                "score": usage.score,
-            }
-            for node, usage in snapshot.per_node(resource).items()
-        ],
-    }
-
-
-def without_numa_node(snapshot: Snapshot, resource: ResourceName) -> dict[str, int]:
-    usage = snapshot.off_nodes(resource)
-    return {"allocatable": usage.allocatable, "allocated": usage.allocated, "free": usage.free}
-
-
-def _pod(snapshot: Snapshot, pod: PodUse) -> dict[str, Any]:
-    return {
-        "namespace": pod.namespace,
-        "name": pod.name,
-        "cpus": sorted(pod.cpus),
-        "memory": _memory(pod.memory),
-        "containers": [_container(snapshot, container) for container in pod.containers],
-    }
-
-
-def _container(snapshot: Snapshot, container: ContainerUse) -> dict[str, Any]:
-    return {
-        "name": container.name,
-        "numaNodes": list(nodes_of(snapshot.container_mask(container))),
-        "devices": [
-            {"resource": block.resource, "ids": list(block.ids), "numaNodes": list(block.nodes)}
-            for block in _device_blocks(container)
-        ],
-        "cpus": sorted(container.cpus),
-        "memory": _memory(container.memory),
-        "claims": sorted(container.claims),
-    }
-
-
-def _memory(blocks: Iterable[MemoryBlock]) -> list[dict[str, Any]]:
-    return [
-        {"type": block.type, "sizeBytes": block.size_bytes, "numaNodes": list(block.nodes)}
-        for block in sorted(blocks, key=lambda block: (block.type, block.nodes, block.size_bytes))
-    ]
-
-
-def as_tables(
-    snapshot: Snapshot,
-    steering: SteeringFact | None = None,
-    relay: RelayFact | None = None,
-    nri: NriFact | None = None,
-    topology: TopologyFact | None = None,
-    *,
-    colour: bool = False,
-) -> str:
-    holders = list(_holders(snapshot, colour=colour))
-    idle = sum(not pod.holds_resources for pod in snapshot.pods)
-    parts = [_resource_table(snapshot, colour=colour)]
-    if holders:
-        headings = ("POD", "CONTAINER", "NUMA NODES", "CPUS", "MEMORY", "DEVICES")
-        parts.append(render_table(headings, holders, colour=colour))
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    nodes = read_fleet(arguments, console)
+    cases = [case for node in nodes for case in _cases(node)]
+    if arguments.output != "table":
+        problems = [{"node": node.name, "problem": node.problem} for node in nodes if node.problem]
+        document = {"containers": [_document(one) for one in cases], "problems": problems}
+        console.say_result(document, arguments.output)
     else:
-        parts.append("No pod holds devices, exclusive CPUs or NUMA memory.")
-    if snapshot.reserved_in_use:
-        parts.append(reserved_text(snapshot.reserved_in_use))
-    if holders and idle:
-        parts.append(f"{idle} more {'pod holds' if idle == 1 else 'pods hold'} none of these.")
-    if topology is not None and topology.containers:
-        parts.append(pairs_section(topology, colour=colour))
-    if relay is not None and relay.resources:
-        parts.append(relay_section(relay, colour=colour))
-    if nri is not None:
-        parts.append(nri_section(nri, colour=colour))
-    if steering is not None:
-        parts.append(steering_section(steering, colour=colour))
-    return "\n\n".join(parts)
+        text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
+        asked = sum(1 for node in nodes if node.state is not None)
+        said = (
+            f"{counted(len(cases), 'container')} on more NUMA nodes than needed, on {counted(asked, 'node')}."
+        )
+        console.say("\n\n".join(filter(None, (text, said, problems_text(nodes)))))
+    return 0
 
 
-def reserved_text(cpus: Iterable[int]) -> str:
-    """Return what it means that containers hold reserved CPUs (kubernetes/kubernetes#140495)."""
-    return (
-        f"The kubelet gave away CPUs that are reserved for the system: {ranges(cpus)}. It will refuse its "
-        "own state at its next start: reserve whole cores."
-    )
+def _cases(node: FleetNode) -> Iterator[Case]:
+    if node.state is None or node.view is None:
+        return
+    snapshot = node.view.snapshot
+    created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
+    for one in misaligned_containers(snapshot):
+        amounts = amounts_with_topology(snapshot, one.container)
+        room = find_room(node.view, amounts, but={one.pod.key})
+        yield Case(node.name, one, amounts, created[one.pod.key], room, held_by(snapshot, room.leaving))
 
 
-def _resource_table(snapshot: Snapshot, *, colour: bool) -> str:
-    if not snapshot.resources:
-        return f"NUMA nodes {ranges(snapshot.topology.nodes)}; the kubelet reports no resources."
-    headings = ("RESOURCE", "NUMA NODE", "ALLOCATABLE", "ALLOCATED", "FREE", "SCORE", "LARGEST FIT")
-    rows: list[tuple[str, ...]] = []
-    for resource in snapshot.resources:
-        first: tuple[str, str] = (resource, _largest_fit(snapshot, resource))
-        for node, usage in _places(snapshot, resource):
-            amounts = [amount(resource, one) for one in (usage.allocatable, usage.allocated, usage.free)]
-            score = str(usage.score) if usage.score and node != NOWHERE else NOTHING
-            rows.append((first[0], node, *amounts, score, first[1]))
-            first = ("", "")
-    return render_table(headings, rows, right=headings[1:], colour=colour)
+def _document(case: Case) -> dict[str, Any]:
+    found, room = case.found, case.room
+    created = datetime.fromtimestamp(case.created_seconds, UTC).isoformat().replace("+00:00", "Z")
+    return {
+        "node": case.node,
+        "namespace": found.pod.namespace,
+        "pod": found.pod.name,
+        "container": found.container.name,
+        "numaNodes": list(nodes_of(found.mask)),
+        "neededNumaNodes": found.needed,
+        "podCreated": created if case.created_seconds else None,
+        "couldBeOn": list(nodes_of(room.mask)),
+        "leaving": pods_document(case.held),
+        "problem": room.problem,
+    }
 
 
-def _largest_fit(snapshot: Snapshot, resource: ResourceName) -> str:
-    placed = snapshot.usage(resource, snapshot.topology.mask) != NO_USAGE
-    return amount(resource, snapshot.largest_single_node_fit(resource)) if placed else NOTHING
+def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
+    rows = [
+        (
+            case.node,
+            "/".join(case.found.pod.key),
+            case.found.container.name,
+            ranges(nodes_of(case.found.mask)),
+            str(case.found.needed),
+            age_text(now_seconds - case.created_seconds) if case.created_seconds else NOTHING,
+            case.room.problem or pods_text(case.held, case.amounts) or "nothing: a restart would do",
+        )
+        for case in cases
+    ]
+    headings = ("NODE", "POD", "CONTAINER", "NUMA NODES", "NEEDS", "AGE", "IN THE WAY")
+    return render_table(headings, rows, right=("NEEDS", "AGE"), colour=colour)
 
 
-def _places(snapshot: Snapshot, resource: ResourceName) -> Iterator[tuple[str, Usage]]:
-    """Yield the NUMA nodes that have any of it, then what is on none; at least one of them."""
-    per_node = [(str(node), usage) for node, usage in snapshot.per_node(resource).items()]
-    found = [one for one in (*per_node, (NOWHERE, snapshot.off_nodes(resource))) if one[1] != NO_USAGE]
-    yield from found or [(NOTHING, NO_USAGE)]
-
-
-def _holders(snapshot: Snapshot, *, colour: bool) -> Iterator[tuple[str, ...]]:
-    for pod in sorted((pod for pod in snapshot.pods if pod.holds_resources), key=lambda pod: pod.key):
-        rows = [_container_row(snapshot, container, colour=colour) for container in pod.containers]
-        if _pod_level(pod):
-            rows.insert(
-                0, ("(whole pod)", NOTHING, ranges(pod.cpus) or NOTHING, _sorted_sizes(pod.memory), NOTHING)
-            )
-        for number, row in enumerate(rows):
-            yield (f"{pod.namespace}/{pod.name}" if number == 0 else "", *row)
-
-
-def _pod_level(pod: PodUse) -> bool:
-    """Return whether the pod holds more than its containers do (pod-level resources)."""
-    cpus = frozenset[int]().union(*(container.cpus for container in pod.containers))
-    memory = {block for container in pod.containers for block in container.memory}
-    return not pod.cpus <= cpus or not set(pod.memory) <= memory
-
-
-def _container_row(snapshot: Snapshot, container: ContainerUse, *, colour: bool) -> tuple[str, ...]:
-    nodes = nodes_of(snapshot.container_mask(container))
-    shown = paint(ranges(nodes), YELLOW, colour=colour and len(nodes) > 1)
-    devices = "\n".join(map(_devices, _device_blocks(container)))
-    return (
-        container.name,
-        shown or NOTHING,
-        ranges(container.cpus) or NOTHING,
-        _sorted_sizes(container.memory),
-        devices or NOTHING,
-    )
-
-
-def _device_blocks(container: ContainerUse) -> list[DeviceBlock]:
-    """Return one block for each resource and set of NUMA nodes: kubelets list each device by itself."""
-    ids: dict[tuple[ResourceName, tuple[int, ...]], list[DeviceId]] = {}
-    for block in container.devices:
-        ids.setdefault((block.resource, block.nodes), []).extend(block.ids)
-    blocks = (DeviceBlock(resource, tuple(sorted(one)), nodes) for (resource, nodes), one in ids.items())
-    return sorted(blocks, key=lambda block: (block.resource, block.ids))
-
-
-def _devices(block: DeviceBlock) -> str:
-    text = f"{block.resource}: {' '.join(block.ids)}"
-    return textwrap.fill(
-        text, _DEVICES_WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
-    )
-
-
-def _sorted_sizes(blocks: Iterable[MemoryBlock]) -> str:
-    return sizes(sorted(blocks, key=lambda block: (block.type, block.nodes)))
+def age_text(seconds: float) -> str:
+    """Return an age in its largest unit, as kubectl does: ``45s``, ``12m``, ``5h``, ``3d``."""
+    for size, unit in ((86400, "d"), (3600, "h"), (60, "m")):
+        if seconds >= size:
+            return f"{int(seconds // size)}{unit}"
+    return f"{max(0, int(seconds))}s"

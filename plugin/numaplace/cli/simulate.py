@@ -9,10 +9,10 @@ from pathlib import Path
 from numaplace.cli.comparison import comparison_document, comparison_tables
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.doctor import add_kubelet_option
+from numaplace.cli.inspect_output import reserved_text
 from numaplace.cli.inspection import add_node_options
 from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_table, summary
 from numaplace.cli.progress import Progress
-from numaplace.cli.report import reserved_text
 from numaplace.errors import InputError
 from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.records import Scenario

@@ -1,14 +1,15 @@
-"""``numaplace state``: the daemon's page ``/state`` on one line, for ``--daemons`` of other commands."""
+"""``numaplace state``: the daemon's ``/state`` on one line, for ``--daemons`` of other commands."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 from argparse import ArgumentParser
 from collections.abc import Sequence
 
+from numaplace.api.state import State
 from numaplace.cli.console import Console, add_config_option, command_parser
-from numaplace.cli.fleet import own_url
-from numaplace.doctor.pages import get_page
+from numaplace.cli.fleet import local_daemon
 from numaplace.errors import PeerError
 
 TIMEOUT_SECONDS = 5.0
@@ -27,9 +28,12 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
-    url = own_url(arguments, console)
-    status, text = get_page(f"{url}/state", TIMEOUT_SECONDS)
-    if status != 200:
-        raise PeerError(f"{url}/state: {status or 'no answer'}: {text.strip()}", code=str(status))
-    console.say(json.dumps(json.loads(text), separators=(",", ":")))
+    client = local_daemon(arguments, console, timeout_seconds=TIMEOUT_SECONDS)
+    try:
+        document = json.loads(asyncio.run(client.get(State.PATH)))
+    except PeerError as error:
+        raise PeerError(f"{client.url}{State.PATH}: {error}", code=error.code) from error
+    except ValueError as error:
+        raise PeerError(f"{client.url}{State.PATH}: the response is not JSON", code="DECODE") from error
+    console.say(json.dumps(document, separators=(",", ":")))
     return 0

@@ -1,16 +1,12 @@
-"""Steering in ``numaplace inspect``: devices without topology on their own NUMA nodes, and a section of text.
-
-The kubelet shows no topology for free devices whose topology is withheld. The daemon's page says where they
-are. Pure.
-"""
+"""Steering in ``numaplace inspect``: restores withheld device topology, and renders the STEERING section."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from numaplace.api.steering import Steering
 from numaplace.cli.table import BOLD, YELLOW, paint
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.doctor.text import counted
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, DeviceBlock, PodUse
@@ -20,9 +16,12 @@ Nodes = Mapping[DeviceId, tuple[int, ...]]
 OFF = "off"
 
 
-def own_nodes(steering: SteeringFact | None) -> Mapping[ResourceName, Nodes]:
+def own_nodes(steering: Steering | None) -> Mapping[ResourceName, Nodes]:
     """Return the NUMA nodes of the devices whose topology is withheld, by resource."""
-    return {} if steering is None else {name: one.devices for name, one in steering.withheld.items()}
+    return {
+        withheld.resource: {device.id: device.numa_nodes for device in withheld.devices}
+        for withheld in (steering.withheld if steering else ())
+    }
 
 
 def placed_allocatable(allocatable: Allocatable, nodes: Mapping[ResourceName, Nodes]) -> Allocatable:
@@ -59,33 +58,34 @@ def _parts(block: DeviceBlock, nodes: Nodes) -> Iterator[DeviceBlock]:
         yield DeviceBlock(block.resource, tuple(ids), of_group)
 
 
-def steering_section(steering: SteeringFact, *, colour: bool = False) -> str:
+def steering_section(steering: Steering, *, colour: bool = False) -> str:
     return "\n".join(
-        (f"{paint('STEERING', BOLD, colour=colour)}  {_what(steering)}", *_lines(steering, colour=colour))
+        (f"{paint('STEERING', BOLD, colour=colour)}  {_summary(steering)}", *_lines(steering, colour=colour))
     )
 
 
-def _what(steering: SteeringFact) -> str:
+def _summary(steering: Steering) -> str:
     if steering.mode == OFF:
         return "off (steering.mode)"
-    if not steering.policy:
+    kubelet = steering.kubelet
+    if not kubelet.policy:
         return f"mode {steering.mode}; the kubelet's configuration is not known"
     return (
-        f"mode {steering.mode}; Topology Manager policy {steering.policy}, scope {steering.scope} "
-        f"({steering.source})"
+        f"mode {steering.mode}; Topology Manager policy {kubelet.policy}, scope {kubelet.scope} "
+        f"({kubelet.source})"
     )
 
 
-def _lines(steering: SteeringFact, *, colour: bool) -> Iterator[str]:
-    if steering.open_seconds is not None:
-        text = f"circuit breaker open for {steering.open_seconds:.0f} s more: a pod was refused"
+def _lines(steering: Steering, *, colour: bool) -> Iterator[str]:
+    if steering.breaker.open:
+        text = f"circuit breaker open for {steering.breaker.seconds_left or 0:.0f} s more: a pod was refused"
         yield f"  {paint(text, YELLOW, colour=colour)}"
-    for resource, one in steering.withheld.items():
-        devices = counted(len(one.devices), "free device")
-        yield f"  {resource}: topology of {devices} withheld on NUMA {ranges(one.nodes)}"
+    for withheld in steering.withheld:
+        devices = counted(len(withheld.devices), "free device")
+        yield f"  {withheld.resource}: topology of {devices} withheld on NUMA {ranges(withheld.numa_nodes)}"
     if not steering.withheld and steering.mode != OFF:
         yield "  nothing withheld"
-    for _, text in steering.refusals:
+    for _, text in steering.reasons():
         yield f"  {text}"
-    for text in steering.requests:
-        yield f"  {steering.requests_source} {text}"
+    for request in steering.requests:
+        yield f"  {steering.requests_source} {request.text}"

@@ -6,7 +6,14 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from typing import TYPE_CHECKING
 
+from numaplace.model.names import CPU, MEMORY, ResourceName, is_memory
+
+if TYPE_CHECKING:
+    from numaplace.model.podresources import MemoryBlock
+
+NOTHING = "-"
 _RESET = "\x1b[0m"
 BOLD = "\x1b[1m"
 YELLOW = "\x1b[33m"
@@ -101,3 +108,26 @@ def human_bytes(size_bytes: int) -> str:
         size, unit = size / 1024, unit + 1
     number = f"{size:.0f}" if size == int(size) else f"{size:.1f}"
     return f"{number} {_UNITS[unit]}"
+
+
+def unit_of(resource: ResourceName) -> str:
+    """Return ``cpus``, ``bytes`` or ``devices``."""
+    if resource == CPU:
+        return "cpus"
+    return "bytes" if is_memory(resource) else "devices"
+
+
+def amount(resource: ResourceName, number: int) -> str:
+    return human_bytes(number) if unit_of(resource) == "bytes" else str(number)
+
+
+def sizes(blocks: Iterable[MemoryBlock]) -> str:
+    """Return the blocks' sizes, each with its type unless it is plain memory."""
+    return (
+        ", ".join(
+            human_bytes(block.size_bytes) + (f" {block.type}" if block.type != MEMORY else "")
+            for block in blocks
+            if block.size_bytes
+        )
+        or NOTHING
+    )

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from argparse import ArgumentParser
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from numaplace.api.topology import PciDevices, PciTopology
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser
-from numaplace.cli.inspection import DAEMON_SECONDS, daemon_url
+from numaplace.cli.inspection import daemon_client
 from numaplace.cli.matrix import Matrix, as_document, as_text, matrix_of
 from numaplace.config.load import load_config
 from numaplace.config.schema import HostConfig
@@ -16,8 +18,6 @@ from numaplace.devices.host import read_topology
 from numaplace.devices.pci import PciBus
 from numaplace.devices.places import PciPlaces
 from numaplace.devices.roots import HostRoots
-from numaplace.doctor.pages import look_at_topology
-from numaplace.doctor.topology_page import PlacedFact
 from numaplace.errors import InputError
 from numaplace.model.mask import mask_of
 from numaplace.model.pci import DeviceKind, site_of
@@ -43,7 +43,7 @@ def parser() -> ArgumentParser:
     made.add_argument(
         "--daemon",
         metavar="URL",
-        help="the daemon's pages, or none: look at the machine itself (default: http.address on this "
+        help="the daemon's URL, or none to scan this machine (default: http.address on this "
         "machine; none with --sysfs)",
     )
     add_output_option(made)
@@ -54,12 +54,12 @@ def main(argv: Sequence[str], console: Console) -> int:
     """Print the levels; return the exit code. ``InputError`` when there is nothing to read."""
     arguments = parser().parse_args(argv)
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
-    url = daemon_url(arguments.daemon, config, elsewhere=arguments.sysfs is not None)
-    page = None if url is None else look_at_topology(url, timeout_seconds=DAEMON_SECONDS)
-    if page is None and arguments.daemon not in (None, "none"):
-        raise InputError(f"--daemon {url}: no numaplace daemon with a page /topology answers there")
+    client = daemon_client(arguments.daemon, config, elsewhere=arguments.sysfs is not None)
+    response = asyncio.run(client.read(PciTopology)) if client else None
+    if response is None and arguments.daemon not in (None, "none"):
+        raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /topology")
     sysfs = arguments.sysfs or config.host.sysfs
-    devices = tuple(machine_devices(sysfs, config.host)) if page is None else page.devices
+    devices = tuple(machine_devices(sysfs, config.host)) if response is None else response.devices
     matrix: Matrix = matrix_of(devices, read_topology(sysfs))
     if arguments.output != "table":
         console.say_result(as_document(matrix), arguments.output)
@@ -68,7 +68,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     return 0
 
 
-def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PlacedFact]:
+def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PciDevices]:
     """Yield the machine's GPUs and network cards; VFs are where their PFs are."""
     bus, places = PciBus(sysfs), PciPlaces(HostRoots(sysfs=sysfs, topology_file=host.topology_file))
     if not bus.readable:
@@ -85,4 +85,4 @@ def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PlacedFact]:
             mask = mask_of((node,)) if node is not None and node >= 0 else 0
             names = (name for kind in ("net", "infiniband") for name in names_in(f"{function.path}/{kind}"))
             ids = (function.address, *names)
-            yield PlacedFact("", place.kind, ids, site_of(place.path, mask))
+            yield PciDevices("", place.kind, ids, site_of(place.path, mask))

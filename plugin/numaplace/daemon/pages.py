@@ -1,4 +1,4 @@
-"""What the HTTP pages of a node show: read on the event loop, written in threads."""
+"""A node's HTTP endpoints. State is read on the event loop; responses are rendered in threads."""
 
 from __future__ import annotations
 
@@ -9,15 +9,20 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace import __version__
+from numaplace.api.node_resource_topology import PublisherStatus
+from numaplace.api.nri import NriStatus
+from numaplace.api.relay import RelayStatus
 from numaplace.api.state import InactiveFeature, State, numa_nodes_of
+from numaplace.api.steering import Steering
+from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.places.page import containers_by_level, topology_document
+from numaplace.daemon.places.page import containers_by_level, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.runtime.http import HttpServer, Pages
 from numaplace.daemon.runtime.listener import listen_on
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.steering.page import SteeringView, steering_document
+from numaplace.daemon.steering.page import SteeringView, steering_response
 from numaplace.devices.memory import read_memory
 from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
@@ -43,12 +48,12 @@ NOTHING_OFF = frozenset(
         Reason.KUBELET_STARTED,
     }
 )
-"""Why steering need not do anything, or will do it in a moment."""
+"""Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
 
 
 @dataclass(slots=True)
 class NodePages:
-    """The pages of one node. ``steering`` is what ``/steering`` shows; ``serving``: it is not stopping."""
+    """The endpoints of one node. ``serving`` is false while the node starts or stops."""
 
     node_state: NodeStateHolder
     poller: Poller
@@ -72,7 +77,7 @@ class NodePages:
     async def served(
         self, listen: tuple[str, int] | None, *, former: NodePages | None = None
     ) -> AsyncIterator[int | None]:
-        """Serve while the context is open; on the socket of the ``former`` pages if they have the address."""
+        """Serve while the context is open. Reuses the socket of ``former`` if the address is the same."""
         if listen is None:
             yield None
             return
@@ -82,7 +87,7 @@ class NodePages:
             self._ready,
             self._failed,
             self._documents,
-            for_peers=("/state",),
+            for_peers=(State.PATH,),
             is_peer=self.is_peer,
         )
         shared = former._server if former is not None and former._listen == listen else None  # noqa: SLF001
@@ -94,26 +99,27 @@ class NodePages:
             await self.close()
 
     async def close(self) -> None:
-        """Answer no more."""
+        """Stop serving. Idempotent."""
         if self._server is not None:
             await self._server.close()
 
     @property
     def _documents(self) -> Mapping[str, Callable[[], Callable[[], object]]]:
-        pages: dict[str, Callable[[], Callable[[], object]]] = {
-            "/steering": lambda: partial(steering_document, self.steering()),
-            "/topology": lambda: partial(topology_document, self.node_state.now, self.config().closeness),
-            "/state": self._state,
+        """For each JSON endpoint, a function that reads on the event loop and returns the thread's work."""
+        endpoints: dict[str, Callable[[], Callable[[], object]]] = {
+            Steering.PATH: lambda: partial(steering_response, self.steering()),
+            PciTopology.PATH: lambda: partial(pci_topology, self.node_state.now, self.config().closeness),
+            State.PATH: self._state,
         }
         if (relay := self.relay) is not None:
-            from numaplace.daemon.relay.page import relay_document
+            from numaplace.daemon.relay.page import relay_status
 
-            pages["/relay"] = lambda: relay_document(relay, now_seconds=self.clock())
+            endpoints[RelayStatus.PATH] = lambda: _ready_made(relay_status(relay, now_seconds=self.clock()))
         if (nri := self.nri) is not None:
-            pages["/nri"] = nri.document
+            endpoints[NriStatus.PATH] = lambda: _ready_made(nri.status())
         if (publisher := self.publisher) is not None:
-            pages["/node-resource-topology"] = publisher.document
-        return pages
+            endpoints[PublisherStatus.PATH] = lambda: _ready_made(publisher.status())
+        return endpoints
 
     def _state(self) -> Callable[[], State]:
         config, view, specs = self.config(), self.view(), self.specs()
@@ -124,7 +130,7 @@ class NodePages:
                 resource.name: (config.strategy if resource.strategy is None else resource.strategy).value
                 for resource in sorted(config.resources, key=lambda resource: resource.name)
             },
-            off=tuple(self._off()),
+            off=tuple(self._inactive_features()),
         )
 
         def render() -> State:
@@ -141,7 +147,7 @@ class NodePages:
         self.log.error("page failed", exc=exc)
 
     def _refresh(self) -> None:
-        """Set the gauges that are worth setting for a scrape only."""
+        """Update the gauges that are computed only for a scrape."""
         if view := self.view():
             self.metrics.set_snapshot(view.snapshot)
         self.metrics.set_paired(containers_by_level(self.node_state.now, self.config().closeness))
@@ -153,12 +159,12 @@ class NodePages:
             self.nri.refresh_metrics()
         status = self.steering().status
         self.metrics.steering.set_state(
-            {name: one.withheld_per_node() for name, one in self.resources.topologies.items()},
+            {name: topology.withheld_per_node() for name, topology in self.resources.topologies.items()},
             breaker_open=None if status is None else status.held_off_seconds is not None,
         )
 
-    def _off(self) -> Iterator[InactiveFeature]:
-        """Yield what does not do its work now, though the configuration asks for it."""
+    def _inactive_features(self) -> Iterator[InactiveFeature]:
+        """Yield the features that are enabled but not working."""
         elsewhere = self.resources.served_elsewhere
         for name, registered in self.resources.registered.items():
             if name in elsewhere:
@@ -178,7 +184,7 @@ class NodePages:
             yield InactiveFeature("nri", trouble)
 
     def _ready(self) -> tuple[bool, str]:
-        """Ready: every resource is registered that there are devices of.
+        """Ready means that every resource with devices is registered.
 
         A missing List does not count: pods are placed without it.
         """
@@ -203,3 +209,7 @@ class NodePages:
         if reasons:
             return False, "; ".join(reasons) + state
         return True, f"ready{state}"
+
+
+def _ready_made(response: object) -> Callable[[], object]:
+    return lambda: response

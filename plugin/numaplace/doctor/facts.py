@@ -7,15 +7,16 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
+from numaplace.api.node_resource_topology import PublisherStatus
+from numaplace.api.nri import NriStatus
+from numaplace.api.relay import RelayStatus
+from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
 from numaplace.devices.scan import Scan
-from numaplace.doctor.node_resource_topology_page import PublishedFact
-from numaplace.doctor.nri_page import NriFact
-from numaplace.doctor.relay_page import RelayFact
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.kubelet.config.distributions import Distribution
 from numaplace.kubelet.config.read import KubeletFact
 from numaplace.managers.cpu.topology import CpuTopology
+from numaplace.metrics.parse import Sample
 from numaplace.model.names import Amounts, DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, PodUse
 from numaplace.model.topology import NumaTopology
@@ -111,29 +112,20 @@ class ScanFact:
 
 
 @dataclass(frozen=True, slots=True)
-class Sample:
-    """One sample of a metric."""
-
-    name: str
-    labels: Mapping[str, str]
-    value: float
-
-
-@dataclass(frozen=True, slots=True)
 class DaemonFact:
-    """The daemon's pages. ``status`` and ``text`` are of ``/readyz``; 0 and the error without an answer.
+    """The daemon's responses. ``status`` and ``text`` are from ``/readyz``, or 0 and the connection error.
 
-    The other pages are None without an answer, and of a daemon that has no such page.
+    The other endpoints are ``None`` if they are unavailable.
     """
 
     url: str
     status: int = 0
     text: str = ""
     samples: tuple[Sample, ...] = ()
-    steering: SteeringFact | None = None
-    relay: RelayFact | None = None
-    nri: NriFact | None = None
-    published: PublishedFact | None = None
+    steering: Steering | None = None
+    relay: RelayStatus | None = None
+    nri: NriStatus | None = None
+    published: PublisherStatus | None = None
 
     def values(self, name: str) -> tuple[Sample, ...]:
         return tuple(sample for sample in self.samples if sample.name == name)
@@ -151,7 +143,7 @@ class LimitsFact:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """Everything that was seen. ``daemon`` is None when its pages are switched off, ``pods_api`` without one.
+    """Everything that was seen. ``daemon`` is None when ``http.address`` is off, ``pods_api`` without one.
 
     ``kubelet_program`` is the version of the kubelet's program, empty where its process is not visible.
     ``cpu_topology`` is None where a kubelet would find no CPUs. ``memory`` has bytes by NUMA node.
@@ -183,5 +175,5 @@ class Facts:
     @property
     def kubelet_version(self) -> str:
         """The kubelet's version, seen from here or by the daemon; empty if neither knows it."""
-        page = self.daemon.steering if self.daemon is not None else None
-        return self.kubelet_program or (page.version if page is not None else "")
+        steering = self.daemon.steering if self.daemon is not None else None
+        return self.kubelet_program or (steering and steering.kubelet.version) or ""

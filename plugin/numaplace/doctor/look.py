@@ -14,6 +14,11 @@ from typing import TypeVar
 
 from asyncinotify import Inotify
 
+from numaplace.api.client import DaemonClient
+from numaplace.api.node_resource_topology import PublisherStatus
+from numaplace.api.nri import NriStatus
+from numaplace.api.relay import RelayStatus
+from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.files import names_in, read_int, read_text
@@ -23,6 +28,7 @@ from numaplace.devices.pci import PCI_ADDRESS, PCI_DEVICES
 from numaplace.devices.scan import Scan, Source
 from numaplace.doctor.facts import (
     CallFact,
+    DaemonFact,
     Facts,
     LimitsFact,
     PodResourcesFact,
@@ -30,7 +36,6 @@ from numaplace.doctor.facts import (
     ScanFact,
     SocketFact,
 )
-from numaplace.doctor.pages import look_at_daemon
 from numaplace.doctor.sockets import kind_of, look_at_folder, look_at_socket
 from numaplace.errors import PeerError
 from numaplace.kubelet.config.distributions import distribution_of
@@ -39,6 +44,7 @@ from numaplace.kubelet.config.running_version import running_version
 from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.kubelet.podresources.client import PodResources, connect
 from numaplace.kubelet.podsapi.client import PodsApi
+from numaplace.metrics.parse import parse_samples
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.threads import in_thread
 
@@ -47,7 +53,7 @@ _T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Reach:
+class ProbeOptions:
     """What to examine, and with what. ``sources`` has the device source of each configured resource.
 
     ``kubelet_file`` and ``kubelet_folder`` are the user's paths of the kubelet's configuration.
@@ -68,46 +74,41 @@ class Reach:
     timeout_seconds: float = 5.0
 
 
-async def look(reach: Reach) -> Facts:
+async def look(options: ProbeOptions) -> Facts:
     """Read everything once; never raises for what the node shows. Blocking reads run in threads."""
-    config = reach.config
+    config = options.config
     folder = config.kubelet.device_plugin_directory
     scans = {
         name: await in_thread(partial(_scan, source, config), name="device scan")
-        for name, source in reach.sources.items()
+        for name, source in options.sources.items()
     }
     listen = config.http.listen
-    daemon = (
-        None
-        if listen is None
-        else await in_thread(
-            partial(look_at_daemon, listen, timeout_seconds=reach.timeout_seconds), name="daemon's pages"
-        )
-    )
+    daemon = listen and await _daemon(DaemonClient.local(listen, timeout_seconds=options.timeout_seconds))
     sysfs = config.host.sysfs
     topology = read_topology(sysfs)
     return Facts(
         config=config,
-        config_warnings=reach.config_warnings,
-        uid=os.geteuid() if reach.uid is None else reach.uid,
-        folder=look_at_folder(folder, procfs=reach.own_procfs),
-        registry=look_at_folder(folder.parent / "plugins_registry", procfs=reach.own_procfs),
-        kubelet_socket=look_at_socket(folder / KUBELET_SOCKET, procfs=reach.own_procfs),
-        pod_resources=await _pod_resources(reach),
-        pods_api=await _pods_api(reach),
+        config_warnings=options.config_warnings,
+        uid=os.geteuid() if options.uid is None else options.uid,
+        folder=look_at_folder(folder, procfs=options.own_procfs),
+        registry=look_at_folder(folder.parent / "plugins_registry", procfs=options.own_procfs),
+        kubelet_socket=look_at_socket(folder / KUBELET_SOCKET, procfs=options.own_procfs),
+        pod_resources=await _pod_resources(options),
+        pods_api=await _pods_api(options),
         kubelet=await in_thread(
             partial(
                 look_at_configuration,
                 config,
-                file=reach.kubelet_file,
-                folder=reach.kubelet_folder,
-                usual_file=reach.usual_kubelet_file,
+                file=options.kubelet_file,
+                folder=options.kubelet_folder,
+                usual_file=options.usual_kubelet_file,
             ),
             name="kubelet configuration",
         ),
         topology=topology,
         kubelet_program=await in_thread(
-            partial(running_version, folder / KUBELET_SOCKET, procfs=reach.own_procfs), name="kubelet version"
+            partial(running_version, folder / KUBELET_SOCKET, procfs=options.own_procfs),
+            name="kubelet version",
         ),
         memory=read_memory(sysfs, topology.nodes),
         distribution=distribution_of(config.host.procfs),
@@ -115,7 +116,7 @@ async def look(reach: Reach) -> Facts:
         numa_shown=any(_NODE.fullmatch(name) for name in names_in(sysfs / "devices/system/node")),
         scans=scans,
         daemon=daemon,
-        limits=_limits(reach),
+        limits=_limits(options),
         nri_socket=kind_of(config.nri.socket),
     )
 
@@ -137,6 +138,27 @@ def look_at_configuration(
     )
 
 
+async def _daemon(client: DaemonClient) -> DaemonFact:
+    try:
+        status, body = await client.request("/readyz")
+    except PeerError as error:
+        return DaemonFact(client.url, 0, str(error))
+    try:
+        metrics = await client.get("/metrics")
+    except PeerError:
+        metrics = b""
+    return DaemonFact(
+        client.url,
+        status,
+        body.decode(errors="replace").strip(),
+        tuple(parse_samples(metrics.decode(errors="replace"))),
+        await client.read(Steering),
+        await client.read(RelayStatus),
+        await client.read(NriStatus),
+        await client.read(PublisherStatus),
+    )
+
+
 def _scan(source: Source, config: Config) -> ScanFact:
     """Scan for devices; for those without a NUMA node, also read ``numa_node`` in sysfs."""
     scan: Scan = source.scan()
@@ -149,52 +171,52 @@ def _scan(source: Source, config: Config) -> ScanFact:
     return ScanFact(scan, raw)
 
 
-async def _pod_resources(reach: Reach) -> PodResourcesFact:
-    path = reach.config.kubelet.pod_resources_socket
+async def _pod_resources(options: ProbeOptions) -> PodResourcesFact:
+    path = options.config.kubelet.pod_resources_socket
     socket: SocketFact = await in_thread(
-        partial(look_at_socket, path, procfs=reach.own_procfs), name="kubelet socket"
+        partial(look_at_socket, path, procfs=options.own_procfs), name="kubelet socket"
     )
     if not socket.listening:
         return PodResourcesFact(socket)
     client = connect(f"unix:{path}", observe=lambda _method, _code: None)
     try:
-        return await _calls(client, socket, reach)
+        return await _calls(client, socket, options)
     finally:
         await client.close()
 
 
-async def _pods_api(reach: Reach) -> PodsApiFact | None:
-    path = reach.config.kubelet.pods_socket
+async def _pods_api(options: ProbeOptions) -> PodsApiFact | None:
+    path = options.config.kubelet.pods_socket
     if path is None:
         return None
     socket: SocketFact = await in_thread(
-        partial(look_at_socket, path, procfs=reach.own_procfs), name="Pods API's socket"
+        partial(look_at_socket, path, procfs=options.own_procfs), name="Pods API's socket"
     )
     if not socket.listening:
         return PodsApiFact(socket)
     client = PodsApi(path, observe=lambda _method, _code: None)
     try:
         # The first call also connects.
-        await _timed(reach.clock, client.list(timeout_seconds=reach.timeout_seconds))
-        call, pods = await _timed(reach.clock, client.list(timeout_seconds=reach.timeout_seconds))
+        await _timed(options.clock, client.list(timeout_seconds=options.timeout_seconds))
+        call, pods = await _timed(options.clock, client.list(timeout_seconds=options.timeout_seconds))
     finally:
         await client.close()
     return PodsApiFact(socket, call, len(pods or ()))
 
 
-async def _calls(client: PodResources, socket: SocketFact, reach: Reach) -> PodResourcesFact:
+async def _calls(client: PodResources, socket: SocketFact, options: ProbeOptions) -> PodResourcesFact:
     """Make four calls: the kubelet lets bursts of 10 through, shared by all clients of the node.
 
     The first call also connects, so List is timed second.
     """
-    limit = reach.timeout_seconds
-    allocatable, capacity = await _timed(reach.clock, client.allocatable(timeout_seconds=limit))
-    listed, pods = await _timed(reach.clock, client.list(timeout_seconds=limit))
+    limit = options.timeout_seconds
+    allocatable, capacity = await _timed(options.clock, client.allocatable(timeout_seconds=limit))
+    listed, pods = await _timed(options.clock, client.list(timeout_seconds=limit))
     get, got = None, None
     if pods:
         # For a pod that it has, only a kubelet with Get switched off has no answer.
         pod = pods[0]
-        get, got = await _timed(reach.clock, client.get(pod.namespace, pod.name, timeout_seconds=limit))
+        get, got = await _timed(options.clock, client.get(pod.namespace, pod.name, timeout_seconds=limit))
     return PodResourcesFact(
         socket, listed, allocatable, get, got=got is not None, pods=pods, capacity=capacity
     )
@@ -209,11 +231,11 @@ async def _timed(clock: Callable[[], float], call: Awaitable[_T]) -> tuple[CallF
     return CallFact("OK", clock() - start), answer
 
 
-def _limits(reach: Reach) -> LimitsFact:
-    base = reach.own_procfs / "sys/fs/inotify"
+def _limits(options: ProbeOptions) -> LimitsFact:
+    base = options.own_procfs / "sys/fs/inotify"
     error = ""
     try:
-        with reach.open_inotify():
+        with options.open_inotify():
             pass
     except OSError as exc:
         error = exc.strerror or str(exc)

@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Protocol
 
+from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.cluster.client import retry_after_seconds
 from numaplace.cluster.configz import fetch_node_uid
 from numaplace.cluster.node_resource_topology import (
@@ -159,14 +160,8 @@ class TopologyPublisher:
         self._asked_at = None
         self._changed.set()
 
-    def document(self) -> Callable[[], object]:
-        """Return what makes the page of what is known now."""
-        page = {
-            "problem": self._problem,
-            "advice": self._advice,
-            "otherProducer": self._other_producer,
-        }
-        return lambda: page
+    def status(self) -> PublisherStatus:
+        return PublisherStatus(self._problem, self._advice, self._other_producer)
 
     async def run(self) -> None:
         times, clock = self._times, self._context.clock

@@ -6,8 +6,10 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from operator import attrgetter
+from typing import Protocol
 
+from numaplace.api.nri import CpuPool, NriContainer, NriStatus
 from numaplace.cluster.events import Note
 from numaplace.config.schema import Config, NriMode
 from numaplace.daemon.node_state import NodeStateHolder
@@ -72,7 +74,7 @@ class NriContext:
 
 
 class NriPart:
-    """``run`` is to be run while devices are served; ``document`` is the page ``/nri``."""
+    """``run`` is to be run while devices are served."""
 
     def __init__(self, config: Config, context: NriContext) -> None:
         self._config = config
@@ -163,25 +165,21 @@ class NriPart:
         exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         return self._report.trouble or (self._others_pin() if exclusive else "")
 
-    def document(self) -> Callable[[], object]:
-        """Return what makes the page of what is known now; its keys are described in ``docs/nri.md``."""
+    def status(self) -> NriStatus:
+        """Snapshot the state for ``/nri``."""
         runtime, plugin = self._report.runtime, self._plugin
-        document = {
-            "mode": self._config.nri.mode.value,
-            "connected": runtime is not None,
-            "runtime": f"{runtime.name} {runtime.version}" if runtime else "",
-            "reason": self.trouble,
-        }
-        containers = plugin.containers if plugin else ()
-        pool = plugin.pool if plugin else {}
-        return lambda: {
-            **document,
-            "containers": [_container(one) for one in sorted(containers, key=_key)],
-            "numaNodes": [
-                {"id": node, "shared": ranges(use.shared), "exclusive": ranges(use.exclusive)}
-                for node, use in sorted(pool.items())
-            ],
-        }
+        containers = map(_container, plugin.containers if plugin else ())
+        return NriStatus(
+            mode=self._config.nri.mode.value,
+            connected=runtime is not None,
+            runtime=f"{runtime.name} {runtime.version}" if runtime else "",
+            reason=self.trouble,
+            containers=tuple(sorted(containers, key=attrgetter("namespace", "pod", "container"))),
+            numa_nodes=tuple(
+                CpuPool(node, ranges(use.shared), ranges(use.exclusive))
+                for node, use in sorted(plugin.pool.items() if plugin else ())
+            ),
+        )
 
     def refresh_metrics(self) -> None:
         """Set the gauges that are worth setting for a scrape only."""
@@ -191,17 +189,8 @@ class NriPart:
         )
 
 
-def _key(one: PinnedContainer) -> tuple[str, str, str]:
-    return one.pod.namespace, one.pod.name, one.name
-
-
-def _container(one: PinnedContainer) -> Mapping[str, Any]:
-    return {
-        "namespace": one.pod.namespace,
-        "pod": one.pod.name,
-        "container": one.name,
-        "cpus": ranges(one.cpus),
-        "exclusive": one.exclusive,
-        "numaNodes": list(nodes_of(one.mask)),
-        "memoryNodes": list(one.memory_nodes),
-    }
+def _container(pinned: PinnedContainer) -> NriContainer:
+    pod, cpus, nodes = pinned.pod, ranges(pinned.cpus), nodes_of(pinned.mask)
+    return NriContainer(
+        pod.namespace, pod.name, pinned.name, cpus, pinned.exclusive, nodes, pinned.memory_nodes
+    )

@@ -1,13 +1,12 @@
-"""``/topology``: where devices are on the PCI bus, and the pairs of each container."""
+"""Builds the ``/topology`` response, and counts pairs for ``/metrics``."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from numaplace.api.topology import DevicePair, PairedContainer, PciDevices, PciTopology
 from numaplace.model.device import natural_key
-from numaplace.model.located import Located
-from numaplace.model.names import ResourceName
 from numaplace.model.pairs import Closeness
 from numaplace.model.pci import Level
 from numaplace.model.podresources import ContainerUse, PodUse
@@ -30,24 +29,15 @@ def containers_by_level(state: NodeState, closeness: Closeness) -> Mapping[Level
     return Counter(worst_level(pairs) for _, _, pairs in paired_containers(state, closeness))
 
 
-def topology_document(state: NodeState, closeness: Closeness) -> dict[str, object]:
-    """Return the page. Devices that share a place, such as the VFs of a PF, are in one entry."""
-    return {
-        "devices": [
-            entry for name, located in sorted(state.located.items()) for entry in _devices(name, located)
-        ],
-        "containers": [
-            {
-                "namespace": pod.namespace,
-                "pod": pod.name,
-                "container": container.name,
-                "pairs": [{"ids": pair.ids, "level": pair.level.label} for pair in pairs],
-            }
+def pci_topology(state: NodeState, closeness: Closeness) -> PciTopology:
+    return PciTopology(
+        tuple(
+            PciDevices(name, located.kind, tuple(sorted(ids, key=natural_key)), site)
+            for name, located in sorted(state.located.items())
+            for site, ids in located.at.items()
+        ),
+        tuple(
+            PairedContainer(*pod.key, container.name, tuple(DevicePair(p.ids, p.level.label) for p in pairs))
             for pod, container, pairs in paired_containers(state, closeness)
-        ],
-    }
-
-
-def _devices(name: ResourceName, located: Located) -> Iterator[dict[str, object]]:
-    for site, ids in located.at.items():
-        yield {"resource": name, "kind": located.kind, "ids": sorted(ids, key=natural_key), "place": site}
+        ),
+    )

@@ -1,46 +1,38 @@
-"""``/relay``: which device plugin of a vendor supplies what, and which are not used, and why."""
+"""Builds the ``/relay`` response."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin, VendorWarning
 from numaplace.daemon.relay.relay import Relay
 from numaplace.daemon.relay.relayed import RelayedResource
 
 
-def relay_document(relay: Relay, *, now_seconds: float) -> Callable[[], object]:
-    """Return what makes the page of what the relay knows now."""
-    document = {
-        "directory": str(relay.directory),
-        "listening": relay.listening,
-        "resources": [_resource(one) for _, one in sorted(relay.resources.items())],
-        "parked": [
-            {
-                "resource": one.resource,
-                "endpoint": one.socket.name,
-                "reason": one.reason,
-                "forSeconds": round(now_seconds - one.at_seconds, 1),
-            }
-            for one in relay.parked
-        ],
-        "troubles": [
-            {"resource": resource, "trouble": trouble.value, "detail": detail}
-            for resource, trouble, detail in relay.troubles
-        ],
-    }
-    return lambda: document
+def relay_status(relay: Relay, *, now_seconds: float) -> RelayStatus:
+    """Snapshot the relay state for ``/relay``."""
+    return RelayStatus(
+        str(relay.directory),
+        relay.listening,
+        tuple(_plugin(resource) for _, resource in sorted(relay.resources.items())),
+        tuple(
+            IgnoredRegistration(
+                parked.resource, parked.socket.name, parked.reason, round(now_seconds - parked.at_seconds, 1)
+            )
+            for parked in relay.parked
+        ),
+        tuple(VendorWarning(resource, trouble.value, detail) for resource, trouble, detail in relay.troubles),
+    )
 
 
-def _resource(one: RelayedResource) -> dict[str, object]:
-    devices = one.devices or ()
-    return {
-        "resource": one.name,
-        "endpoint": one.endpoint,
-        "state": one.state,
-        "forSeconds": round(one.for_seconds, 1),
-        "devices": len(devices),
-        "healthy": sum(device.healthy for device in devices),
-        "preStart": one.options.pre_start_required,
-        "preferred": one.options.get_preferred_allocation_available,
-        "reason": one.reason,
-    }
+def _plugin(resource: RelayedResource) -> VendorPlugin:
+    devices = resource.devices or ()
+    return VendorPlugin(
+        resource=resource.name,
+        endpoint=resource.endpoint,
+        state=resource.state,
+        for_seconds=round(resource.for_seconds, 1),
+        devices=len(devices),
+        healthy=sum(device.healthy for device in devices),
+        pre_start=resource.options.pre_start_required,
+        preferred=resource.options.get_preferred_allocation_available,
+        reason=resource.reason,
+    )

@@ -1,11 +1,12 @@
-"""The page ``/steering``: what is withheld now, why nothing more is, and what is known about the kubelet."""
+"""Builds the ``/steering`` response."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
+from numaplace.api import steering as api
 from numaplace.config.schema import SteeringMode
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.kubelet.config.model import KnownKubelet
@@ -13,15 +14,14 @@ from numaplace.kubelet.plugin.devicelist import DeviceList
 from numaplace.model.device import Device, natural_key
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import ResourceName
-from numaplace.prediction.harm import Prediction
-from numaplace.steering.decision import Refusal, RequestForecast
+from numaplace.steering.decision import RequestForecast
 from numaplace.steering.published_topology import HiddenNodes
 from numaplace.steering.text import forecast_text, refusal_clause
 
 
 @dataclass(frozen=True, slots=True)
 class SteeringView:
-    """What the page shows: values, so that it can be rendered while the daemon runs.
+    """The inputs of the response. Immutable, so that a thread can render it.
 
     ``hidden`` are the devices whose topology is withheld from the kubelet now.
     """
@@ -54,74 +54,55 @@ def steering_view(
     return SteeringView(mode, status, {name: hidden for name, hidden in found.items() if hidden})
 
 
-def steering_document(view: SteeringView) -> dict[str, Any]:
-    """Return the page as JSON values; its keys and order are described in ``docs/steering.md``."""
+def steering_response(view: SteeringView) -> api.Steering:
     status = view.status
-    document: dict[str, Any] = {"mode": view.mode.value}
     if status is None:
-        return {**document, "withheld": [], "refusals": [], "requests": [], "requestsSource": "none"}
-    decision = status.decision
-    return {
-        **document,
-        "kubelet": _kubelet(status.known),
-        "withheld": [
-            {
-                "resource": resource,
-                "numaNodes": list(nodes_of(mask)),
-                "devices": [
-                    {"id": id_, "numaNodes": list(of_device)}
-                    for id_, of_device in view.hidden.get(resource, {}).items()
-                ],
-            }
+        return api.Steering(view.mode.value)
+    decision, seconds_left = status.decision, status.held_off_seconds
+    return api.Steering(
+        mode=view.mode.value,
+        kubelet=_kubelet(status.known),
+        withheld=tuple(
+            api.Withheld(
+                resource,
+                nodes_of(mask),
+                tuple(api.WithheldDevice(*device) for device in view.hidden.get(resource, {}).items()),
+            )
             for resource, mask in sorted(decision.withheld.items())
-        ],
-        "refusals": [_refusal(one) for one in decision.refusals],
-        "requestsSource": status.requests_source,
-        "requests": [_forecast(one) for one in decision.requests],
-        "breaker": {
-            "open": status.held_off_seconds is not None,
-            "secondsLeft": None if status.held_off_seconds is None else round(status.held_off_seconds, 1),
-            "trips": status.trips,
-        },
-    }
+        ),
+        refusals=tuple(
+            api.NotWithheld(refusal.reason.value, tuple(sorted(refusal.resources)), refusal_clause(refusal))
+            for refusal in decision.refusals
+        ),
+        requests_source=status.requests_source,
+        requests=tuple(map(_outcomes, decision.requests)),
+        breaker=api.Breaker(seconds_left is not None, seconds_left and round(seconds_left, 1), status.trips),
+    )
 
 
-def _kubelet(known: KnownKubelet) -> dict[str, Any]:
+def _kubelet(known: KnownKubelet) -> api.Kubelet:
     settings = known.settings
-    return {
-        "known": settings is not None,
-        "version": known.version or None,
-        "policy": settings.policy if settings else None,
-        "scope": settings.scope if settings else None,
-        "cpuManagerPolicy": settings.cpu_policy if settings else None,
-        "memoryManagerPolicy": settings.memory_policy if settings else None,
-        "source": known.source,
-        "problem": known.problem,
-    }
+    return api.Kubelet(
+        known=settings is not None,
+        version=known.version or None,
+        policy=settings.policy if settings else None,
+        scope=settings.scope if settings else None,
+        cpu_manager_policy=settings.cpu_policy if settings else None,
+        memory_manager_policy=settings.memory_policy if settings else None,
+        source=known.source,
+        problem=known.problem,
+    )
 
 
-def _refusal(refusal: Refusal) -> dict[str, Any]:
-    return {
-        "reason": refusal.reason.value,
-        "resources": sorted(refusal.resources),
-        "text": refusal_clause(refusal),
-    }
-
-
-def _forecast(forecast: RequestForecast) -> dict[str, Any]:
-    return {
-        "containers": [dict(container) for container in forecast.request.containers],
-        "stock": _prediction(forecast.stock, forecast.scores),
-        "wanted": _prediction(forecast.wanted, forecast.scores),
-        "steered": _prediction(forecast.steered, forecast.scores),
-        "text": forecast_text(forecast),
-    }
-
-
-def _prediction(prediction: Prediction, scores: Mapping[int, int]) -> dict[str, Any]:
-    return {
-        "admitted": prediction.admitted,
-        "reason": prediction.reason,
-        "numaNodes": None if prediction.mask is None else list(nodes_of(prediction.mask)),
-        "score": scores.get(prediction.mask or 0),
-    }
+def _outcomes(forecast: RequestForecast) -> api.RequestOutcomes:
+    stock, wanted, steered = (
+        api.Outcome(
+            prediction.admitted,
+            prediction.reason,
+            None if prediction.mask is None else nodes_of(prediction.mask),
+            forecast.scores.get(prediction.mask or 0),
+        )
+        for prediction in (forecast.stock, forecast.wanted, forecast.steered)
+    )
+    containers = tuple(map(dict, forecast.request.containers))
+    return api.RequestOutcomes(containers, stock, wanted, steered, forecast_text(forecast))

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.config.schema import ClusterMode
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.node_resource_topology_page import PublishedFact
 
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
@@ -35,7 +35,7 @@ def cluster(facts: Facts) -> Iterator[Finding]:
             yield _published(seen.published)
 
 
-def _published(page: PublishedFact | None) -> Finding:
+def _published(page: PublisherStatus | None) -> Finding:
     if page is None:
         return Finding(
             Level.WARNING,

@@ -59,9 +59,9 @@ def _version(facts: Facts) -> Iterator[Finding]:
 
 def _unseen(facts: Facts) -> Finding:
     kubelet, page = facts.kubelet, facts.daemon.steering if facts.daemon else None
-    if page is not None and page.policy and not kubelet.refused:
-        detail = f"as the daemon knows it ({page.source}); from here, {kubelet.problem}"
-        return Finding(Level.OK, _decides(page.policy, page.scope), detail)
+    if page is not None and page.kubelet.policy and not kubelet.refused:
+        detail = f"as the daemon knows it ({page.kubelet.source}); from here, {kubelet.problem}"
+        return Finding(Level.OK, _decides(page.kubelet.policy, page.kubelet.scope or ""), detail)
     if kubelet.refused:
         return Finding(
             Level.PROBLEM,

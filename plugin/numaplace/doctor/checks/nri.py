@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.api.nri import NriStatus
 from numaplace.config.schema import NriMode
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.nri_page import NriFact
 
 SWITCH_ON = (
     "containerd 2 has it on unless it was disabled; in containerd 1.7 set disable = false under "
@@ -28,7 +28,7 @@ def nri(facts: Facts) -> Iterator[Finding]:
     yield from _others(facts, page)
 
 
-def _not_connected(facts: Facts, page: NriFact | None) -> Finding:
+def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
     socket = facts.config.nri.socket
     match facts.nri_socket:
         case PathKind.MISSING:
@@ -59,7 +59,7 @@ def _not_connected(facts: Facts, page: NriFact | None) -> Finding:
     )
 
 
-def _others(facts: Facts, page: NriFact | None) -> Iterator[Finding]:
+def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
     if page is not None and page.connected and page.reason:
         yield Finding(
             Level.WARNING,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.api.relay import RelayStatus, VendorPlugin
 from numaplace.config.accept import accepted
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.relay_page import RelayedFact, RelayFact
 from numaplace.doctor.vendors import change_for, usual_owner
 from numaplace.model.names import ResourceName
 from numaplace.model.podresources import ids_by_resource
@@ -63,7 +63,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
         yield Finding(Level.WARNING, f"{len(page.parked) - MAX_SHOWN} more registrations are not used")
 
 
-def _resource(facts: Facts, page: RelayFact, one: RelayedFact) -> Finding:
+def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
     owner = usual_owner(one.endpoint, ResourceName(one.resource)) or "a device plugin"
     match one.state:
         case "waiting":
@@ -88,7 +88,7 @@ def _resource(facts: Facts, page: RelayFact, one: RelayedFact) -> Finding:
             )
 
 
-def _at_the_kubelet(facts: Facts, page: RelayFact) -> Iterator[Finding]:
+def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
     """Find what `relay.accept` would take, and what registers with the kubelet instead."""
     capacity = facts.pod_resources.capacity
     known = {one.name for one in facts.config.resources} | {one.resource for one in page.resources}

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
+from msgspec.structs import replace
+
+from numaplace.api.steering import Steering
 from numaplace.config.schema import ClusterMode, SteeringMode
 from numaplace.doctor.checks.declared_requests import too_large
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.steering_page import SteeringFact
 from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.kubelet.config.model import KnownKubelet, steering_node
 from numaplace.kubelet.config.read import KubeletSettings
@@ -65,9 +66,11 @@ def steering(facts: Facts) -> Iterator[Finding]:
         yield from reported(_but(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED) if said else seen)
 
 
-def _but(seen: SteeringFact, *reasons: Reason) -> SteeringFact:
-    """Return the page without reasons that were reported already."""
-    return replace(seen, refusals=tuple(one for one in seen.refusals if one[0] not in reasons))
+def _but(seen: Steering, *reasons: Reason) -> Steering:
+    """Drop reasons that were already reported."""
+    return replace(
+        seen, refusals=tuple(refusal for refusal in seen.refusals if refusal.reason not in reasons)
+    )
 
 
 def _off(facts: Facts) -> Finding | None:
@@ -172,7 +175,7 @@ def _can_work(facts: Facts, settings: KubeletSettings, *, daemon_knows: bool) ->
 _CONFIGZ = "the daemon can read the node's configz only with get on nodes/proxy"
 
 
-def reported(seen: SteeringFact) -> Iterator[Finding]:
+def reported(seen: Steering) -> Iterator[Finding]:
     if seen.mode == SteeringMode.OFF:
         yield Finding(
             Level.WARNING,
@@ -181,12 +184,12 @@ def reported(seen: SteeringFact) -> Iterator[Finding]:
             "name the configuration that the daemon runs with (--config), or reload it",
         )
         return
-    if seen.open_seconds is not None:
-        why = next((text for code, text in seen.refusals if code == Reason.HELD_OFF), "a pod was refused")
+    if seen.breaker.open:
+        why = next((text for code, text in seen.reasons() if code == Reason.HELD_OFF), "a pod was refused")
         yield Finding(
             Level.WARNING,
-            f"steering is held off for {seen.open_seconds:.0f} s more: {why}",
-            f"the circuit breaker has opened {_times(seen.trips)} since the daemon's start",
+            f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
+            f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
             "kubectl describe that pod; if such pods come again, name all requests in steering.requests or "
             "keep steering.headroom free",
         )
@@ -194,17 +197,17 @@ def reported(seen: SteeringFact) -> Iterator[Finding]:
     yield from _now(seen)
 
 
-def _now(seen: SteeringFact) -> Iterator[Finding]:
+def _now(seen: Steering) -> Iterator[Finding]:
     details = [f"requests: {seen.requests_source}"] if seen.requests_source != "none" else []
-    if seen.trips:
-        details.append(f"the circuit breaker has opened {_times(seen.trips)}")
+    if seen.breaker.trips:
+        details.append(f"the circuit breaker has opened {_times(seen.breaker.trips)}")
     detail = "; ".join(details)
     if seen.withheld:
-        named = "; ".join(f"{name} on NUMA {ranges(one.nodes)}" for name, one in seen.withheld.items())
+        named = "; ".join(f"{entry.resource} on NUMA {ranges(entry.numa_nodes)}" for entry in seen.withheld)
         yield Finding(Level.OK, f"the daemon withholds topology of free devices: {named}", detail)
     passing = []
     less = "nothing more is withheld" if seen.withheld else "nothing is withheld"
-    for code, text in seen.refusals:
+    for code, text in seen.reasons():
         if code in LASTING:
             why = "; ".join((code, *details))
             yield Finding(Level.WARNING, f"{less}: {text}", why, _advice(code, seen))
@@ -214,8 +217,8 @@ def _now(seen: SteeringFact) -> Iterator[Finding]:
         yield Finding(Level.OK, f"{less} now: {'; '.join(passing)}", detail)
 
 
-def _advice(code: str, seen: SteeringFact) -> str:
-    if code == Reason.POLICY_UNKNOWN and seen.policy:
+def _advice(code: str, seen: Steering) -> str:
+    if code == Reason.POLICY_UNKNOWN and seen.kubelet.policy:
         return _NOT_PREDICTED
     return LASTING[Reason(code)]
 

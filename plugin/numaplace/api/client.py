@@ -1,0 +1,71 @@
+"""The HTTP client for a daemon's endpoints. It sends no credentials and uses no proxy."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from typing import TypeVar
+from urllib.parse import quote, urlsplit
+
+import h11
+
+from numaplace.api.codec import Endpoint, decode
+from numaplace.cluster.client import failures
+from numaplace.cluster.connection import connect
+from numaplace.cluster.credentials import Server, Tls
+from numaplace.errors import InputError, PeerError
+
+MAX_BYTES = 8 << 20
+TIMEOUT_SECONDS = 3.0
+_PORTS = {"http": 80, "https": 443}
+
+_E = TypeVar("_E", bound=Endpoint)
+
+
+class DaemonClient:
+    """``timeout_seconds`` limits each request as a whole. Raises ``InputError`` for an invalid URL."""
+
+    def __init__(self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS) -> None:
+        self.url = url.rstrip("/")
+        self._timeout_seconds = timeout_seconds
+        try:
+            parts = urlsplit(self.url)
+            port = parts.port or _PORTS[parts.scheme]
+            self._server = Server(parts.hostname or "", port, quote(parts.path, safe="/:%"))
+            self._headers = h11.Request(method="GET", target="/", headers=[("Host", parts.netloc)]).headers
+        except (ValueError, KeyError, h11.LocalProtocolError):
+            raise InputError(f'invalid URL "{url}": expected http://HOST:PORT') from None
+        self._tls = Tls(ssl.create_default_context()) if parts.scheme == "https" else None
+
+    @classmethod
+    def local(cls, listen: tuple[str, int], *, timeout_seconds: float = TIMEOUT_SECONDS) -> DaemonClient:
+        """Return the client for the daemon on this machine that listens on (host, port)."""
+        host, port = listen
+        host = "127.0.0.1" if host in ("", "0.0.0.0", "::") else host
+        return cls(f"http://{f'[{host}]' if ':' in host else host}:{port}", timeout_seconds=timeout_seconds)
+
+    async def request(self, path: str) -> tuple[int, bytes]:
+        """Return the status and the body. Raises ``PeerError`` without a complete response."""
+        request = h11.Request(method="GET", target=self._server.base_path + path, headers=self._headers)
+        with failures():
+            async with asyncio.timeout(self._timeout_seconds):
+                connection = await connect(self._server, self._tls)
+                try:
+                    await connection.send(request, b"")
+                    return await connection.status(), bytes(await connection.body(limit_bytes=MAX_BYTES))
+                finally:
+                    connection.abort()
+
+    async def get(self, path: str) -> bytes:
+        """Return the body. For a status other than 200, raises ``PeerError`` with the status as its code."""
+        status, body = await self.request(path)
+        if status != 200:
+            raise PeerError(f"{status} {body[:200].decode(errors='replace').strip()}", code=str(status))
+        return body
+
+    async def read(self, endpoint: type[_E]) -> _E | None:
+        """Return the response, or ``None`` if the endpoint is unavailable or the response is invalid."""
+        try:
+            return decode(await self.get(endpoint.PATH), endpoint)
+        except PeerError:
+            return None

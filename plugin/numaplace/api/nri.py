@@ -1,0 +1,40 @@
+"""``/nri``: the containers that numaplace has pinned. CPUs are in the kernel's list format."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from numaplace.api.codec import Endpoint, Record
+
+
+class NriContainer(Record, frozen=True):
+    """A pinned container. Without ``memory_nodes``, its memory may come from any NUMA node."""
+
+    namespace: str
+    pod: str
+    container: str
+    cpus: str = ""
+    exclusive: bool = False
+    numa_nodes: tuple[int, ...] = ()
+    memory_nodes: tuple[int, ...] = ()
+
+
+class CpuPool(Record, frozen=True):
+    """The shared and the exclusive CPUs of one NUMA node."""
+
+    id: int
+    shared: str = ""
+    exclusive: str = ""
+
+
+class NriStatus(Endpoint, frozen=True):
+    """``reason`` says why nothing is pinned. ``numa_nodes`` is empty unless the mode is ``exclusive``."""
+
+    PATH: ClassVar[str] = "/nri"
+
+    mode: str = ""
+    connected: bool = False
+    runtime: str = ""
+    reason: str = ""
+    containers: tuple[NriContainer, ...] = ()
+    numa_nodes: tuple[CpuPool, ...] = ()

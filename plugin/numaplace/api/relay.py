@@ -1,0 +1,51 @@
+"""``/relay``: the vendor plugin of each relayed resource, and the registrations that are ignored."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from numaplace.api.codec import Endpoint, Record
+from numaplace.model.names import ResourceName
+
+
+class VendorPlugin(Record, frozen=True):
+    """``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``, and has lasted ``for_seconds``."""
+
+    resource: ResourceName
+    endpoint: str = ""
+    state: str = ""
+    for_seconds: float = 0.0
+    devices: int = 0
+    healthy: int = 0
+    pre_start: bool = False
+    preferred: bool = False
+    reason: str = ""
+
+
+class IgnoredRegistration(Record, frozen=True):
+    """A registration that the relay does not use."""
+
+    resource: str
+    endpoint: str = ""
+    reason: str = ""
+    for_seconds: float = 0.0
+
+
+class VendorWarning(Record, frozen=True):
+    """A plugin's misbehaviour. ``trouble`` is a clause that follows "a vendor's device plugin"."""
+
+    resource: str
+    trouble: str = ""
+    detail: str = ""
+
+
+class RelayStatus(Endpoint, frozen=True):
+    """``listening`` is whether plugins can register in ``directory``."""
+
+    PATH: ClassVar[str] = "/relay"
+
+    directory: str = ""
+    listening: bool = False
+    resources: tuple[VendorPlugin, ...] = ()
+    parked: tuple[IgnoredRegistration, ...] = ()
+    troubles: tuple[VendorWarning, ...] = ()

@@ -1,0 +1,95 @@
+"""``/steering``: the topology that is withheld, and why no more is. docs/steering.md describes the keys."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from numaplace.api.codec import Endpoint, Record
+from numaplace.model.names import DeviceId, ResourceName
+
+
+class Kubelet(Record, frozen=True):
+    """The kubelet's configuration. If it is not ``known``, the clause ``problem`` says why."""
+
+    known: bool = False
+    version: str | None = None
+    policy: str | None = None
+    scope: str | None = None
+    cpu_manager_policy: str | None = None
+    memory_manager_policy: str | None = None
+    source: str = ""
+    problem: str = ""
+
+
+class WithheldDevice(Record, frozen=True):
+    """A device that is published without topology, and its real NUMA nodes."""
+
+    id: DeviceId
+    numa_nodes: tuple[int, ...]
+
+
+class Withheld(Record, frozen=True):
+    """The NUMA nodes whose free devices of one resource are published without topology."""
+
+    resource: ResourceName
+    numa_nodes: tuple[int, ...]
+    devices: tuple[WithheldDevice, ...] = ()
+
+
+class NotWithheld(Record, frozen=True):
+    """Why nothing more is withheld. ``reason`` is a stable code; no ``resources`` means all."""
+
+    reason: str = ""
+    resources: tuple[str, ...] = ()
+    text: str = ""
+
+
+class Outcome(Record, frozen=True):
+    """A predicted admission."""
+
+    admitted: bool = False
+    reason: str = ""
+    numa_nodes: tuple[int, ...] | None = None
+    score: int | None = None
+
+
+class RequestOutcomes(Record, frozen=True):
+    """A request's outcome with the kubelet alone, under the strategy, and with the withheld topology."""
+
+    containers: tuple[dict[ResourceName, int], ...] = ()
+    stock: Outcome = Outcome()
+    wanted: Outcome = Outcome()
+    steered: Outcome = Outcome()
+    text: str = ""
+
+
+class Breaker(Record, frozen=True):
+    """The circuit breaker. While it is open, nothing is withheld."""
+
+    open: bool = False
+    seconds_left: float | None = None
+    trips: int = 0
+
+
+class Steering(Endpoint, frozen=True):
+    """With mode ``off``, all other fields have their defaults."""
+
+    PATH: ClassVar[str] = "/steering"
+
+    mode: str
+    kubelet: Kubelet = Kubelet()
+    withheld: tuple[Withheld, ...] = ()
+    refusals: tuple[NotWithheld, ...] = ()
+    requests_source: str = "none"
+    requests: tuple[RequestOutcomes, ...] = ()
+    breaker: Breaker = Breaker()
+
+    def reasons(self) -> list[tuple[str, str]]:
+        """Return (code, sentence) for ``refusals``, merging resources that have the same reason."""
+        merged: dict[tuple[str, str], list[str]] = {}
+        for refusal in self.refusals:
+            merged.setdefault((refusal.reason, refusal.text), []).extend(refusal.resources)
+        return [
+            (code, f"{', '.join(sorted(resources))}: {text}" if resources else text)
+            for (code, text), resources in merged.items()
+        ]
