@@ -2,13 +2,14 @@
 
 ``site.json``: ``pods`` (what the plugin's template prints, one line each), ``nodes``, ``refused`` (what
 this user may not do), ``said`` (pod, or pod and command -> [standard output, standard error, exit code] of
-exec and logs). What is sent to commands is in ``stdin``.
+exec and logs). ``plugins`` are the lines about device plugins' pods. What is sent to commands is in ``stdin``.
 """
 
 from __future__ import annotations
 
 import json
 import sys
+from itertools import dropwhile
 from pathlib import Path
 
 HERE = Path(sys.argv[1])
@@ -32,12 +33,17 @@ def forbidden(what: str) -> int:
 def main() -> int:
     with (HERE / "calls").open("a") as calls:
         calls.write(f"{json.dumps(ARGUMENTS)}\n")
-    words = [word for word in ARGUMENTS if not word.startswith("--context=")]
+    words = list(dropwhile(lambda word: word.startswith("-"), ARGUMENTS))
     refused = SITE.get("refused", [])
     match words[:2]:
         case ["auth", "can-i"]:
             asked = " ".join([*words[2:4], after("--subresource")]).strip()
             sys.stdout.write("no\n" if asked in refused else "yes\n")
+            return 0
+        case ["get", "pods"] if after("--output").startswith("go-template="):
+            if "list pods everywhere" in refused:
+                return forbidden("pods")
+            sys.stdout.writelines(f"{line}\n" for line in SITE.get("plugins", ()))
             return 0
         case ["get", "pods"]:
             if "list pods" in refused:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -63,8 +64,9 @@ class Plugin:
         said: Mapping[str, tuple[str, str, int]] | None = None,
         refused: Sequence[str] = (),
         nodes: Sequence[str] = ("worker-1", "worker-2", "worker-3"),
+        plugins: Sequence[str] = (),
     ) -> None:
-        site = {"pods": pods, "said": said or {}, "refused": refused, "nodes": nodes}
+        site = {"pods": pods, "said": said or {}, "refused": refused, "nodes": nodes, "plugins": plugins}
         (self.folder / "site.json").write_text(json.dumps(site))
 
     def __call__(self, *arguments: str, program: str = "kubectl-numaplace") -> Done:
@@ -205,6 +207,112 @@ def test_several_nodes_as_json_are_one_object(plugin: Plugin) -> None:
     assert "worker-3 is not running (pod np-3: Pending)" in done.err
 
 
+def test_several_nodes_as_yaml_are_one_mapping(plugin):
+    pods = (*TWO, pod("123", "np-3", phase="Pending", ready=""))
+    plugin.site(pods, said={"np-1": ("a:\n- 1\nb: |-\n  x\n\n  y\n", "", 0), "np-2": ("[]\n", "", 0)})
+    done = plugin("inspect", "--all-nodes", "-o", "yaml")
+    assert read_yaml(done.out) == {"worker-1": {"a": [1], "b": "x\n\ny"}, "worker-2": [], "123": None}
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["../../keep", "nodes/n2", 'a"b', "--help", "a b", "*", "$(x)", "a\nb", "N1", "a..b", "a.-b", "n" * 254],
+)
+def test_an_invalid_node_name_is_rejected(plugin, name):
+    done = plugin("inspect", "worker-1", f"--node={name}")
+    assert (done.code, done.out) == (2, "")
+    assert "invalid node name" in done.err
+    assert name.startswith("-") or plugin("inspect", "worker-1", name).code == 2
+    assert not (plugin.folder / "calls").exists()
+
+
+def test_the_longest_node_name_and_a_repeated_one(plugin):
+    name = "n" * 253
+    plugin.site((*ONE, pod(name, "np-2")), said={"np-1": ("1\n", "", 0), "np-2": ("2\n", "", 0)})
+    done = plugin("inspect", "-o", "json", name, "worker-1", f"node/{name}")
+    assert json.loads(done.out, object_pairs_hook=list) == [(name, 2), ("worker-1", 1)]
+
+
+def test_connection_options_reach_kubectl_and_not_the_pod(plugin):
+    plugin.site(ONE, said={"np-1": ("", "", 0)})
+    given = ["--as-group", "a *", "--as-group=b", "--token", "t", "-s", "u", "--insecure-skip-tls-verify"]
+    assert plugin("inspect", *given, "worker-1").code == 0
+    expected = ["--as-group=a *", "--as-group=b", "--token=t", "--server=u", "--insecure-skip-tls-verify"]
+    assert [call[:5] for call in plugin.calls("get") + plugin.calls("exec")] == [expected] * 2
+    assert plugin.ran() == [["numaplace", "inspect", "--config", FILE]]
+
+
+@pytest.mark.parametrize(
+    "options", ["--all-containers", "--ignore-errors", "-pf", "--tail -1", "--since 1m", "--prefix=false"]
+)
+def test_an_option_of_logs_does_not_consume_the_node(plugin, options):
+    plugin.site(TWO, said={"np-2": ("{}\n", "", 0)})
+    assert plugin("logs", *options.split(), "worker-2") == Done(0, "{}\n", "")
+    # kubectl rejects --all-containers together with a container.
+    container = [] if options == "--all-containers" else ["--container", "numaplace"]
+    assert plugin.calls("logs") == [
+        ["logs", "--namespace", "numaplace", "np-2", *container, *options.split()]
+    ]
+
+
+def test_the_log_of_the_only_node_can_be_followed(plugin):
+    plugin.site(ONE, said={"np-1": ("{}\n", "", 0)})
+    assert plugin("logs", "--all-nodes", "-f") == Done(0, "{}\n", "")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "node"),
+    [
+        ("config check --on-node", "n1"),
+        ("inspect -w", "10.0.0.1"),
+        ("inspect -w", "1st"),
+        ("inspect -w5", "n1"),
+    ],
+)
+def test_a_flag_does_not_consume_the_node(plugin, arguments, node):
+    plugin.site(ONE, nodes=())
+    assert f"there is no node {node};" in plugin(*arguments.split(), node).err
+
+
+KUBELET = "/var/lib/kubelet/device-plugins"
+PLUGINS = (
+    f'worker-1|gpu/served|{KUBELET}|"/var/lib/numaplace/device-plugins"|',
+    f'worker-2|gpu/by-variable|{KUBELET}|"{KUBELET}"|"{KUBELET}/numaplace/kubelet.sock"',
+    f'worker-3|net/by-volume|{KUBELET}|"/data/plugins"|',
+    'worker-3|net/by-volume|/var/lib/kubelet/plugins_registry|"/var/lib/numaplace/plugins_registry"|',
+    f'worker-4|gpu/direct|{KUBELET}|"{KUBELET}"|"{KUBELET}/kubelet.sock"',
+    f'worker-5|gpu/microk8s|{KUBELET}|"/var/snap/microk8s/common{KUBELET}"|',
+    'worker-6|storage/csi|/var/lib/kubelet|"/data/k8s"|',
+)
+
+
+@pytest.mark.parametrize(
+    ("pods", "arguments", "expected"),
+    [
+        (ONE, (), ["worker-2: gpu/by-variable", "worker-3: net/by-volume"]),
+        (ONE, ("--all-nodes", "-o", "json"), ["worker-2: gpu/by-variable", "worker-3: net/by-volume"]),
+        ((), (), ["worker-1: gpu/served", "worker-2: gpu/by-variable", "worker-3: net/by-volume"]),
+        ((pod("worker-2", "np-2", phase="Pending"),), ("worker-2",), ["worker-2: gpu/by-variable"]),
+        ((), ("worker-3",), ["worker-3: net/by-volume"]),
+        (ONE, ("worker-1",), []),
+    ],
+)
+def test_doctor_finds_redirected_plugins_without_a_daemon(plugin, pods, arguments, expected):
+    plugin.site(pods, said={"np-1": ("{}\n", "", 0)}, plugins=PLUGINS)
+    done = plugin("doctor", *arguments)
+    assert re.findall(r"^  (\S+: \S+)$", done.err, re.MULTILINE) == expected
+    assert done.code == bool(expected)
+    assert ("KUBELET_SOCKET" in done.err) == bool(expected)
+    assert json.loads(done.out or "0") is not None
+
+
+def test_doctor_says_when_it_cannot_look_for_redirected_plugins(plugin):
+    plugin.site(ONE, said={"np-1": ("fine\n", "", 0)}, refused=["list pods everywhere"])
+    done = plugin("doctor")
+    assert (done.code, done.out) == (0, "fine\n")
+    assert "not checked" in done.err
+
+
 def test_one_of_several_has_to_be_named(plugin: Plugin) -> None:
     plugin.site(TWO)
     done = plugin("inspect")
@@ -267,6 +375,10 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
         case("fit needs a request, such as nvidia.com/gpu=4", "fit", code=2),
         case("doctor cannot be watched", "doctor", "-w", code=2),
         case("--watch soon: allowed is a number", "inspect", "--watch=soon", code=2),
+        case("cannot follow several nodes", "logs", "--all-nodes", "-f", code=2),
+        case("cannot follow several nodes", "logs", "-pf", "worker-1", "worker-2", code=2),
+        case("cannot follow several nodes", "logs", "-A", "--follow=true", code=2),
+        case("--tail needs a value", "logs", "--tail", code=2),
         case("there is no node nowhere; these have a daemon", "nodes", "nowhere"),
         case("there is no pod with app.kubernetes.io/name=numaplace in any", "nodes", "-A", pods=()),
         case("no daemon is ready", "nodes", pods=(pod("worker-1", "np-1", ready="false"),)),
