@@ -57,11 +57,11 @@ e2e-cluster: $(STAMP)
 e2e-kind: $(STAMP)
 	e2e/kind/run.sh
 
-# The vendors' own operators at a real API server, where NUMAPLACE_VENDORS has their checkouts (e2e/operators/README.md).
+# The vendors' own operators at a real API server, where NUMAPLACE_VENDORS has their programs (e2e/operators/README.md).
 e2e-operators: $(STAMP)
 	e2e/operators/run.sh
 
-# With the vendors' own device plugins, where NUMAPLACE_VENDORS has their checkouts (e2e/vendors/README.md).
+# With the vendors' own device plugins, where NUMAPLACE_VENDORS has their programs (e2e/vendors/README.md).
 e2e-vendors: $(STAMP)
 	e2e/vendors/run.sh
 

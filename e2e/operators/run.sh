@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Tests with the vendors' own operators (e2e/operators/README.md).
 #
-#   NUMAPLACE_VENDORS=DIR e2e/operators/run.sh [pytest arguments]     builds what is missing, then runs the tests
-#   NUMAPLACE_VENDORS=DIR e2e/operators/run.sh --prepare              only builds what is missing
+#   NUMAPLACE_VENDORS=DIR e2e/operators/run.sh [pytest arguments]     builds the control plane, then runs the tests
+#   NUMAPLACE_VENDORS=DIR e2e/operators/run.sh --prepare              only builds the control plane
 #
 # Without NUMAPLACE_VENDORS there is nothing to run. Needs root and a .venv (`make e2e-operators` makes it).
 set -euo pipefail
@@ -14,19 +14,18 @@ say() { printf 'operators: %s\n' "$*"; }
 die() { printf 'operators: %s\n' "$*" >&2; exit 2; }
 
 if [ -z "${NUMAPLACE_VENDORS:-}" ]; then
-    say "skipped: NUMAPLACE_VENDORS is not set. It names the folder with the vendors' checkouts (e2e/operators/README.md)"
+    say "skipped: NUMAPLACE_VENDORS is not set. It names the directory with the vendors' programs (e2e/operators/README.md)"
     exit 0
 fi
-[ -d "$NUMAPLACE_VENDORS/checkouts" ] || die "NUMAPLACE_VENDORS: $NUMAPLACE_VENDORS/checkouts is not a folder"
+[ -d "$NUMAPLACE_VENDORS" ] || die "NUMAPLACE_VENDORS: $NUMAPLACE_VENDORS is not a directory"
 [ "$(id -u)" = 0 ] || die "must run as root"
 [ -x "$python" ] || die "there is no .venv: run 'make e2e-operators' in the repository root"
 . ../debian.sh
-install_missing "git git
+install_missing "jq jq
 ip iproute2
 unshare util-linux
 openssl openssl"
 NUMAPLACE_VENDORS=$(realpath "$NUMAPLACE_VENDORS")
-../vendors/build.sh "$NUMAPLACE_VENDORS" nvidia-operator sriov-operator
 declare -A built
 while IFS='=' read -r name path; do built[$name]=$path; done < <(../cluster/build.sh controlplane etcd helm)
 [ -n "${built[helm]:-}" ] || die "the build failed"
