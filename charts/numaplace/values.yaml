@@ -21,8 +21,8 @@
 #         relay: {}
 #     relay: {accept: ["nvidia.com/*"]}       # besides the resources above: whatever registers
 #
-# Its DaemonSet has to mount other folders of the node then, in the same places of its container (values of its chart or
-# operator; the notes after the installation say it for your values):
+# Redirect a vendor's plugin to numaplace only on nodes with a daemon, since it provides no devices elsewhere
+# (docs/relay.md, "Turn it on"). Its pods get other hostPaths, with the same mountPaths:
 #
 #   volumes:
 #     - name: device-plugin                   # was /var/lib/kubelet/device-plugins

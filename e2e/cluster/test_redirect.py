@@ -1,4 +1,4 @@
-"""docs/examples/redirect-vendor-plugins.yaml: pods of an operator's device plugin get numaplace's folders."""
+"""docs/examples/redirect-vendor-plugins.yaml: plugin pods on a labelled node get numaplace's directories."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from harness.waiters import until
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/redirect-vendor-plugins.yaml"
 NAMESPACE = "sriov-network-operator"
+LABELS = ("numaplace.io/enabled", "numaplace.io/relay-sriov")
 FOLDERS = {
     "devicesock": "/var/lib/kubelet/device-plugins",
     "plugins-registry": "/var/lib/kubelet/plugins_registry",
@@ -34,13 +35,17 @@ def api(site: Site) -> Iterator[Api]:
     site.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
     for one in documents:
         site.api.create(policies[one["kind"]], one)
+    node = f"/api/v1/nodes/{site.node.name}"
+    before = site.api.get(node)["metadata"]["labels"]
+    site.api.patch(node, {"metadata": {"labels": dict.fromkeys(LABELS, "true")}})
     yield site.api
+    site.api.patch(node, {"metadata": {"labels": {key: before.get(key) for key in LABELS}}})
     for one in documents:
         site.api.delete(f"{policies[one['kind']]}/{one['metadata']['name']}")
     site.api.delete(f"/api/v1/namespaces/{NAMESPACE}")
 
 
-def folders(api: Api, app: str) -> dict[str, str | None]:
+def folders(api: Api, app: str, node: str) -> dict[str, str | None]:
     """Return the hostPaths that a pod would get."""
     volumes = [
         {"name": name, "hostPath": {"path": path}} if path else {"name": name, "emptyDir": {}}
@@ -48,14 +53,18 @@ def folders(api: Api, app: str) -> dict[str, str | None]:
     ]
     pod: Json = {
         "metadata": {"name": "plugin", "labels": {"app": app}},
-        "spec": {"containers": [{"name": "main", "image": "example.com/x"}], "volumes": volumes},
+        "spec": {
+            "nodeName": node,
+            "containers": [{"name": "main", "image": "example.com/x"}],
+            "volumes": volumes,
+        },
     }
     made = api.create(f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All", pod)
     named = {one["name"]: one.get("hostPath", {}).get("path") for one in made["spec"]["volumes"]}
     return {name: named[name] for name in FOLDERS}
 
 
-def test_the_folders_of_a_device_plugin(api: Api) -> None:
+def test_the_folders_of_a_device_plugin(api: Api, site: Site) -> None:
     wanted = FOLDERS | {
         "devicesock": "/var/lib/numaplace/device-plugins",
         "plugins-registry": "/var/lib/numaplace/plugins_registry",
@@ -63,9 +72,10 @@ def test_the_folders_of_a_device_plugin(api: Api) -> None:
 
     def redirected() -> bool:
         try:
-            return folders(api, "sriov-device-plugin") == wanted
+            return folders(api, "sriov-device-plugin", site.node.name) == wanted
         except ApiError:  # The namespace's service account comes a moment later.
             return False
 
     until(redirected, "the policy to be in force", limit_seconds=30)
-    assert folders(api, "another") == FOLDERS
+    assert folders(api, "another", site.node.name) == FOLDERS
+    assert folders(api, "sriov-device-plugin", "unlabelled") == FOLDERS

@@ -17,6 +17,7 @@ import pytest
 import yaml
 from cluster.api import Json
 from cluster.controlplane import SERVER, ControlPlane
+from cluster.shell import REPOSITORY
 from harness.process import Process
 from harness.waiters import until
 
@@ -59,6 +60,48 @@ class Site:
             pytest.skip(f"there is no {folder}")
         return folder
 
+    def program(self, name: str) -> Path:
+        """Return an operator's executable; the test is skipped without it."""
+        program = self._vendors / "bin" / name
+        if not program.is_file():
+            pytest.skip(f"there is no {program}")
+        return program
+
+    def shell(self, command: str) -> subprocess.CompletedProcess[str]:
+        """Run a command of the documents in the repository's root, as the administrator."""
+        path = f"{Path(self._tools['kubectl']).parent}:{REPOSITORY / 'kubectl-plugin'}:{self._env['PATH']}"
+        return subprocess.run(
+            ["bash", "-o", "pipefail", "-c", command],
+            cwd=REPOSITORY,
+            env={**self._env, "PATH": path},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+
+    @contextlib.contextmanager
+    def admission_policy(self) -> Iterator[None]:
+        """Apply the example that redirects plugins on labelled nodes, until the block ends."""
+        example = str(REPOSITORY / "docs/examples/redirect-vendor-plugins.yaml")
+        self.run("kubectl", "apply", "-f", example)
+        try:
+            yield
+        finally:
+            self.run("kubectl", "delete", "-f", example)
+
+    def recreate_until(self, namespace: str, selector: str, node: str, directory: str) -> None:
+        """Delete a node's plugin pod until the next one mounts ``directory``: policies take a moment."""
+
+        def mounted() -> bool:
+            pod = self.pods(namespace, selector).get(node)
+            if pod is not None and directory not in host_paths(pod).values():
+                where = ("-n", namespace, "-l", selector, "--field-selector", f"spec.nodeName={node}")
+                self.run("kubectl", "delete", "pod", *where, "--wait=false")
+            return pod is not None and directory in host_paths(pod).values()
+
+        until(mounted, f"a pod with {directory} on {node}", limit_seconds=90, every_seconds=0.5)
+
     def run(self, tool: str, *arguments: str, given: str | None = None) -> str:
         """Run helm or kubectl as the administrator; ``given`` is its standard input."""
         command = [self._tools[tool], *arguments]
@@ -72,6 +115,7 @@ class Site:
         self, name: str, chart: str, *, namespace: str, deployment: str, values: Mapping[str, object]
     ) -> Controller:
         """Install an operator's chart without the charts that it brings along; return its controller."""
+        self.program(name)
         folder = self._folder / f"{name}-chart"
         shutil.copytree(
             self.checkout(name) / chart, folder, ignore=shutil.ignore_patterns("charts", "Chart.lock")
@@ -99,7 +143,7 @@ class Site:
         kubeconfig.write_text(yaml.safe_dump(self._credentials(controller)))
         script = f'cd "$0" && {{ {controller.image}; }} && exec "$@"'
         command = ["unshare", "--mount", "sh", "-c", script, str(self.checkout(controller.name))]
-        command += [str(self._vendors / "bin" / controller.name), *controller.arguments]
+        command += [str(self.program(controller.name)), *controller.arguments]
         env = {**controller.env, "KUBECONFIG": str(kubeconfig), "PATH": os.environ["PATH"]}
         process = Process(command, self._folder / "plane" / f"{controller.name}.log", env=env)
         try:

@@ -43,6 +43,20 @@ def plugin(site: Site) -> dict[str, str]:
     return environment(site.daemon_set(NAMESPACE, PLUGIN), "nvidia-device-plugin")
 
 
+def test_the_policy_redirects_one_node(site: Site, controller: Controller) -> None:
+    selector, kubelets = f"app={PLUGIN}", "/var/lib/kubelet/device-plugins"
+    with site.running(controller), site.admission_policy():
+        other = until(lambda: site.pods(NAMESPACE, selector).get("gpu-2"), "a plugin", limit_seconds=90)
+        site.run(
+            "kubectl", "label", "node", "gpu-1", "numaplace.io/enabled=true", "numaplace.io/relay-nvidia=true"
+        )
+        site.recreate_until(NAMESPACE, selector, "gpu-1", "/var/lib/numaplace/device-plugins")
+        assert site.pods(NAMESPACE, selector)["gpu-2"] == other
+        assert host_paths(other)["device-plugin"] == kubelets
+        site.run("kubectl", "label", "node", "gpu-1", "numaplace.io/enabled-", "numaplace.io/relay-nvidia-")
+        site.recreate_until(NAMESPACE, selector, "gpu-1", kubelets)
+
+
 def test_the_plugin_is_told_where_to_register(site: Site, controller: Controller) -> None:
     text = (REPOSITORY / "docs/relay.md").read_text()
     shown = re.search(r"### NVIDIA's GPU operator\n\n```yaml\n(.*?)```", text, re.DOTALL)
@@ -87,7 +101,7 @@ def test_the_label_that_keeps_the_plugin_away_stays(site: Site, controller: Cont
     until(lambda: nodes() == {"gpu-2"}, "the plugin's pod to go", limit_seconds=60, detail=nodes)
 
 
-def test_who_gives_containers_the_driver(site: Site) -> None:
+def test_who_gives_containers_the_driver(site: Site, controller: Controller) -> None:
     """docs/operators.md: the plugin writes CDI files, and the class ``nvidia`` knows no single GPU."""
     assert plugin(site)["DEVICE_LIST_STRATEGY"] == "cdi-annotations,cdi-cri"
     toolkit = site.daemon_set(NAMESPACE, "nvidia-container-toolkit-daemonset")

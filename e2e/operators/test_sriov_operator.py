@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 import pytest
 import yaml
-from cluster.shell import REPOSITORY
 from harness.waiters import until
 from operators.site import Site, host_paths
 
@@ -87,14 +86,11 @@ def test_changes_of_the_daemon_set_are_undone(site: Site) -> None:
     )
 
 
-def test_the_policy_gives_its_pods_the_folders_of_numaplace(site: Site) -> None:
+def test_the_policy_redirects_the_plugin_of_a_labelled_node(site: Site) -> None:
     until(lambda: folders(site) == KUBELETS, "the plugin's pod", limit_seconds=60)
-    site.run("kubectl", "apply", "-f", str(REPOSITORY / "docs/examples/redirect-vendor-plugins.yaml"))
-
-    def redirected() -> bool:
-        # The policy is in force a moment after it was made.
-        if folders(site) == KUBELETS:
-            site.run("kubectl", "-n", NAMESPACE, "delete", "pods", "-l", f"app={PLUGIN}", "--wait=false")
-        return folders(site) == OURS
-
-    until(redirected, "a pod with other folders", limit_seconds=60, every_seconds=1)
+    site.run(
+        "kubectl", "label", "node", "nic-1", "numaplace.io/enabled=true", "numaplace.io/relay-sriov=true"
+    )
+    with site.admission_policy():
+        site.recreate_until(NAMESPACE, f"app={PLUGIN}", "nic-1", OURS["devicesock"])
+        assert folders(site) == OURS

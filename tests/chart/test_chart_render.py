@@ -574,6 +574,14 @@ def test_notes_say_which_vendors_plugins_to_stop_and_what_the_others_have_to_mou
     assert volume == {"name": "VOLUME", "hostPath": {"path": "/var/lib/numaplace/device-plugins"}}
 
 
+def test_notes_offer_the_recipe_for_one_node_before_changes_for_all() -> None:
+    notes = notes_of(CASES / "values/relay.yaml")
+    assert notes.index("numaplace.io/enabled=true numaplace.io/relay-VENDOR=true") < notes.index(
+        "KUBELET_SOCKET"
+    )
+    assert "kubectl numaplace doctor -n numa --all-nodes" in notes
+
+
 def test_notes_say_what_to_mount_per_daemonset_and_nothing_without_a_relay() -> None:
     notes = notes_of(CASES / "values/relay-only.yaml")
     assert "stop the vendor's" not in notes

@@ -2,7 +2,8 @@
 
 ``site.json``: ``pods`` (what the plugin's template prints, one line each), ``nodes``, ``refused`` (what
 this user may not do), ``said`` (pod, or pod and command -> [standard output, standard error, exit code] of
-exec and logs). ``plugins`` are the lines about device plugins' pods. What is sent to commands is in ``stdin``.
+exec and logs). ``plugins`` are the lines about device plugins' pods. What is sent to commands is in
+``stdin``.
 """
 
 from __future__ import annotations

@@ -56,6 +56,7 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         await running.kubelet.wait_registered(ResourceName("nvidia.com/gpu"), count=1)
         report = await examined(running, None)
     advice = report.problem("other-plugins", "seems to serve it: the NVIDIA device plugin").advice
+    assert advice.index("numaplace.io/relay-nvidia=true") < advice.index("KUBELET_SOCKET")
     assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice
 
 

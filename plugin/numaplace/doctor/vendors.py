@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from fnmatch import fnmatchcase
 
-from numaplace.config.schema import Config
+from numaplace.config.schema import Config, RelayDirectoryConfig
 from numaplace.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
 from numaplace.model.names import ResourceName
 
@@ -23,33 +23,49 @@ SOCKET_NAMES: Mapping[str, Callable[[str, str], str]] = {
 
 
 _FOLDER = "/var/lib/kubelet/device-plugins"
+_POLICY = (
+    "on this node only: apply docs/examples/redirect-vendor-plugins.yaml{edit}, {label}, and delete the "
+    "plugin's pod"
+)
+_EVERYWHERE = (
+    ". Before Kubernetes 1.36, see docs/relay.md. Or on all nodes, but only after numaplace runs on every "
+    "node with this plugin (the others would lose their devices): "
+)
 _VOLUME = "in its DaemonSet, give the volume that is mounted at " + _FOLDER + " the hostPath {directory}"
-_CHANGES: Mapping[str, str] = {
+_CHANGES: Mapping[str, tuple[str, str]] = {
     "the NVIDIA device plugin": (
+        "nvidia",
         "set its environment variable KUBELET_SOCKET to {socket} (version 0.17 or newer); under the GPU "
-        "operator that is spec.devicePlugin.env in the ClusterPolicy"
+        "operator that is spec.devicePlugin.env in the ClusterPolicy",
     ),
     "the SR-IOV network device plugin": (
+        "sriov",
         _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or drop that "
-        "one: the kubelet would find the plugin there. The SR-IOV operator undoes this: apply "
-        "docs/examples/redirect-vendor-plugins.yaml, then delete the plugin's pods"
+        "one: the kubelet would find the plugin there. The SR-IOV operator undoes this",
     ),
     "the ROCm device plugin, or another one built like it": (
+        "amd",
         _VOLUME + "; under AMD's GPU operator (1.5 or newer), set spec.devicePlugin.kubeletSocketPath in the "
-        "DeviceConfig to {directory}"
+        "DeviceConfig to {directory}",
     ),
     "an Intel device plugin": (
+        "intel",
         _VOLUME + ", which is called kubeletsockets. Intel's operator leaves that change alone for as long "
-        "as the DaemonSet exists"
+        "as the DaemonSet exists",
     ),
 }
-"""By plugin: how to make it register with numaplace."""
+"""By plugin: its name in the policy's node labels, and the change that redirects it on all nodes."""
 
 
 def change_for(plugin: str, config: Config) -> str:
-    """Return what to change so that the plugin registers with the relay; for an unknown one, the volume."""
+    """Return how to make the plugin register with the relay, on this node or on all."""
     directory = config.relay.directory
-    return _CHANGES.get(plugin, _VOLUME).format(
+    vendor, everywhere = _CHANGES.get(plugin, ("", _VOLUME))
+    return (_POLICY + _EVERYWHERE + everywhere).format(
+        edit="" if directory == RelayDirectoryConfig().directory else f" with the directory {directory}",
+        label=f"label the node numaplace.io/relay-{vendor}=true"
+        if vendor
+        else "give the node the labels of the plugin's binding in that file",
         directory=directory,
         registry=directory.parent / "plugins_registry",
         socket=f"{_FOLDER}/{OWN_FOLDER}/{KUBELET_SOCKET}",

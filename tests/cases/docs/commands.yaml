@@ -149,6 +149,10 @@
 - {command: kubectl -n numaplace exec ds/numaplace -- numaplace inspect --config /etc/numaplace/config.yaml, test: "e2e/cluster/test_install.py"}
 - {command: kind delete cluster --name numaplace, not run: It deletes what the page has created.}
 - {command: kubectl label node worker-1 nvidia.com/gpu.deploy.device-plugin=false --overwrite, test: "e2e/operators/test_nvidia_operator.py::test_the_label_that_keeps_the_plugin_away_stays"}
+- {command: kubectl apply -f docs/examples/redirect-vendor-plugins.yaml, test: "e2e/operators/test_node_pool.py::test_the_policy_redirects_labelled_nodes_only"}
+- {command: kubectl label node worker-1 numaplace.io/enabled=true numaplace.io/relay-nvidia=true, test: "e2e/operators/test_node_pool.py::test_the_policy_redirects_labelled_nodes_only"}
+- {command: kubectl delete pod -A -l app=nvidia-device-plugin-daemonset --field-selector spec.nodeName=worker-1, test: "e2e/operators/test_node_pool.py::test_the_policy_redirects_labelled_nodes_only"}
+- {command: kubectl -n kube-system get daemonset nvidia-device-plugin-daemonset -o json | jq -f docs/examples/split-daemonset.jq | kubectl apply -f -, test: "e2e/operators/test_node_pool.py::test_a_split_daemon_set_redirects_labelled_nodes_only"}
 - {command: oc apply -f docs/examples/openshift-scc.yaml, test: "e2e/operators/test_definitions.py"}
 - {command: echo 8 >/sys/devices/system/node/node0/hugepages/hugepages-1048576kB/nr_hugepages, not run: It changes the hugepages of the machine that it runs on.}
 - {command: kubectl apply -f docs/examples/dpdk.yaml, test: "e2e/operators/test_definitions.py"}
