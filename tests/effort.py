@@ -7,12 +7,17 @@ from __future__ import annotations
 
 import math
 import os
+from collections.abc import Iterable
 from fractions import Fraction
+from random import Random
+from typing import TypeVar
 
 import pytest
 
 EFFORT = Fraction(os.environ.get("NUMAPLACE_TEST_SEEDS") or "1/3")
 LEAST_EXAMPLES = 10
+
+_T = TypeVar("_T")
 
 
 def part(count: int) -> int:
@@ -23,6 +28,12 @@ def part(count: int) -> int:
 def examples(count: int) -> int:
     """Return how many of ``count`` hypothesis examples to try."""
     return max(part(count), LEAST_EXAMPLES)
+
+
+def sample(cases: Iterable[_T]) -> list[_T]:
+    """Return the tried part of an exhaustive list of cases: a seeded sample, or all of them."""
+    every = list(cases)
+    return every if EFFORT >= 1 else Random(0).sample(every, part(len(every)))
 
 
 def in_chunks(count: int, *, size: int) -> pytest.MarkDecorator:

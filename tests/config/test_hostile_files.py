@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import yaml
-from effort import examples
+from effort import EFFORT, examples
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from numaplace.config.load import load_config
@@ -92,12 +92,27 @@ def refused_shortly(read: Read, file: Path) -> None:
     assert all(len(one) <= MAX_PROBLEM_LENGTH + 100 for one in problems)
 
 
-@pytest.mark.parametrize("text", TEXTS.values(), ids=TEXTS)
-@pytest.mark.parametrize("read", READERS.values(), ids=READERS)
-def test_texts(read: Read, text: str, root: Path) -> None:
+# Slow to parse, and only one more unknown key to other readers, which get them at full effort.
+LONG_LISTS = {
+    "many resources": ("configuration",),
+    "many requests": ("configuration",),
+    "many devices": ("declared", "CDI"),
+}
+
+
+@pytest.mark.parametrize(
+    ("reader", "text"),
+    [
+        (reader, text)
+        for reader in READERS
+        for text in TEXTS
+        if EFFORT >= 1 or reader in LONG_LISTS.get(text, READERS)
+    ],
+)
+def test_texts(reader: str, text: str, root: Path) -> None:
     file = root / "file"
-    file.write_text(text)
-    refused_shortly(read, file)
+    file.write_text(TEXTS[text])
+    refused_shortly(READERS[reader], file)
 
 
 @pytest.mark.parametrize("read", READERS.values(), ids=READERS)

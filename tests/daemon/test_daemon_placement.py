@@ -7,6 +7,7 @@ import random
 
 import pytest
 from daemon_site import GPU, SIZES, VF, Site, pod, preferred
+from effort import part
 from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.model.names import ResourceName
 
@@ -141,11 +142,11 @@ async def test_must_include_decides_the_node(site: Site) -> None:
 
 @pytest.mark.parametrize("strategy", ["most-allocated", "least-allocated"])
 async def test_churn_admits_every_pod_that_fits(site: Site, strategy: str) -> None:
-    """200 pods come and go; whenever the devices are there, the pod starts, and no two share a device."""
+    """Pods come and go; whenever the devices are there, the pod starts, and no two share a device."""
     chance = random.Random(7)
     async with site.serving(strategy=strategy) as served:
         running: dict[str, dict] = {}
-        for number in range(200):
+        for number in range(part(200)):
             wanted = {VF: chance.choice([1, 1, 2, 4]), GPU: chance.choice([0, 0, 1, 2])}
             wanted = {name: count for name, count in wanted.items() if count}
             while running and any(

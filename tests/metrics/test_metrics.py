@@ -166,7 +166,10 @@ def test_forgetting_a_resource_removes_its_series_and_no_others(metrics):
 
 
 def test_forgetting_an_unknown_resource_does_nothing(metrics):
+    everything(metrics, GPU)
+    before = scrape(metrics)
     metrics.forget(VF)
+    assert scrape(metrics) == before
 
 
 def test_what_a_peer_makes_up_makes_no_new_series(metrics):

@@ -14,10 +14,10 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from in_memory import PLACE
+from in_memory import short_folder
 from numaplace.cli.demo import run_table, summary
 from numaplace.model.names import ResourceName
-from numaplace.simulate.demo import DemoRun, Landing, reason_of
+from numaplace.simulate.demo import MAX_TMPDIR_BYTES, DemoRun, Landing, reason_of
 from numaplace.simulate.process import DaemonProcess
 from numaplace.simulate.story import ARRIVING, PER_NODE, RUNNING, SETTINGS
 
@@ -26,14 +26,17 @@ ROOT = Path(__file__).parents[2]
 
 @pytest.fixture(scope="module")
 def shown() -> dict[str, Any]:
-    """The demo's document."""
-    done = subprocess.run(
-        [sys.executable, "-m", "numaplace", "demo", "-o", "json"],
-        capture_output=True,
-        text=True,
-        check=True,
-        env={**os.environ, "NUMAPLACE_STRATEGY": "bogus", "TMPDIR": PLACE},
-    )
+    """The demo's document, with a TMPDIR that is too long for socket paths."""
+    with short_folder() as directory:
+        tmpdir = f"{directory}/".ljust(MAX_TMPDIR_BYTES + 1, "x")
+        os.mkdir(tmpdir)
+        done = subprocess.run(
+            [sys.executable, "-m", "numaplace", "demo", "-o", "json"],
+            capture_output=True,
+            text=True,
+            check=True,
+            env={**os.environ, "NUMAPLACE_STRATEGY": "bogus", "TMPDIR": tmpdir},
+        )
     assert done.stderr == ""
     document: dict[str, Any] = json.loads(done.stdout)
     return document

@@ -1,4 +1,4 @@
-"""The demo when its daemon fails, when it is killed, and with an unusual TMPDIR."""
+"""The demo when its daemon fails, its reader exits, or it is killed."""
 
 from __future__ import annotations
 
@@ -7,14 +7,11 @@ import select
 import signal
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
-import pytest
 from in_memory import PLACE
 from numaplace.kubelet.sockets import trusted_listener
-from numaplace.simulate.demo import MAX_TMPDIR_BYTES, run_demo
-from numaplace.simulate.story import ARRIVING, SETTINGS
+from numaplace.simulate.demo import MAX_TMPDIR_BYTES
 from waiting import LIMIT_SECONDS
 
 ENV = {**os.environ, "TMPDIR": PLACE}
@@ -84,7 +81,10 @@ asyncio.run(main())
 
 
 def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
-    env = {**os.environ, "TMPDIR": str(root)}
+    """Its TMPDIR is the longest that the demo uses."""
+    tmpdir = f"{root}/".ljust(MAX_TMPDIR_BYTES, "x")
+    os.mkdir(tmpdir)
+    env = {**os.environ, "TMPDIR": tmpdir}
     with subprocess.Popen([sys.executable, "-c", STUCK], stdout=subprocess.PIPE, text=True, env=env) as demo:
         try:
             sockets = Path(demo.stdout.readline().strip())
@@ -96,12 +96,4 @@ def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
         signal.pidfd_send_signal(daemon, signal.SIGKILL)
     os.close(daemon)
     assert exited
-
-
-@pytest.mark.parametrize("length", [MAX_TMPDIR_BYTES, MAX_TMPDIR_BYTES + 1])
-async def test_a_long_tmpdir(length: int, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    directory = f"{root}/".ljust(length, "x")
-    os.mkdir(directory)
-    monkeypatch.setattr(tempfile, "tempdir", directory)
-    [run] = [run async for run in run_demo(SETTINGS[:1])]
-    assert len(run.landings) == len(ARRIVING)
+    assert sockets.is_relative_to(tmpdir)

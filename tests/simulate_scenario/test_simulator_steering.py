@@ -6,10 +6,11 @@ import io
 import itertools
 import json
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from effort import examples
+from effort import examples, sample
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from numaplace.cli.console import Console
@@ -294,29 +295,31 @@ def test_a_request_that_is_not_declared_is_refused_only_where_the_declared_ones_
 
 
 @pytest.mark.parametrize("policy", ["single-numa-node", "restricted", "best-effort"])
-@pytest.mark.parametrize("strategy", ["most-allocated", "least-allocated"])
-def test_any_request_is_admitted_as_without_steering(policy, strategy):
+def test_any_request_is_admitted_as_without_steering(policy):
     """Whatever is declared: what is withheld for it refuses nothing else."""
-    for used in itertools.product(range(5), repeat=3):
-        document = {
-            "kubelet": {"topologyManagerPolicy": policy},
-            "node": {
-                "numaNodes": [{"id": node} for node in range(3)],
-                "devices": [{"resource": GPU, "numa": node, "count": 4} for node in range(3)],
-            },
-            "allocated": [{"numa": node, GPU: count} for node, count in enumerate(used) if count],
-            "placement": {
-                "strategy": strategy,
-                "enforcement": "steering",
-                "steering": {"requests": [{GPU: 1}]},
-            },
-        }
-        for size in range(1, 5):
-            document["steps"] = [{"create": {"name": "p", "containers": [{"name": "c", GPU: size}]}}]
-            (steered,) = simulate(parsed(document)).steps
-            stock = {**document, "placement": {}}
-            (alone,) = simulate(parsed(stock)).steps
-            assert (steered.admitted, steered.reason) == (alone.admitted, alone.reason), (used, size)
+    document = {
+        "kubelet": {"topologyManagerPolicy": policy},
+        "node": {
+            "numaNodes": [{"id": node} for node in range(3)],
+            "devices": [{"resource": GPU, "numa": node, "count": 4} for node in range(3)],
+        },
+        "steps": [
+            {"create": {"name": f"p{size}", "containers": [{"name": "c", GPU: size}]}} for size in range(1, 5)
+        ],
+    }
+    steering = {"enforcement": "steering", "steering": {"requests": [{GPU: 1}]}}
+    placements = [
+        parsed({**document, "placement": {"strategy": strategy, **steering}}).placement
+        for strategy in ("most-allocated", "least-allocated")
+    ]
+    for used in sample(itertools.product(range(5), repeat=3)):
+        allocated = [{"numa": node, GPU: count} for node, count in enumerate(used) if count]
+        stock = parsed({**document, "allocated": allocated})
+        for step in stock.steps:
+            (alone,) = simulate(replace(stock, steps=(step,))).steps
+            for placement in placements:
+                (steered,) = simulate(replace(stock, steps=(step,), placement=placement)).steps
+                assert (steered.admitted, steered.reason) == (alone.admitted, alone.reason), (used, step)
 
 
 @pytest.mark.parametrize("headroom", [0, 100])

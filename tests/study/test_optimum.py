@@ -30,7 +30,7 @@ def test_equals_brute_force(world: World, seed: int, may_refuse: bool) -> None:
 
 @pytest.mark.parametrize("world", SHORT_WORLDS, ids=lambda world: world.name)
 def test_no_arm_beats_it(world: World) -> None:
-    for seed in range(3):
+    for seed in range(part(3)):
         trace = generate(world, 3.0, seed=seed, jobs=12)
         bound = optimum(world, trace)
         assert optimum(world, trace, may_refuse=False) <= bound

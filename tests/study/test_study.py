@@ -6,13 +6,14 @@ import json
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from study.__main__ import main as study_main
 from study.experiment import Effort, run_long
 from study.report import as_text
-from study.second_look import TIMES, SecondLook, look_again
+from study.second_look import SecondLook, look_again
 from study.stats import Estimate, estimate, paired, t_quantile
 from study.steering import Compared, compare
 from study.worlds import WORLDS
@@ -80,6 +81,7 @@ def test_steering_has_one_table_with_all_who_place(capsys: pytest.CaptureFixture
 
 
 WORSE, BETTER, SAME = Estimate(-2.0, 1.0), Estimate(2.0, 1.0), Estimate(0.5, 1.0)
+TIMES = 2
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +93,8 @@ def rows() -> list[Compared]:
 def _looking(rows: list[Compared], key: str, difference: Estimate) -> list[SecondLook]:
     seen = dict.fromkeys(("admitted", "aligned", "imbalance"), (SAME, SAME))
     doubted = [replace(row, higher={**seen, key: (difference, SAME)}) for row in rows]
-    return look_again(doubted, SMALL)
+    with mock.patch("study.second_look.TIMES", TIMES):
+        return look_again(doubted, SMALL)
 
 
 def test_rows_that_look_worse_are_looked_at_again_on_other_traces(rows: list[Compared]) -> None:
