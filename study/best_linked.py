@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from itertools import combinations
 
@@ -75,16 +76,31 @@ def best_linked_answer(seed: str, *, node_of: Mapping[DeviceId, int]) -> Answer:
     """Return NVIDIA's plugin; VFs have one without a preference."""
     rng = random.Random(seed)  # noqa: S311 - repeatable on purpose
     without_preference = random_picks(seed)
+    vendor = best_linked_vendor(node_of)
 
     def answer(call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId]:
         if not node_of.keys() >= set(call.available):
             return without_preference(call, pod, container)
         shuffled = rng.sample(sorted(call.available), len(call.available))
-        return best_linked(shuffled, call.must_include, call.size, link=by_numa_node(node_of))
+        return vendor(replace(call, available=tuple(shuffled)))
 
     return answer
 
 
 def best_linked_vendor(node_of: Mapping[DeviceId, int]) -> Callable[[PreferredCall], Sequence[DeviceId]]:
-    """Return NVIDIA's plugin behind the relay, which gets the GPUs in numaplace's order."""
-    return lambda call: best_linked(call.available, call.must_include, call.size, link=by_numa_node(node_of))
+    """Return NVIDIA's plugin, for GPUs in the order of the call."""
+
+    def answer(call: PreferredCall) -> Sequence[DeviceId]:
+        nodes = tuple(node_of[gpu] for gpu in call.available)
+        required = tuple(map(call.available.index, call.must_include))
+        return [call.available[position] for position in _best_positions(nodes, required, call.size)]
+
+    return answer
+
+
+@cache
+def _best_positions(nodes: tuple[int, ...], required: tuple[int, ...], size: int) -> list[int]:
+    """Return the positions of the best-linked GPUs, which depend only on the sequence of NUMA nodes."""
+    gpus = [DeviceId(str(position)) for position in range(len(nodes))]
+    link = by_numa_node(dict(zip(gpus, nodes, strict=True)))
+    return [int(gpu) for gpu in best_linked(gpus, (gpus[position] for position in required), size, link=link)]
