@@ -140,13 +140,25 @@ class VendorSite:
 
     def asked_directly(self, plugin: VendorPlugin, ids: Sequence[str]) -> pb.ContainerAllocateResponse:
         """Return what the vendor's own process answers to Allocate for these devices in this order."""
-        (socket,) = self.directory.glob(plugin.socket)
         request = pb.ContainerAllocateRequest(devices_ids=ids)
-        with grpc.insecure_channel(f"unix:{socket}", options=CHANNEL_OPTIONS) as channel:
-            reply = rpc.DevicePluginStub(channel).Allocate(
-                pb.AllocateRequest(container_requests=[request]), timeout=10
-            )
+        with self._stub(plugin) as stub:
+            reply = stub.Allocate(pb.AllocateRequest(container_requests=[request]), timeout=10)
         return reply.container_responses[0]
+
+    def preferred_directly(self, plugin: VendorPlugin, available: Sequence[str], size: int) -> list[str]:
+        """Return the choice of the vendor's own process from these devices in this order."""
+        request = pb.ContainerPreferredAllocationRequest(available_deviceIDs=available, allocation_size=size)
+        with self._stub(plugin) as stub:
+            reply = stub.GetPreferredAllocation(
+                pb.PreferredAllocationRequest(container_requests=[request]), timeout=30
+            )
+        return list(reply.container_responses[0].deviceIDs)
+
+    @contextlib.contextmanager
+    def _stub(self, plugin: VendorPlugin) -> Iterator[rpc.DevicePluginStub]:
+        (socket,) = self.directory.glob(plugin.socket)
+        with grpc.insecure_channel(f"unix:{socket}", options=CHANNEL_OPTIONS) as channel:
+            yield rpc.DevicePluginStub(channel)
 
 
 def configuration(

@@ -1,0 +1,121 @@
+"""Behind the relay, pods get devices as good as the vendor's own plugin chooses in the same state."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from dataclasses import replace
+from itertools import combinations
+
+import pytest
+import yaml
+from harness.flows import run_one_by_one
+from harness.pods import Pod, unique
+from vendors.host import nvidia_gpus
+from vendors.plugins import INTEL, NVIDIA
+from vendors.site import vendor_site
+
+STRATEGIES = ("none", "most-allocated", "least-allocated")
+SHARES = 4
+STEPS = 16
+BRIDGES = {"nvswitch": (), "bridges": ((0, 2), (1, 3), (4, 6), (5, 7))}
+BRIDGES["bridges-across-numa"] = ((0, 4), (1, 5), (2, 6), (3, 7))
+
+
+@pytest.fixture
+def site(request, tools, scratch, logs, installed):
+    relayed = request.param != "direct"
+    strategy = request.param if relayed else "none"
+    with vendor_site(
+        tools, scratch, installed=installed, logs=logs, relayed=relayed, strategy=strategy
+    ) as made:
+        yield made
+
+
+def start(site, devices):
+    """Start the plugin for this kind of devices, and return it."""
+    plugin = INTEL if devices == "intel-shares" else NVIDIA
+    if plugin.missing(site.installed):
+        pytest.skip(f"{plugin.name} is not in NUMAPLACE_VENDORS")
+    file, arguments, env = site.node.folder / f"{devices}.yaml", (), {}
+    if devices == "intel-shares":
+        plugin, arguments = replace(plugin, devices=plugin.devices * SHARES), ("-shared-dev-num", str(SHARES))
+    elif devices == "time-slices":
+        sharing = {"timeSlicing": {"resources": [{"name": plugin.resource, "replicas": SHARES}]}}
+        file.write_text(yaml.safe_dump({"version": "v1", "sharing": sharing}))
+        plugin, arguments = replace(plugin, devices=plugin.devices * SHARES), (f"--config-file={file}",)
+    elif BRIDGES[devices]:
+        links = [
+            {"index": gpu, "links": [{"link": 0, "state": "active", "remote_index": peer}]}
+            for pair in BRIDGES[devices]
+            for gpu, peer in (pair, pair[::-1])
+        ]
+        mock = yaml.safe_load(site.installed.gpus_file.read_text())
+        file.write_text(yaml.safe_dump(mock | {"nvlink": {"version": 4, "device_links": links}}))
+        env = {"MOCK_NVML_CONFIG": str(file)}
+    site.run(plugin, arguments=arguments, env=env)
+    site.wait_full()
+    return plugin
+
+
+def run_pod(site, plugin, size):
+    pod = Pod.of(unique("choice"), {plugin.resource: size})
+    run_one_by_one(site.node, [pod])
+    return pod.name, site.held(pod, plugin.resource)
+
+
+def card_of(share):
+    return share.rstrip("0123456789")
+
+
+def quality(site, devices, ids, in_use):
+    """Return figures of which more is better: links for whole GPUs, cards and their load for shares."""
+    if devices not in BRIDGES:
+        busy = Counter(map(card_of, in_use))
+        return len(set(map(card_of, ids))), -max(busy[card_of(share)] for share in ids)
+    index = list(nvidia_gpus(site.installed)).index
+    pairs = list(combinations(sorted(map(index, ids)), 2))
+    return sum(pair in BRIDGES[devices] for pair in pairs), sum(a // 4 == b // 4 for a, b in pairs)
+
+
+@pytest.mark.parametrize("devices", [*BRIDGES, "time-slices", "intel-shares"])
+@pytest.mark.parametrize("site", STRATEGIES, indirect=True)
+def test_no_pod_gets_worse_devices_than_from_the_plugin_alone(site, devices, tables):
+    plugin = start(site, devices)
+    rng = random.Random(f"{devices} {site.daemon.strategy}")
+    everything, running, results = site.node.allocatable()[plugin.resource], {}, []
+    for _ in range(STEPS):
+        size = rng.choice((1, 2, 2, 3, 4))
+        while running and (sum(map(len, running.values())) + size >= len(everything) or rng.random() < 0.2):
+            del running[rng.choice(sorted(running))]
+        site.node.clear(but=running)
+        in_use = frozenset().union(*running.values())
+        free = sorted(everything - in_use)
+        alone = quality(
+            site, devices, site.preferred_directly(plugin, rng.sample(free, len(free)), size), in_use
+        )
+        name, ids = run_pod(site, plugin, size)
+        running[name] = ids
+        results.append((quality(site, devices, ids, in_use), alone))
+    worse = [pair for pair in results if any(ours < theirs for ours, theirs in zip(*pair, strict=True))]
+    row = {"devices": devices, "strategy": site.daemon.strategy, "pods": STEPS, "worse": len(worse)}
+    tables.add("Pods that get worse devices than the plugin alone would choose", row)
+    assert worse == []
+    if BRIDGES.get(devices):
+        assert any(alone[0] for _, alone in results), "the plugin does not see the bridges"
+
+
+@pytest.mark.parametrize("site", ["direct", *STRATEGIES], indirect=True)
+def test_eight_pods_with_a_time_slice_use_eight_gpus(site):
+    plugin = start(site, "time-slices")
+    assert len({card_of(share) for _ in range(8) for share in run_pod(site, plugin, 1)[1]}) == 8
+
+
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("site", STRATEGIES[1:], indirect=True)
+def test_whole_gpus_follow_the_strategy(site, size):
+    plugin = start(site, "bridges")
+    node_of = site.hardware.devices[plugin.resource]
+    landed = [{node_of[gpu] for gpu in run_pod(site, plugin, size)[1]} for _ in range(8 // size)]
+    packed = [{0}] * (4 // size) + [{1}] * (4 // size)
+    assert landed == (packed if site.daemon.strategy == "most-allocated" else [{0}, {1}] * (4 // size))
