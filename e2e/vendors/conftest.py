@@ -33,7 +33,7 @@ def present(installed: Installed) -> tuple[VendorPlugin, ...]:
     """The plugins that are built."""
     found = tuple(plugin for plugin in ALL if not plugin.missing(installed))
     if not found:
-        pytest.skip("no plugin is built: e2e/vendors/build.sh")
+        pytest.skip(f"{installed.root}/bin has none of the plugins")
     return found
 
 

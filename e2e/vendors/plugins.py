@@ -24,7 +24,7 @@ GADGET = "gadget"
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """What ``build.sh`` has made, in NUMAPLACE_VENDORS."""
+    """The programs in NUMAPLACE_VENDORS."""
 
     root: Path
 
@@ -35,7 +35,7 @@ class Installed:
         return self.binary(name).exists()
 
     def version(self, name: str) -> str:
-        """The version that ``git describe`` gave to the checkout."""
+        """The version to show in the report."""
         file = self.root / "bin" / f"{name}.version"
         return file.read_text().strip() if file.exists() else "unknown"
 
@@ -63,7 +63,7 @@ class VendorPlugin:
     """One vendor's plugin.
 
     ``socket`` is a pattern of the name of its socket. ``start`` gets the plugin's own folder and what is
-    installed. ``needs`` names what else must be built for it.
+    installed. ``needs`` names the other entries of ``bin`` that it needs.
     ``net_devices`` are made for it, in a network namespace of its own. ``exits`` tells that its process ends
     when the stream of its device list is closed, or kubelet.sock is made anew.
     """
@@ -126,7 +126,7 @@ def _smarter(folder: Path, installed: Installed) -> Start:
 SRIOV = VendorPlugin(
     "sriov", "intel.com/sriov_vf", 16, "intel.com_sriov_vf.sock", _sriov, net_devices=NET_DEVICES
 )
-NVIDIA = VendorPlugin("nvidia", "nvidia.com/gpu", 8, "nvidia-gpu.sock", _nvidia, needs=("nvidia-mock",))
+NVIDIA = VendorPlugin("nvidia", "nvidia.com/gpu", 8, "nvidia-gpu.sock", _nvidia, needs=(DRIVER_FOLDER,))
 AMD = VendorPlugin("amd", "amd.com/gpu", 4, "amd.com_gpu", _amd, exits=True)
 INTEL = VendorPlugin("intel", "gpu.intel.com/xe", 4, "gpu.intel.com-xe.sock", _intel, exits=True)
 SQUAT = VendorPlugin("squat", f"squat.ai/{WIDGET}", 4, "gdp-*.sock", _squat)
