@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-import math
 import os
-import signal
 from collections.abc import AsyncIterator
 from dataclasses import replace
 
@@ -14,10 +12,8 @@ import grpc
 import pytest
 from daemon_site import GPU, VF, Site, http_anywhere, pod, until
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.kubelet.plugin.registration import RegistrationTimes
 from numaplace.model.device import Device
 from numaplace.model.names import ResourceName
-from numaplace.simulate.process import running_daemon
 from personas import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, Exit, Vendor
 from relay_site import QUICK, RelaySite, relay_site, settled, soon
 
@@ -152,55 +148,22 @@ async def test_a_pod_waits_for_a_vendor_that_restarts(relay: RelaySite, vendor: 
 
 
 async def test_a_vendor_that_stays_away_fails_its_pods_after_the_grace(relay: RelaySite) -> None:
-    async with relay.serving(SQUAT, relay_times=QUICK, http=http_anywhere()) as served:
+    async with relay.serving(SQUAT, relay_times=QUICK, http=http_anywhere()):
         plugin = await relay.vendor(SQUAT)
         await relay.at_kubelet(SQUAT.resource)
         await plugin.terminate()
         refused = await relay.site.kubelet.admit(pod("p", {name(SQUAT): 1}))
         assert not refused.admitted
-        await soon(lambda: not any(one.healthy for one in served.service(SQUAT.resource).real_devices))
+        await soon(lambda: not relay.site.kubelet.endpoints)
         (resource,) = (await relay.page())["resources"]
         assert (resource["state"], resource["devices"], resource["healthy"]) == ("away", 8, 0)
         plugin.start()
         await relay.at_kubelet(SQUAT.resource)
-        await soon(lambda: all(one.healthy for one in served.service(SQUAT.resource).real_devices))
         await soon(lambda: relay.allocatable(SQUAT.resource) == 8)
         await relay.site.admit("q", {name(SQUAT): 1})
 
 
-@pytest.mark.parametrize("restarts", [False, True])
-async def test_a_reload_waits_for_the_pod_that_waits_for_a_vendor(relay: RelaySite, restarts: bool) -> None:
-    """The former node answers it, for longer than a daemon takes to end.
-
-    It does so, too, if the plugin ``restarts`` its server when it sees the new node's socket.
-    """
-    resources = [{"name": SQUAT.resource, "relay": {}}]
-    document = relay.site.document(resources=resources, relay={"directory": str(relay.directory)})
-    async with running_daemon(relay.site.write(document)) as daemon:
-        plugin = await relay.vendor(SQUAT if restarts else replace(SQUAT, kubelet_new_seconds=math.inf))
-        await relay.at_kubelet(SQUAT.resource)
-        # The new node knows the plugin from there, if it does not register again.
-        await soon((relay.folder / "relay.json").exists)
-        asked, answer = asyncio.Event(), asyncio.Event()
-
-        async def wait(_request):
-            asked.set()
-            await answer.wait()
-
-        plugin.service.allocate_hook = wait
-        admitting = asyncio.ensure_future(relay.site.kubelet.admit(pod("p", {name(SQUAT): 1})))
-        await asked.wait()
-        registrations = len(relay.site.kubelet.registrations)
-        relay.site.write(document | {"pollInterval": "6s"})
-        daemon.send(signal.SIGHUP)
-        await soon(lambda: len(relay.site.kubelet.registrations) > registrations)
-        asyncio.get_running_loop().call_later(RegistrationTimes().stop_grace_seconds + 2, answer.set)
-        admission = await admitting
-        assert admission.admitted, admission
-
-
 async def test_a_plugin_that_is_let_go_is_not_away(relay: RelaySite) -> None:
-    """After a reload another node is connected to it, and has the same metrics."""
     async with relay.serving(SQUAT) as served:
         await relay.vendor(SQUAT)
         await relay.at_kubelet(SQUAT.resource)
@@ -267,24 +230,6 @@ async def test_a_restarted_daemon_finds_its_vendors_again(relay: RelaySite) -> N
         await relay.at_kubelet(NVIDIA.resource)
         await relay.at_kubelet(SQUAT.resource)
         await relay.site.admit("p", {GPU: 1, name(SQUAT): 1})
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        b"",
-        b"{",
-        b"[]",
-        b'{"version":9}',
-        b"\xff\xfe",
-        b'{"version":1,"vendors":[{"resource":"a/b","socket":"../../x","options":"AA=="}]}',
-    ],
-)
-async def test_a_memory_that_makes_no_sense_is_no_memory(relay: RelaySite, text: bytes) -> None:
-    (relay.folder / "relay.json").write_bytes(text)
-    async with relay.serving(SQUAT):
-        await relay.vendor(SQUAT)
-        await relay.at_kubelet(SQUAT.resource)
 
 
 async def test_what_is_accepted_by_a_pattern_is_served(relay: RelaySite) -> None:

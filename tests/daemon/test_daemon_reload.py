@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 from daemon_site import (
     GPU,
+    MACHINE,
     SIZES,
     SOURCES,
     VF,
@@ -31,7 +32,7 @@ from daemon_site import (
 from grpc import aio
 from numaplace.daemon.runtime.logs import MAX_LINE_LENGTH
 from numaplace.errors import InputError
-from numaplace.kubelet.emulator import Faults, Registration
+from numaplace.kubelet.emulator import Faults, KubeletEmulator, Registration
 from numaplace.model.names import ResourceName
 from numaplace.simulate.process import DaemonProcess, running_daemon
 
@@ -267,7 +268,7 @@ class Caller:
         await self._task
 
 
-async def test_a_reload_that_needs_new_sockets_refuses_no_call(site: Site) -> None:
+async def test_a_reload_that_needs_another_node_keeps_the_servers(site: Site) -> None:
     def change(number: int) -> None:
         address = f"127.0.0.1:{free_port()}" if number % 2 else "off"
         site.write(site.document(http={"address": address}, pollInterval=f"{number + 1}s", **PLAIN))
@@ -275,14 +276,34 @@ async def test_a_reload_that_needs_new_sockets_refuses_no_call(site: Site) -> No
     change(0)
     async with running_daemon(site.root / "config.yaml") as daemon:
         await site.registered()
-        async with Caller(site) as caller:
-            for number in range(1, 7):
-                change(number)
-                before = set(site.kubelet.endpoints)
-                await reloaded(daemon, "reloaded")
-                await until(lambda before=before: before.isdisjoint(site.kubelet.endpoints))
-        assert caller.failures == []
-        assert caller.answered > 6
+        before = site.kubelet.endpoints, registrations(site)
+        for number in range(1, 4):
+            change(number)
+            since = len(daemon.lines)
+            async with Caller(site) as caller:
+                daemon.send(signal.SIGHUP)
+                await daemon.wait_line(
+                    lambda line: "starting again" in line["event"], since=since, timeout_seconds=60
+                )
+                answered = caller.answered
+                await until(lambda caller=caller, answered=answered: caller.answered > answered)
+            await daemon.wait_line(lambda line: line["event"] == "reloaded", since=since, timeout_seconds=60)
+            assert caller.failures == []
+        assert [await site.nodes(name, {VF: 1}) for name in "ab"] in ([{0}, {1}], [{1}, {0}])
+        assert (site.kubelet.endpoints, registrations(site)) == before
+
+
+async def test_a_reload_moves_the_servers_to_another_kubelet_directory(site: Site) -> None:
+    document = site.document()
+    async with running_daemon(site.write(document)) as daemon:
+        await site.registered()
+        async with KubeletEmulator(site.root / "k", MACHINE) as other:
+            document["kubelet"]["devicePluginDirectory"] = str(other.device_plugins_dir)
+            document["kubelet"]["podResourcesSocket"] = str(other.pod_resources_socket)
+            site.write(document)
+            await reloaded(daemon, "reloaded")
+            await other.wait_registered(VF, count=SIZES[VF])
+            await until(lambda: not site.kubelet.endpoints)
 
 
 async def test_devices_from_elsewhere_need_no_new_socket(site: Site) -> None:

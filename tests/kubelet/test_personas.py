@@ -234,13 +234,16 @@ async def test_a_second_stream(kubelet: KubeletSide, vendor: Vendor) -> None:
         before = len(peer.lists), len(second.lists)
         persona.service.publish()
         persona.service.publish()
-        more = 1 if vendor is INTEL else 2
+        more = 2 if vendor is AMD else 1
         await eventually(lambda: (len(peer.lists), len(second.lists)) == (before[0] + more, before[1] + more))
         await second.close()
         await persona.until(lambda: persona.service.streams < 2)
         if vendor is NVIDIA:
-            persona.service.publish()
-            await peer.health(before[0] + more + 1)
+            # The second of these goes to the handler of the closed stream.
+            for device in persona.service.devices[:3]:
+                persona.service.set_health(device.id, healthy=False)
+            await eventually(lambda: sum(d.health != "Healthy" for d in peer.lists[-1]) == 3)
+            assert len(peer.lists) == before[0] + more + 2
         else:
             # Intel's process ends with the list after that.
             persona.service.publish()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 
 import grpc
@@ -67,15 +67,16 @@ async def test_the_kubelets_connection_lasts_as_long_as_a_call(short_dir, kubele
         return available[:size]
 
     plugin.handler.prefer = prefer
-    async with running(plugin):
-        await settled(kubelet, plugin, registrations=1)
-        async with aio.insecure_channel(f"unix:{short_dir / kubelet.last.endpoint}") as channel:
+    async with AsyncExitStack() as stack:
+        async with running(plugin):
+            await settled(kubelet, plugin, registrations=1)
+            target = f"unix:{short_dir / kubelet.last.endpoint}"
+            channel = await stack.enter_async_context(aio.insecure_channel(target))
             request = dp.PreferredAllocationRequest()
             request.container_requests.add(available_deviceIDs=["d0", "d1"], allocation_size=1)
             call = dp_rpc.DevicePluginStub(channel).GetPreferredAllocation(request, timeout=30)
             await asyncio.wait_for(asked.wait(), 30)
-            await plugin.registrar.stop()
-            assert await call.code() == grpc.StatusCode.OK
+        assert await call.code() == grpc.StatusCode.OK
     await until(lambda: kubelet.last.stream_ended)
     assert not ended_before_answer
 

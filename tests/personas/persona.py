@@ -46,8 +46,8 @@ class Persona:
     ``directory`` is what it takes for the kubelet's device-plugins; it must exist. The vendor's times are
     multiplied by ``pace``. ``exited`` is None while it lives. ``started`` is in names of sockets that have
     the time. ``on_crash`` is called before a crash is tidied up. With a ``registry``, its folder for the
-    kubelet's plugin watcher, it serves there and waits to be found. As an async context manager: started on
-    entry, killed on exit.
+    kubelet's plugin watcher, it serves there and waits to be found. ``kubelet_socket`` is NVIDIA's variable
+    KUBELET_SOCKET. As an async context manager: started on entry, killed on exit.
     """
 
     def __init__(
@@ -58,6 +58,7 @@ class Persona:
         *,
         resource: str = "",
         registry: Path | None = None,
+        kubelet_socket: Path | None = None,
         pace: float = 0.01,
         started: int = 1_700_000_000,
         on_crash: Callable[[Exit], None] = lambda _: None,
@@ -71,6 +72,7 @@ class Persona:
         self.exited: Exit | None = None
         self.endpoint = ""
         self._registry = registry
+        self._kubelet_socket = kubelet_socket or directory / "kubelet.sock"
         self._pace = pace
         self._started = started
         self._on_crash = on_crash
@@ -156,7 +158,8 @@ class Persona:
 
     async def _run(self) -> None:
         self._watch = DirectoryWatch(on_degraded=lambda reason: self.crash(Exit(70, reason)))
-        self._watch.follow(self.directory, lambda _: self.changed.notify())
+        for directory in (self.directory, self._kubelet_socket.parent):
+            self._watch.follow(directory, lambda _: self.changed.notify())
         tasks = [asyncio.create_task(one) for one in (self._watch.run(), self._live(), self._send_lists())]
         try:
             waiting: list[asyncio.Future[Any]] = [self._ending, *tasks]
@@ -190,8 +193,8 @@ class Persona:
 
     def _reason_to_restart(self) -> float | None:
         """Return the seconds until the vendor notices what has changed in the directory."""
-        kubelet = socket_identity(self.directory / "kubelet.sock")
-        if kubelet not in (None, self._seen):
+        kubelet = socket_identity(self._kubelet_socket)
+        if self.vendor.kubelet_new_seconds is not None and kubelet not in (None, self._seen):
             return self.vendor.kubelet_new_seconds
         if self._server and self._server.socket_lost:
             return self.vendor.socket_lost_seconds
@@ -266,11 +269,11 @@ class Persona:
             await asyncio.gather(created, pause, return_exceptions=True)
 
     def _kubelet_is_new(self) -> bool | None:
-        return socket_identity(self.directory / "kubelet.sock") not in (None, self._seen) or None
+        return socket_identity(self._kubelet_socket) not in (None, self._seen) or None
 
     async def _try_to_register(self) -> Registered:
         await self.service.running.wait()
-        self._seen = socket_identity(self.directory / "kubelet.sock")
+        self._seen = socket_identity(self._kubelet_socket)
         request = pb.RegisterRequest(
             version="v1beta1",
             endpoint=self.endpoint,
@@ -278,7 +281,7 @@ class Persona:
             options=self.service.options,
         )
         outcome = Registered.ACCEPTED
-        async with open_channel(self.directory / "kubelet.sock") as channel:
+        async with open_channel(self._kubelet_socket) as channel:
             try:
                 await rpc.RegistrationStub(channel).Register(request, timeout=_REGISTER_SECONDS)
             except aio.AioRpcError as error:

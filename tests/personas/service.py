@@ -69,6 +69,8 @@ class VendorService(rpc.DevicePluginServicer):
         self._lost: frozenset[str] = frozenset()
         self._on_death = on_death
         self._streams: list[_Lists] = []
+        self._handlers: list[_Lists] = []
+        """Those that wait for the next list, longest first; their streams may be closed."""
         self._doomed: Exit | None = None
         self.ending = False
 
@@ -84,10 +86,12 @@ class VendorService(rpc.DevicePluginServicer):
     def new_process(self) -> None:
         self._doomed = None
         self.ending = False
+        self._handlers.clear()
 
     def restarted(self) -> None:
         """Take note of a server that was restarted within the process."""
         self.ending = False
+        self._handlers = [handler for handler in self._handlers if handler in self._streams]
         if self.vendor.stream_closed_at_next_list:
             self._doomed = self.vendor.stream_closed
 
@@ -119,8 +123,8 @@ class VendorService(rpc.DevicePluginServicer):
         if not self.vendor.one_stream_per_list:
             for stream in self._streams:
                 stream.put_nowait(message)
-        elif self._streams:
-            self._streams.append(stream := self._streams.pop(0))
+        elif self._handlers and (stream := self._handlers.pop(0)) in self._streams:
+            self._handlers.append(stream)
             stream.put_nowait(message)
 
     def end_streams(self) -> None:
@@ -212,11 +216,14 @@ class VendorService(rpc.DevicePluginServicer):
     @contextmanager
     def _stream(self) -> Iterator[_Lists]:
         self._streams.append(stream := _Lists())
+        self._handlers.append(stream)
         self.changed.notify()
         try:
             yield stream
         finally:
             self._streams.remove(stream)
+            if stream in self._handlers and not self.vendor.closed_stream_takes_a_list:
+                self._handlers.remove(stream)
             self.changed.notify()
             if not self.ending and (end := self.vendor.stream_closed):
                 if self.vendor.stream_closed_at_next_list:

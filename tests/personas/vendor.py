@@ -92,8 +92,8 @@ class Vendor:
     refused: Retry | Exit
     """On a Register that gets an error."""
 
-    kubelet_new_seconds: float
-    """From a new kubelet.sock to the restart of the server and another Register."""
+    kubelet_new_seconds: float | None
+    """From a new kubelet.sock to the restart of the server and another Register; None: it is not noticed."""
 
     socket_lost_seconds: float | None
     """The same from the deletion of the own socket; None: it is not noticed."""
@@ -119,6 +119,9 @@ class Vendor:
 
     one_stream_per_list: bool = False
     """Of several streams one gets the list: that which has waited longest."""
+
+    closed_stream_takes_a_list: bool = False
+    """The handler of a closed stream keeps waiting, and the list that it gets is lost."""
 
     topology: Topology = Topology.TRUE
 

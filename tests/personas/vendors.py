@@ -139,6 +139,8 @@ NVIDIA = Vendor(
     socket_lost_seconds=None,
     on_terminate=Termination(),
     one_list_per_device=True,
+    one_stream_per_list=True,
+    closed_stream_takes_a_list=True,
     prefer=_nvidia_prefers,
     allocates_unhealthy=True,
 )
@@ -173,7 +175,7 @@ INTEL = Vendor(
     start_seconds=1,
     no_kubelet=Exit(1, "no kubelet"),
     refused=Exit(1, "Register was refused"),
-    kubelet_new_seconds=1,
+    kubelet_new_seconds=None,
     socket_lost_seconds=1,
     on_terminate=Termination(code=-15, leaves_socket=True),
     stream_closed=Exit(2, "a list for a stream that was closed"),
@@ -195,7 +197,7 @@ SRIOV = Vendor(
     start_seconds=0.1,
     no_kubelet=Exit(2, "no kubelet"),
     refused=Exit(2, "Register was refused"),
-    kubelet_new_seconds=5,
+    kubelet_new_seconds=None,
     socket_lost_seconds=5,
     on_terminate=Termination(eof=True, linger_seconds=4),
 )

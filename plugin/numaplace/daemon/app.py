@@ -3,7 +3,7 @@
 SIGTERM and SIGINT end it: streams end without an empty list, sockets are removed. SIGHUP loads the
 configuration again: a refused one changes nothing; of an accepted one, strategies, weights, deadlines and
 resources are changed in place, and anything about sockets, host roots, the API server or the HTTP address by
-another node: the former one answers until the kubelet has all resources from that. If it cannot start (the
+another node, which takes over the connections to the kubelet and to vendors' plugins. If it cannot start (the
 HTTP port is taken), the former one goes on.
 """
 
@@ -14,7 +14,7 @@ import os
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AsyncExitStack, contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
@@ -28,12 +28,10 @@ from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.errors import InputError
 from numaplace.metrics.labels import ReloadResult
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.names import ResourceName
 from numaplace.threads import in_thread
 
 HANDOVER_SECONDS = 10.0
-"""After a reload that needs another node, the former one ends at last, even if the kubelet has not taken the
-new one or a call to the former one is still in flight."""
+"""After a reload that needs another node, the former one ends at last, even if calls are in flight."""
 
 Load = Callable[[], Loaded]
 _T = TypeVar("_T")
@@ -115,10 +113,6 @@ class _Serving:
     loaded: Loaded
     context: AsyncExitStack
 
-    @property
-    def node_names(self) -> frozenset[ResourceName]:
-        return frozenset(one.name for one in self.loaded.config.resources)
-
 
 @dataclass(frozen=True, slots=True)
 class _Daemon:
@@ -142,7 +136,7 @@ class _Daemon:
                     continue
                 self.log.info("starting again with a changed configuration")
                 former, serving = serving, following
-                await self._hand_over(former, serving)
+                await self._retire(former)
                 self._accepted(loaded)
         finally:
             await serving.context.aclose()
@@ -158,26 +152,16 @@ class _Daemon:
             clock=time.monotonic,
             env=self.env,
             box=self.box,
+            former=None if former is None else former.node,
         )
         context = AsyncExitStack()
-        await context.enter_async_context(node.running(former=None if former is None else former.node))
+        await context.enter_async_context(node.running())
         return _Serving(node, loaded, context)
 
-    async def _hand_over(self, former: _Serving, serving: _Serving) -> None:
-        """End the former node when the kubelet has all resources from the new one, or takes too long."""
-        names = former.node.resources.names & serving.node.resources.names
-
-        async def unused() -> None:
-            await serving.node.is_taken(names)
-            # A pod may wait for an answer of the former one, which may wait for a vendor's plugin.
-            await former.node.resources.idle(HANDOVER_SECONDS)
-
-        with suppress(TimeoutError):
-            async with asyncio.timeout(HANDOVER_SECONDS):
-                await self.signals.unless_stopped(asyncio.ensure_future(unused()))
+    async def _retire(self, former: _Serving) -> None:
+        """End the former node once the calls that it was deciding have been answered."""
+        await self.signals.unless_stopped(asyncio.ensure_future(former.node.resources.idle(HANDOVER_SECONDS)))
         await former.context.aclose()
-        for name in former.node_names - {one.name for one in serving.loaded.config.resources}:
-            self.metrics.forget(name)
 
     async def _follow_requests(self, serving: _Serving) -> Loaded | None:
         """Serve reloads in place; return one that needs a new start, ``None`` when the end is requested."""

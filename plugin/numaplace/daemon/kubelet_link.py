@@ -1,15 +1,14 @@
-"""How the daemon follows its kubelet: the plugin directory, the kubelet's socket, and PodResources."""
+"""How the daemon follows its kubelet: its restarts, its checkpoint, and PodResources."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable
 
 from numaplace.config.schema import Config
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.kubelet.calls import TOO_LARGE
 from numaplace.kubelet.checkpoint import Checkpoint
-from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.kubelet.plugin.watch import SocketWatch
 from numaplace.kubelet.podresources.client import connect
 from numaplace.kubelet.podresources.poller import Poller, PollerTimes
@@ -31,6 +30,7 @@ class KubeletLink:
     def __init__(
         self,
         config: Config,
+        watch: SocketWatch,
         *,
         on_observation: Callable[[Observation], None],
         metrics: Metrics,
@@ -38,17 +38,13 @@ class KubeletLink:
         clock: Callable[[], float],
     ) -> None:
         self._metrics = metrics
-        self._log = log
         self._outage = TroubleLog(
             log, OUTAGE, over="PodResources answers again", clock=clock, quiet_seconds=OUTAGE_QUIET_SECONDS
         )
         self._too_large = TroubleLog(log, "an answer of the kubelet is too large: not used", clock=clock)
         self._latest: SocketIdentity | None = None
         self.checkpoint = Checkpoint(config.kubelet.device_plugin_directory)
-        self.directories = DirectoryWatch(
-            on_degraded=self._inotify_degraded, on_restored=self._inotify_restored
-        )
-        self.watch = SocketWatch(config.kubelet.device_plugin_directory, self.directories)
+        self._watch = watch
         self._pod_resources = connect(f"unix:{config.kubelet.pod_resources_socket}", observe=self._called)
         self.poller = Poller(
             self._pod_resources,
@@ -57,17 +53,9 @@ class KubeletLink:
             times=PollerTimes(interval_seconds=config.poll_interval_seconds),
         )
 
-    @property
-    def tasks(self) -> Mapping[str, Callable[[], Awaitable[None]]]:
-        return {
-            "directory-watch": self.directories.run,
-            "socket-watch": self.watch.run,
-            "poller": self.poller.run,
-        }
-
     def is_another(self) -> bool:
         """Return whether it is another kubelet's process than at the last call."""
-        before, self._latest = self._latest, self.watch.kubelet()
+        before, self._latest = self._latest, self._watch.kubelet()
         return before != self._latest
 
     async def close(self) -> None:
@@ -82,11 +70,3 @@ class KubeletLink:
                 self._outage.ended()
             else:
                 self._outage.happened(code=code)
-
-    def _inotify_degraded(self, reason: str) -> None:
-        self._metrics.set_inotify(available=False)
-        self._log.warning("inotify is not available; sockets and device folders are polled", reason=reason)
-
-    def _inotify_restored(self) -> None:
-        self._metrics.set_inotify(available=True)
-        self._log.info("inotify is available again")

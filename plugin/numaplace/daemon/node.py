@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace.config.schema import Config, NriMode, SteeringMode
 from numaplace.daemon.cluster.connect import cluster_part
+from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
 from numaplace.daemon.kubelet_link import KubeletLink
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.pages import NodePages
@@ -19,17 +20,14 @@ from numaplace.daemon.preference.decider import Decider
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.reload_plan import (
     fixed_parts,
-    relay_rules_of,
     resource_settings_of,
-    with_accepted,
 )
 from numaplace.daemon.resources.context import ResourceContext
-from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.daemon.resources.published import PublishedTopology
-from numaplace.daemon.resources.sources import check_source, roots_of
+from numaplace.daemon.resources.sources import roots_of
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import supervise
+from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.state_page import node_view
 from numaplace.daemon.steering.build import make_steering
 from numaplace.daemon.steering.context import SteeringContext
@@ -41,7 +39,6 @@ from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
-from numaplace.daemon.supplies import supplies_of
 from numaplace.devices.host import read_topology
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.podresources.poller import Poller
@@ -70,7 +67,7 @@ class Node:
     ``InputError`` from the constructor, from ``running`` and from ``apply`` leaves nothing half-done.
     ``env`` names the API server and this node; without it, the server is not used. ``box`` holds steering's
     circuit breaker, which outlives a node, ``times`` how long it waits. ``port`` is that of the HTTP pages
-    while they are served.
+    while they are served. The node takes over the device-plugin connections of the ``former`` one.
     """
 
     def __init__(
@@ -84,17 +81,25 @@ class Node:
         box: BreakerBox | None = None,
         times: Times | None = None,
         relay_times: RelayTimes | None = None,
+        former: Node | None = None,
     ) -> None:
-        self._given = self._config = config
-        self._changing = asyncio.Lock()
-        self._new_names = asyncio.Event()
+        check(config)
+        self._config = config
+        self._former = former
+        self._released = False
+        self._plugins: DevicePlugins = (
+            DevicePlugins(config, metrics=metrics, log=log, clock=clock, relay_times=relay_times)
+            if former is None
+            else former._plugins  # noqa: SLF001 - the same class
+        )
+        self.resources = self._plugins.resources
         self._metrics = metrics
         self._log = log
         self._clock = clock
         self._settings = resource_settings_of(config)
         self._node_state = NodeStateHolder(read_topology(config.host.sysfs), clock=clock)
         self._kubelet = KubeletLink(
-            config, on_observation=self._observed, metrics=metrics, log=log, clock=clock
+            config, self._plugins.watch, on_observation=self._observed, metrics=metrics, log=log, clock=clock
         )
         self._poller = self._kubelet.poller
         self._cluster = cluster_part(config.cluster, env=env or {}, metrics=metrics, log=log, clock=clock)
@@ -135,20 +140,16 @@ class Node:
             self._node_state,
             self._decider,
             self._steerer,
-            OtherPlugins(self._poller, self._kubelet.watch, clock=clock),
-            self._kubelet.directories,
+            OtherPlugins(self._poller, self._plugins.watch, clock=clock),
+            self._plugins.directories,
             metrics,
             log,
             clock,
-            external=lambda: frozenset() if self._relay is None else self._relay.names,
+            external=self._plugins.relayed,
             checkpoint=self._kubelet.checkpoint,
-        )
-        self.resources = ResourcesInService(
-            self._context,
-            self._kubelet.watch,
             on_accepted=self._accepted,
         )
-        self._relay = self._make_relay(relay_times or RelayTimes()) if config.relays else None
+        self._relay = self._plugins.relay_for(config)
         self._nri = self._make_nri() if config.nri.mode is not NriMode.OFF else None
         self._publisher = self._make_publisher() if config.cluster.node_resource_topology else None
         self._places = PlaceFinder(self._node_state, roots_of(config.host), log)
@@ -168,32 +169,10 @@ class Node:
             self._publisher,
             None if self._cluster is None or self._cluster.peers is None else self._cluster.peers.has,
         )
-        self._first = self.resources.prepare(
-            supplies_of(config, self._context, relay=self._relay), self._settings
-        )
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
 
     # Imported with their first use (see ``import_parts``).
-
-    def _make_relay(self, times: RelayTimes) -> Relay:
-        from numaplace.daemon.relay.relay import Relay, RelayContext
-
-        config = self._config
-        return Relay(
-            config.relay.directory,
-            config.kubelet.device_plugin_directory,
-            relay_rules_of(config),
-            RelayContext(
-                self._kubelet.directories,
-                lambda: self._node_state.now.topology.nodes,
-                self._metrics,
-                self._log,
-                self._clock,
-                times,
-            ),
-            on_names=self._new_names.set,
-        )
 
     def _make_nri(self) -> NriPart:
         from numaplace.daemon.nri.part import NriContext, NriPart
@@ -233,69 +212,53 @@ class Node:
         return publisher
 
     @asynccontextmanager
-    async def running(self, *, former: Node | None = None) -> AsyncIterator[None]:
+    async def running(self) -> AsyncIterator[None]:
         """Serve while the context is open.
 
-        Another node that serves, the ``former`` one, is released once this one can start. It has to run on
-        until this one ``is_taken``: the kubelet calls it until then.
+        The former node is released once this one can start. It has to run on until ``resources`` are idle:
+        calls in flight use its parts.
         """
+        former, self._former = self._former, None
         served = self._pages.served(self._config.http.listen, former=former.pages if former else None)
         async with served as self.port:
-            known, relay = frozenset[ResourceName](), None
             if former is not None:
-                known, relay = former.resources.names, former._relay  # noqa: SLF001 - the same class
                 await former.release()
-            self._metrics.set_inotify(available=True)
+                # This frame lives as long as the node, and must not keep its predecessors in memory.
+                former = None
             self._metrics.set_cluster_watch(connected=None if self._cluster is None else False)
             self._metrics.nri.set_connected(connected=None if self._nri is None else False)
             self._tell_topology()
             tasks = [
-                *(self._supervised(task, run) for task, run in self._kubelet.tasks.items()),
+                self._supervised("poller", self._poller.run),
                 *(self._supervised(task, run) for task, run in self._pods.tasks.items()),
                 self._supervised("places", self._places.run),
             ]
             self._until_released += [
                 self._supervised("steering", self._steerer.run),
-                self._supervised("accepted-resources", self._follow_new_names),
                 *(self._supervised(task, run) for task, run in self._cluster_tasks.items()),
             ]
             try:
-                # Vendors' device plugins are let go last: some end with that, when no pod needs them.
-                async with self._relay.running(former=relay) if self._relay is not None else nullcontext():
-                    await self.resources.change(self._first, self._settings, known=known)
+                attachment = Attachment(self._context, self._relay, self._changed)
+                async with self._plugins.attached(self._config, attachment):
                     if self._nri is not None:
                         self._until_released.append(self._supervised("nri", self._nri.run))
-                    # With those that are known by `relay.accept` from our last run it is ready, not before.
-                    await self._serve_new_names()
                     self._pages.serving = True
                     try:
                         yield
                     finally:
                         self._pages.serving = False
-                        await self.resources.stop()
             finally:
-                await _end([*tasks, *self._until_released])
+                await end_tasks([*tasks, *self._until_released])
                 await self._kubelet.close()
                 await self._pods.close()
                 if self._cluster is not None:
                     self._cluster.close()
 
     async def release(self) -> None:
-        """Leave the node to another one: calls are answered until the end, and nothing else is done."""
+        """Leave the node to another one: calls in flight are answered, and nothing else is done."""
         await self._pages.close()
-        await _end(self._until_released)
-        await self.resources.release()
-
-    async def is_taken(self, names: Collection[ResourceName]) -> None:
-        """Return once the kubelet has these resources from here, those that can be registered."""
-
-        def taken() -> bool:
-            served = self.resources.registered
-            return all(
-                served.get(name, True) for name in set(names).difference(self.resources.served_elsewhere)
-            )
-
-        await self._kubelet.watch.until(lambda: taken() or None)
+        await end_tasks(self._until_released)
+        self._released = True
 
     @property
     def pages(self) -> NodePages:
@@ -324,44 +287,23 @@ class Node:
 
     async def apply(self, config: Config) -> bool:
         """Change to a configuration in place; return False, with nothing done, if that takes a new start."""
-        if fixed_parts(config) != fixed_parts(self._given):
-            for resource in config.resources:
-                check_source(resource, config.host)
+        check(config)
+        if fixed_parts(config) != fixed_parts(self._config):
             return False
-        async with self._changing:
-            await self._change(config)
-            if self._relay is not None:
-                await self._relay.change(relay_rules_of(config))
+        await self._plugins.change(config)
         return True
 
-    async def _change(self, given: Config) -> None:
-        """Follow a configuration, and what has come by its ``relay.accept``."""
-        names = self._relay.names if self._relay is not None else frozenset()
-        rules = relay_rules_of(given)
-        config = with_accepted(given, [name for name in names if not rules.refusal(name)])
+    def _changed(self, config: Config) -> None:
+        """Follow the configuration that is served, with the resources of ``relay.accept``."""
         settings = resource_settings_of(config)
-        supplies = supplies_of(config, self._context, relay=self._relay, before=self._config)
-        prepared = self.resources.prepare(supplies, settings)
-        gone = await self.resources.change(prepared, settings)
-        self._given, self._config, self._settings = given, config, settings
-        self._steerer.reload(Settings.of(config))
-        if gone:
+        if self._settings.keys() - settings.keys():
             self._poller.refresh_allocatable()
-
-    async def _follow_new_names(self) -> None:
-        """Serve what comes by ``relay.accept``."""
-        while True:
-            await self._new_names.wait()
-            self._new_names.clear()
-            await self._serve_new_names()
-
-    async def _serve_new_names(self) -> None:
-        if self._relay is not None and not self._relay.names <= self.resources.names:
-            async with self._changing:
-                await self._change(self._given)
+        self._config, self._settings = config, settings
+        self._steerer.reload(Settings.of(config))
 
     def _services(self) -> Mapping[ResourceName, PublishedTopology]:
-        return self.resources.topologies
+        # An Allocate that was in flight at the release must not steer what is now another node's.
+        return {} if self._released else self.resources.steerable
 
     def steering_status(self) -> SteeringStatus | None:
         return None if self._config.steering.mode is SteeringMode.OFF else self._steerer.status
@@ -382,7 +324,8 @@ class Node:
         soon = asyncio.get_running_loop().call_soon
         soon(self._steerer.wake)
         soon(self._places.look)
-        soon(self.resources.listed)
+        if not self._released:
+            soon(self.resources.listed, state.unasked)
         if self._publisher is not None:
             soon(self._publisher.listed)
         if self._cluster is not None:
@@ -449,9 +392,3 @@ class Node:
                 numa_nodes=len(topology.nodes),
                 allowed=self._config.max_allowable_numa_nodes,
             )
-
-
-async def _end(tasks: Collection[asyncio.Task[None]]) -> None:
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)

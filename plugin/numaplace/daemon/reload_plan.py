@@ -41,7 +41,7 @@ def fixed_parts(config: Config) -> tuple[object, ...]:
         config.nri,
         _allocation_parts(config),
         config.poll_interval_seconds,
-        (config.relays, config.relay.directory),
+        config.relays,
     )
 
 
@@ -60,6 +60,9 @@ def _allocation_parts(config: Config) -> tuple[object, ...]:
 
 def relay_rules_of(config: Config) -> RelayRules:
     return RelayRules(
+        config.relay.directory,
+        config.kubelet.device_plugin_directory,
+        config.host.procfs,
         named=frozenset(one.name for one in config.resources if one.relay is not None),
         accept=config.relay.accept,
         served=frozenset(one.name for one in config.resources if one.relay is None),

@@ -196,6 +196,10 @@ class Metrics:
     def set_registered(self, resource: ResourceName, *, registered: bool) -> None:
         self._registered.at(resource).set(int(registered))
 
+    def forget_registered(self, resource: ResourceName) -> None:
+        """Drop the series of a resource that has no devices to register."""
+        self._registered.forget(resource)
+
     def set_served_elsewhere(self, resource: ResourceName, *, elsewhere: bool) -> None:
         self._served_elsewhere.at(resource).set(int(elsewhere))
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.kubelet.sockets import SocketIdentity
+from numaplace.kubelet.sockets import SocketIdentity, socket_identity
 from numaplace.model.device import Device
 
 MAX_CANDIDATES = 8
@@ -19,6 +19,7 @@ class Candidate:
     """A socket, and what was there when its plugin registered, or when it was connected.
 
     ``devices`` are those of our last run, if it was connected then. ``untried``: since it has registered.
+    ``shared``: the socket is in the kubelet's directory, where its successor may register with the kubelet.
     """
 
     socket: Path
@@ -27,6 +28,12 @@ class Candidate:
     at_seconds: float
     devices: tuple[Device, ...] | None = None
     untried: bool = True
+    shared: bool = False
+
+    def present(self) -> SocketIdentity | None:
+        """Return the socket that is there now, unless it may belong to a plugin that serves the kubelet."""
+        found = socket_identity(self.socket)
+        return None if self.shared and self.identity not in (None, found) else found
 
 
 class Candidates:

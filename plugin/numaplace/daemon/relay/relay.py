@@ -6,9 +6,10 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
-from numaplace.daemon.relay.memory import VendorMemory
+from numaplace.daemon.relay.memory import Recalled, VendorMemory
 from numaplace.daemon.relay.parked import STANDBY, Parked, ParkedRegistrations
 from numaplace.daemon.relay.relayed import RelayedResource
 from numaplace.daemon.relay.report import RelayReport, Trouble
@@ -17,7 +18,7 @@ from numaplace.daemon.relay.supply import RelaySupply
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.relay.vendor import VendorContext
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import supervise
+from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.vendor_numa import NumaLookup
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
@@ -54,59 +55,37 @@ class RelayContext:
 
 
 class Relay:
-    """Serves device plugins of vendors while ``running`` is open. ``on_names``: ``names`` has changed.
+    """Serves device plugins of vendors while ``running`` is open. ``on_names``: ``names`` has grown."""
 
-    ``directory`` is what the plugins take for the kubelet's; beside it lies what we remember. A plugin that
-    can only be told another socket to register at, and keeps its own one in ``kubelet_directory``, registers
-    in a folder there.
-    """
-
-    def __init__(
-        self,
-        directory: Path,
-        kubelet_directory: Path,
-        rules: RelayRules,
-        context: RelayContext,
-        *,
-        on_names: Callable[[], None],
-    ) -> None:
-        self._directory = directory
+    def __init__(self, rules: RelayRules, context: RelayContext, *, on_names: Callable[[], None]) -> None:
         self._rules = rules
         self._context = context
         self._on_names = on_names
         self._report = RelayReport(context.log, context.metrics, clock=context.clock)
         self._resources: dict[ResourceName, RelayedResource] = {}
         self._parked = ParkedRegistrations()
-        self._memory = VendorMemory(directory.parent / MEMORY_FILE, {directory, kubelet_directory})
         self._memory_due = asyncio.Event()
         self._unwritten = TroubleLog(
             context.log, "cannot remember the vendors' device plugins", clock=context.clock
         )
-        self._server = self._registration(directory, sockets=directory)
-        self._server_at_kubelet = self._registration(
-            kubelet_directory / OWN_FOLDER, sockets=kubelet_directory
-        )
-        self._registry = RegistryWatch(
-            directory.parent / REGISTRY_FOLDER,
-            context.directories,
-            on_plugin=lambda found: self._consider(
-                ResourceName(found.resource), found.endpoint, pb.DevicePluginOptions()
-            ),
-            on_trouble=self._report.registry_trouble,
-            clock=context.clock,
-        )
+        self._server: RegistrationServer | None = None
+        self._listeners: list[asyncio.Task[None]] = []
         self._tasks: dict[ResourceName, asyncio.Task[None]] | None = None
-        self._former: Relay | None = None
+        self._dropped: list[asyncio.Task[None]] = []
         for name in rules.named:
             self._add(name)
 
     @property
+    def rules(self) -> RelayRules:
+        return self._rules
+
+    @property
     def directory(self) -> Path:
-        return self._directory
+        return self._rules.directory
 
     @property
     def listening(self) -> bool:
-        return self._server.listening
+        return self._server is not None and self._server.listening
 
     @property
     def names(self) -> frozenset[ResourceName]:
@@ -136,67 +115,105 @@ class Relay:
         return RelaySupply(self._add(name), numa, self._context.metrics, self._report)
 
     async def change(self, rules: RelayRules) -> None:
-        """Follow another configuration: drop what is no longer allowed, use what was parked for it."""
-        self._rules = rules
+        """Follow another configuration: drop what is no longer allowed, use what was parked for it.
+
+        Connections stay, also those in a directory where the relay no longer listens.
+        """
+        former, self._rules = self._rules, rules
         for name in [name for name in self._resources if rules.refusal(name)]:
-            del self._resources[name]
-            self._report.forget(name)
-            if self._tasks is not None:
-                task = self._tasks.pop(name)
-                task.cancel()
-                await asyncio.gather(task, return_exceptions=True)
+            self._drop(name)
         for name in rules.named:
             self._add(name)
         for one in self._parked.take_all():
             self._consider(one.resource, one.socket, one.options)
+        if (former.directory, former.kubelet_directory) != (rules.directory, rules.kubelet_directory):
+            await self._stop_listening(former.directory)
+            self._listen(after=())
+            self._memory_due.set()
+
+    def drop_expired(self) -> bool:
+        """Drop the resources of ``relay.accept`` that have expired; return whether there were any."""
+        accepted = self._resources.keys() - self._rules.named
+        expired = [name for name in accepted if self._resources[name].expired]
+        for name in expired:
+            self._drop(name)
+            self._report.expired(name)
+        return bool(expired)
 
     @asynccontextmanager
-    async def running(self, *, former: Relay | None = None) -> AsyncIterator[None]:
-        """Serve plugins. Those that were connected at our last end are connected first.
-
-        The ``former`` relay is told who registers here as long as it runs: plugins start anew when they see
-        our socket, and a pod may still wait there for one.
-        """
-        self._former = former
+    async def running(self) -> AsyncIterator[None]:
+        """Serve plugins. Those that were connected at our last end are connected first."""
         known = await self._recall()
         self._tasks = {}
         for resource in self._resources.values():
             self._start(resource)
-        self._context.directories.follow(self._directory, self._look_again)
-        tasks = [
-            self._supervised("relay-registration", lambda: self._serve(self._server, after=known)),
-            self._supervised(
-                "relay-registration-at-kubelet", lambda: self._serve(self._server_at_kubelet, after=known)
-            ),
-            self._supervised("relay-registry", self._registry.run),
-            self._supervised("relay-forgotten", self._remove_forgotten),
-            self._supervised("relay-memory", self._remember),
-        ]
+        self._listen(after=known)
+        remembering = self._supervised("relay-memory", self._remember)
         try:
             yield
         finally:
-            self._context.directories.unfollow(self._directory, self._look_again)
-            running, self._tasks = (*tasks, *self._tasks.values()), None
-            self._former = None
-            for task in running:
-                task.cancel()
-            await asyncio.gather(*running, return_exceptions=True)
+            running, self._tasks = (remembering, *self._tasks.values(), *self._dropped), None
+            await asyncio.gather(end_tasks(running), self._stop_listening(self.directory))
+
+    def _listen(self, *, after: Collection[RelayedResource]) -> None:
+        directory, kubelets, context = self.directory, self._rules.kubelet_directory, self._context
+        server = self._server = self._registration(directory, sockets=directory)
+        at_kubelet = self._registration(kubelets / OWN_FOLDER, sockets=kubelets)
+        registry = RegistryWatch(
+            directory.parent / REGISTRY_FOLDER,
+            context.directories,
+            on_plugin=lambda found: self._consider(
+                ResourceName(found.resource), found.endpoint, pb.DevicePluginOptions()
+            ),
+            on_trouble=self._report.registry_trouble,
+            clock=context.clock,
+        )
+        context.directories.follow(directory, self._look_again)
+        self._listeners = [
+            self._supervised("relay-registration", lambda: self._serve(server, after=after)),
+            self._supervised("relay-registration-at-kubelet", lambda: self._serve(at_kubelet, after=after)),
+            self._supervised("relay-registry", registry.run),
+            self._supervised("relay-forgotten", self._remove_forgotten),
+        ]
+
+    async def _stop_listening(self, directory: Path) -> None:
+        self._context.directories.unfollow(directory, self._look_again)
+        await end_tasks(self._listeners)
+
+    @property
+    def _memory(self) -> VendorMemory:
+        rules, above = self._rules, self.directory.parent
+        directories = {rules.directory, rules.kubelet_directory}
+        return VendorMemory(above / MEMORY_FILE, directories, above / REGISTRY_FOLDER, rules.procfs)
 
     async def _recall(self) -> Sequence[RelayedResource]:
         """Go on with the plugins of our last run; return their resources."""
+        memory, limit_seconds = self._memory, self._context.times.recall
+        read = partial(memory.read, known_nodes=self._context.known_nodes())
         try:
-            async with asyncio.timeout(self._context.times.adopt):
-                remembered = await in_thread(self._memory.read, name="relay memory")
+            async with asyncio.timeout(limit_seconds):
+                recalled = await in_thread(read, name="relay memory")
         except TimeoutError:
-            return ()
-        allowed = [
-            one
-            for one in remembered
-            if not self._rules.refusal(one.resource) and self._has_room(one.resource)
-        ]
-        for one in allowed:
-            self._add(one.resource).remembered(one)
-        return [self._resources[one.resource] for one in allowed]
+            recalled = Recalled(problem=f"not read within {limit_seconds:g} s")
+        self._report.recalled(memory.path, recalled)
+        resources = []
+        for vendor in recalled.vendors:
+            if not self._rules.refusal(vendor.resource) and self._has_room(vendor.resource):
+                resources.append(resource := self._add(vendor.resource))
+                resource.remembered(vendor, shared=self._is_shared(vendor.socket))
+        return resources
+
+    def _is_shared(self, socket: Path) -> bool:
+        return socket.parent == self._rules.kubelet_directory
+
+    def _drop(self, name: ResourceName) -> None:
+        del self._resources[name]
+        self._report.forget(name)
+        self._memory_due.set()
+        if self._tasks is not None:
+            task = self._tasks.pop(name)
+            task.cancel()
+            self._dropped = [*(other for other in self._dropped if not other.done()), task]
 
     async def _serve(self, server: RegistrationServer, *, after: Collection[RelayedResource]) -> None:
         """Let plugins register, once those that live are connected: a new socket makes some start anew."""
@@ -223,7 +240,7 @@ class Relay:
 
     def _sockets(self) -> Collection[Path]:
         try:
-            found = list(self._directory.iterdir())
+            found = list(self.directory.iterdir())
         except OSError:
             return ()
         return [
@@ -248,12 +265,6 @@ class Relay:
             clock=self._context.clock,
         )
 
-    def _registered_elsewhere(
-        self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions
-    ) -> None:
-        if self._tasks is not None and name in self._resources:
-            self._resources[name].registered(socket, options)
-
     def _consider(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
         reason = self._rules.refusal(name)
         if not reason and not self._has_room(name):
@@ -262,11 +273,9 @@ class Relay:
             new = self._parked.add(Parked(name, socket, options, reason, self._context.clock()))
             self._report.parked(name, socket.name, reason, new=new)
             return
-        if self._former is not None:
-            self._former._registered_elsewhere(name, socket, options)  # noqa: SLF001 - the same class
         self._report.registered(name)
         known = name in self._resources
-        self._add(name).registered(socket, options)
+        self._add(name).registered(socket, options, shared=self._is_shared(socket))
         if not known:
             self._on_names()
 
@@ -307,9 +316,11 @@ class Relay:
             self._memory_due.clear()
             vendors = [known for one in self._resources.values() if (known := one.to_remember()) is not None]
             try:
-                await in_thread(lambda: self._memory.write(vendors), name="relay memory")  # noqa: B023
+                await in_thread(partial(self._memory.write, vendors), name="relay memory")
             except (OSError, TimeoutError) as error:
                 self._unwritten.happened(str(error), reason=str(error))
+                await asyncio.sleep(self._context.times.write_retry)
+                self._memory_due.set()
             else:
                 self._unwritten.ended()
 

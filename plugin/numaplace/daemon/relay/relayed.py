@@ -19,7 +19,7 @@ from numaplace.daemon.relay.vendor import Call, Vendor, VendorContext
 from numaplace.errors import PeerError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.signals import Signal
-from numaplace.kubelet.sockets import socket_identity
+from numaplace.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pacing import Backoff
@@ -36,8 +36,8 @@ class RelayedResource:
     - A resource that a living plugin holds stays with it; another one waits until it has gone.
     - Of one socket name the newest process wins: the older one can no longer be reached by that name.
     - Its older stream stays open, unheard: to some plugins its end is the end of the process.
-    - When the plugin goes, its devices stay as they are for a grace, in which calls wait for its return;
-      after that they are unhealthy, and calls fail at once.
+    - When the plugin goes, its devices stay as they are for a grace, in which calls wait briefly for its
+      return. After that the resource is ``withdrawn``.
     - Our own restart is such an outage: it begins with the devices that were there at our end.
     """
 
@@ -69,6 +69,8 @@ class RelayedResource:
         self._away_at: float | None = None
         self._refusal = ""
         self._sought = asyncio.Event()
+        self._connecting = False
+        self._registered_at = context.clock()
 
     @property
     def options(self) -> pb.DevicePluginOptions:
@@ -102,18 +104,29 @@ class RelayedResource:
         return tuple(replace(device, healthy=False) for device in self._known)
 
     @property
+    def away(self) -> bool:
+        """Whether the plugin has gone, and no other is connected yet."""
+        return self._away_at is not None
+
+    @property
+    def withdrawn(self) -> bool:
+        """Whether the grace is over. The kubelet must get no further list: the plugin may serve it now."""
+        return self.away and not self._in_grace
+
+    @property
+    def expired(self) -> bool:
+        """Whether no plugin has been connected, or has registered, for a long time, and none is listening."""
+        if self._current is not None and not self.away:
+            return False
+        since = max(self._registered_at, self._away_at or -math.inf)
+        if self._clock() - since < self._times.expiry:
+            return False
+        return all(foreign_listener(candidate.socket) for candidate in self._wanted())
+
+    @property
     def call_seconds(self) -> float:
         """Limit of a call that a pod waits for."""
         return self._times.call
-
-    async def other_devices(self, than: tuple[Device, ...] | None) -> tuple[Device, ...]:
-        """Return the devices as soon as they are known, and others."""
-
-        def others() -> tuple[Device, ...] | None:
-            devices = self.devices
-            return None if devices is None or devices == than else devices
-
-        return await self.changed.until(others)
 
     @property
     def state(self) -> str:
@@ -136,9 +149,10 @@ class RelayedResource:
             return self._clock() - self._away_at
         return 0.0 if self._current is None else self._clock() - self._current.connected_at
 
-    def registered(self, socket: Path, options: pb.DevicePluginOptions) -> None:
+    def registered(self, socket: Path, options: pb.DevicePluginOptions, *, shared: bool) -> None:
         """Note that a plugin has registered. It is connected as soon as that is its turn."""
         identity = socket_identity(socket)
+        self._registered_at = self._clock()
         current = self._current
         if current is not None and current.lives and (current.socket, current.identity) == (socket, identity):
             # The same process: some register twice. The kubelet, too, asks for the options once.
@@ -148,12 +162,14 @@ class RelayedResource:
         if self._serves and self.endpoint != socket.name:
             new = self._candidates.at(socket) is None
             self._report.parked(self.name, socket.name, STANDBY, new=new)
-        self._candidates.add(Candidate(socket, options, identity, self._clock()))
+        self._candidates.add(Candidate(socket, options, identity, self._clock(), shared=shared))
         self._sought.set()
 
-    def remembered(self, before: Remembered) -> None:
+    def remembered(self, before: Remembered, *, shared: bool) -> None:
         """Go on from our last run, as if its plugin had gone just now."""
-        known = Candidate(before.socket, before.options, before.identity, self._clock(), before.devices)
+        known = Candidate(
+            before.socket, before.options, before.identity, self._clock(), before.devices, shared=shared
+        )
         self._candidates.add(known)
         self._before = before
         if before.devices:
@@ -194,7 +210,7 @@ class RelayedResource:
                 else:
                     await self._pause(backoff.pause())
         except asyncio.CancelledError:
-            # A plugin that we let go is not away: after a reload another node is connected to it.
+            # A plugin that we disconnect has had no outage.
             if self._current is not None:
                 self._unheard.append(self._current)
                 self._current = None
@@ -205,19 +221,19 @@ class RelayedResource:
             vendors = [*self._unheard, *([self._current] if self._current else [])]
             await asyncio.gather(*(vendor.close() for vendor in vendors))
 
-    async def call(self, ids: Collection[DeviceId], call: Call[_T]) -> _T:
-        """Call the plugin about devices; one that is away is waited for as long as the grace lasts.
+    async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
+        """Call the plugin about devices. ``admission``: the kubelet's main loop waits for the response.
 
-        One that goes in the middle of the call is asked once more when it is back: it knows nothing of the
-        call. ``PeerError`` as the plugin gave it, or when there is none.
+        A plugin that exits during the call is called once more when it is back. ``PeerError`` as the plugin
+        gave it, or when there is no plugin.
         """
-        vendor = await self._ready(ids)
+        vendor = await self._ready(ids, admission=admission)
         try:
             return await vendor.call(call)
         except PeerError:
             if not vendor.ended:
                 raise
-        return await (await self._ready(ids)).call(call)
+        return await (await self._ready(ids, admission=admission)).call(call)
 
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
@@ -230,7 +246,7 @@ class RelayedResource:
         if not self.options.get_preferred_allocation_available:
             return None
         try:
-            vendor = await self._ready(available)
+            vendor = await self._ready(available, admission=True)
         except PeerError:
             return None
         # AMD's plugin exits when it is asked about a device that it does not know.
@@ -260,7 +276,7 @@ class RelayedResource:
             return False
         return self._away_at - self._current.connected_at < FLEETING_SECONDS
 
-    async def _ready(self, ids: Collection[DeviceId]) -> Vendor:
+    async def _ready(self, ids: Collection[DeviceId], *, admission: bool) -> Vendor:
         """Return the plugin that is there, once it has listed the devices.
 
         Intel's plugin refuses its own devices in the moment between its start and its first look.
@@ -272,14 +288,27 @@ class RelayedResource:
 
         if (vendor := found()) is not None:
             return vendor
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._grace.left(self._clock())):
-                return await self.changed.until(found)
+        if self.away:
+            now = self._clock()
+            await self._wait(found, self._grace.admission_wait(now) if admission else self._grace.left(now))
+        # A plugin that listens is running: it no longer depends on the kubelet.
+        await self._wait(lambda: found() or not self._starting or None, self._grace.left(self._clock()))
         if self._current is None or self._current.ended:
             away = f"its device plugin is away for {self.for_seconds:.1f} s: {self.reason}"
             raise PeerError(away, code="UNAVAILABLE")
         # What becomes of a device that it no longer lists is for itself to say.
         return self._current
+
+    @property
+    def _starting(self) -> bool:
+        """Whether a plugin is listening, and has not listed its devices yet."""
+        current = self._current
+        return self._connecting or (current is not None and current.lives and current.devices is None)
+
+    async def _wait(self, condition: Callable[[], object | None], seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self.changed.until(condition)
 
     def _wanted(self) -> Sequence[Candidate]:
         """Return which sockets to try, in this order."""
@@ -288,7 +317,7 @@ class RelayedResource:
             same = self._candidates.at(current.socket)
             return (same,) if same is not None and same.identity not in (None, current.identity) else ()
         tried = (current.socket, current.identity) if current is not None and current.lives else None
-        there = [(one, socket_identity(one.socket)) for one in self._candidates]
+        there = [(one, one.present()) for one in self._candidates]
         return [one for one, found in there if found is not None and (one.socket, found) != tried]
 
     async def _connect_one_of(self, candidates: Iterable[Candidate]) -> bool:
@@ -296,12 +325,16 @@ class RelayedResource:
             candidate.untried = False
             vendor = Vendor(candidate.socket, candidate.options, self._context, on_change=self._on_change)
             before, candidate.devices = candidate.devices, None
+            self._connecting = True
             try:
                 await vendor.open(before=(candidate.identity, before) if before else None)
             except PeerError as error:
                 self._refusal = str(error)
                 self._report.not_connected(self.name, candidate.socket.name, str(error))
                 continue
+            finally:
+                self._connecting = False
+                self.changed.notify()
             candidate.identity = vendor.identity
             self._take(vendor)
             return True

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from enum import Enum
+from pathlib import Path
 
+from numaplace.daemon.relay.memory import Recalled
 from numaplace.daemon.relay.vendor import Vendor
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
@@ -114,6 +116,16 @@ class RelayReport:
         if (resource[:MAX_NAME], trouble) in self._lasting or not self._lines.take(self._clock()):
             self.trouble(resource, trouble, detail)
 
+    def recalled(self, file: Path, recalled: Recalled) -> None:
+        if recalled.earlier_boot:
+            self._log.info("ignoring the relay's state of an earlier boot", file=str(file))
+        elif recalled.problem:
+            self._log.warning(
+                "the relay's state file is damaged; devices return when their plugins register",
+                file=str(file),
+                reason=recalled.problem,
+            )
+
     def forgotten(self, endpoint: str) -> None:
         self._log.info("removed a socket that no device plugin has registered with us", endpoint=endpoint)
 
@@ -155,7 +167,12 @@ class RelayReport:
             "a vendor's device plugin stays away; its devices are unhealthy until it is back",
             resource=resource,
             seconds=grace_seconds,
+            advice="numaplace unregisters the resource. If the plugin now registers with a kubelet older "
+            "than 1.37, restart the plugin",
         )
+
+    def expired(self, resource: ResourceName) -> None:
+        self._log.info("dropped a resource whose device plugin has not returned", resource=resource)
 
     def answering(self, resource: ResourceName, vendor: Vendor) -> None:
         """Follow whether the present plugin answers."""

@@ -1,8 +1,9 @@
-"""Who may supply what, by the configuration."""
+"""The relay's part of the configuration: where plugins register, and which resources they may supply."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 
 from numaplace.config.accept import accepted
 from numaplace.model.names import ResourceName, is_extended_resource
@@ -12,9 +13,13 @@ from numaplace.model.names import ResourceName, is_extended_resource
 class RelayRules:
     """``named`` are the resources with ``relay: {}``, ``accept`` the patterns of others.
 
-    ``served`` are the resources that have another source of ours.
+    ``served`` are the resources that have another source of ours. ``directory`` is what plugins take for the
+    kubelet's. A plugin that keeps its socket in ``kubelet_directory`` registers in a subdirectory there.
     """
 
+    directory: Path
+    kubelet_directory: Path
+    procfs: Path
     named: frozenset[ResourceName] = frozenset()
     accept: tuple[str, ...] = ()
     served: frozenset[ResourceName] = frozenset()

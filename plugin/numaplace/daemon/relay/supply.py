@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import cast
+from typing import NamedTuple, cast
 
 from numaplace.daemon.preference.request import Choose
 from numaplace.daemon.relay.relayed import RelayedResource
@@ -25,6 +25,12 @@ LOOKUP_SECONDS = 2.0
 
 LOOKUP_AGAIN_SECONDS = 10.0
 """Time to the next lookup for devices whose NUMA nodes could not be read."""
+
+
+class _Offer(NamedTuple):
+    devices: tuple[Device, ...]
+    away: bool
+    withdrawn: bool
 
 
 class RelaySupply:
@@ -46,7 +52,11 @@ class RelaySupply:
 
     @property
     def awaited(self) -> bool:
-        return self._relayed.devices is None
+        return self._relayed.devices is None or self._relayed.withdrawn
+
+    @property
+    def away(self) -> bool:
+        return self._relayed.away
 
     @property
     def unusable(self) -> Ids:
@@ -60,25 +70,36 @@ class RelaySupply:
         """Nothing of a supply's settings is about plugins of vendors."""
 
     async def run(self, put: PutDevices) -> None:
-        """Pass on the plugin's devices as they change."""
+        """Pass on the plugin's devices as they change, and when the plugin goes or returns."""
         given = shown = None
         while True:
             given = await self._following(given)
-            devices = given if self._numa is None else await self._located(given, self._numa)
-            if devices == shown:
+            now = given
+            if self._numa is not None:
+                now = given._replace(devices=await self._located(given.devices, self._numa))
+            if now == shown:
                 continue
-            shown = devices
-            healthy = sum(device.healthy for device in devices)
-            self._metrics.set_devices(self._relayed.name, healthy=healthy, unhealthy=len(devices) - healthy)
-            put(devices)
+            shown = now
+            healthy = sum(device.healthy for device in now.devices)
+            self._metrics.set_devices(
+                self._relayed.name, healthy=healthy, unhealthy=len(now.devices) - healthy
+            )
+            put(None if now.withdrawn else now.devices)
 
-    async def _following(self, given: tuple[Device, ...] | None) -> tuple[Device, ...]:
-        """Return other devices than the ``given`` ones; these once more when a file could not be read."""
+    async def _following(self, given: _Offer | None) -> _Offer:
+        """Return the next offer that differs; the same again when a file could not be read."""
+
+        def changed() -> _Offer | None:
+            relayed = self._relayed
+            devices = relayed.devices
+            offer = None if devices is None else _Offer(devices, relayed.away, relayed.withdrawn)
+            return None if offer == given else offer
+
         if given is None or not self._look_again:
-            return await self._relayed.other_devices(given)
+            return await self._relayed.changed.until(changed)
         with suppress(TimeoutError):
             async with asyncio.timeout(LOOKUP_AGAIN_SECONDS):
-                return await self._relayed.other_devices(given)
+                return await self._relayed.changed.until(changed)
         return given
 
     async def _located(self, devices: tuple[Device, ...], numa: NumaLookup) -> tuple[Device, ...]:
@@ -108,6 +129,7 @@ class RelaySupply:
         return await self._relayed.call(
             allocated_ids(request),
             lambda plugin: plugin.allocate(request, timeout_seconds=self._relayed.call_seconds),
+            admission=True,
         )
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
@@ -117,4 +139,5 @@ class RelaySupply:
         return await self._relayed.call(
             cast(Sequence[DeviceId], request.devices_ids),
             lambda plugin: plugin.pre_start(request, timeout_seconds=self._relayed.call_seconds),
+            admission=False,
         )

@@ -10,7 +10,15 @@ class RelayTimes:
     """Durations in seconds. No other than these decides about a pod."""
 
     grace: float = 10.0
-    """So long after a plugin has gone its devices stay healthy, and Allocate waits for its return."""
+    """So long after a plugin has gone its resource stays registered, with the devices as they were."""
+    admission_wait: float = 2.0
+    """So long admissions wait, per outage, for a plugin that is not listening yet.
+
+    The kubelet admits pods in the loop that also restarts containers (``syncLoopIteration``), so the wait may
+    hold up the plugin's restart. It helps only where that has begun, or happens within the plugin's process.
+    """
+    expiry: float = 300.0
+    """A resource of ``relay.accept`` is dropped after so long without a plugin, as the kubelet drops it."""
     stable: float = 10.0
     """A plugin that goes again before it was there for so long gets no new grace."""
     slow: float = 3.0
@@ -36,5 +44,9 @@ class RelayTimes:
 
     Some plugins look for nothing but their own socket to see that there is a new kubelet.
     """
+    recall: float = 2.0
+    """Limit for reading ``relay.json``."""
+    write_retry: float = 5.0
+    """Pause after ``relay.json`` could not be written."""
     adopt: float = 0.5
     """So long our start waits for the plugins that were connected at our end, before others can register."""

@@ -44,7 +44,7 @@ class ResourceContext:
     """Shared by all resources of a node. ``clock`` is monotonic, in seconds.
 
     ``external`` returns the resources that another process supplies: their ids may be any. ``checkpoint`` is
-    the kubelet's.
+    the kubelet's. ``on_accepted`` is called after each registration that the kubelet has accepted.
     """
 
     node_state: NodeStateHolder
@@ -57,6 +57,7 @@ class ResourceContext:
     clock: Callable[[], float]
     external: Callable[[], Set[ResourceName]] = frozenset
     checkpoint: Checkpoint | None = None
+    on_accepted: Callable[[], None] = lambda: None
 
 
 @dataclass(frozen=True, slots=True)

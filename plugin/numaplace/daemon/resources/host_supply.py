@@ -73,6 +73,10 @@ class HostSupply:
         return False
 
     @property
+    def away(self) -> bool:
+        return False
+
+    @property
     def unusable(self) -> Ids:
         return frozenset(self._never_seen)
 

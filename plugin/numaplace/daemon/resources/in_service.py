@@ -1,9 +1,9 @@
-"""The resources of a node that are being served, and how a reload changes them."""
+"""The resources that are being served, and how a reload changes them."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
@@ -29,14 +29,10 @@ Prepared = Mapping[ResourceName, Coming]
 
 
 class ResourcesInService:
-    """``on_accepted`` is called after each registration that the kubelet has accepted."""
+    """Each runs for the node whose context it was prepared with, or attached to last."""
 
-    def __init__(
-        self, context: ResourceContext, watch: SocketWatch, *, on_accepted: Callable[[], None]
-    ) -> None:
-        self._context = context
+    def __init__(self, watch: SocketWatch) -> None:
         self._watch = watch
-        self._on_accepted = on_accepted
         self._running: dict[ResourceName, RunningResource] = {}
 
     def __getitem__(self, name: ResourceName) -> RunningResource:
@@ -53,8 +49,17 @@ class ResourcesInService:
 
     @property
     def topologies(self) -> Mapping[ResourceName, PublishedTopology]:
-        """What the kubelet is shown, without the resources that another plugin serves."""
-        return {name: one.service.topology for name, one in self._running.items() if not one.served_elsewhere}
+        """What the kubelet is shown, without the resources that are withdrawn or another plugin serves."""
+        return {
+            name: resource.service.topology
+            for name, resource in self._running.items()
+            if not (resource.served_elsewhere or (resource.awaited and resource.supply.away))
+        }
+
+    @property
+    def steerable(self) -> Mapping[ResourceName, PublishedTopology]:
+        """Without those whose vendor's plugin has gone: a list of ours might overwrite that plugin's own."""
+        return {name: shown for name, shown in self.topologies.items() if not self._running[name].supply.away}
 
     @property
     def served_elsewhere(self) -> Collection[ResourceName]:
@@ -66,13 +71,21 @@ class ResourcesInService:
         """The resources that another process has not supplied yet, sorted."""
         return sorted(name for name, one in self._running.items() if one.awaited)
 
-    def listed(self) -> None:
-        """See in a new List whether another plugin serves one of the resources."""
-        unasked = self._context.node_state.now.unasked
+    def attach(self, context: ResourceContext) -> None:
+        """Serve for another node."""
+        for resource in self._running.values():
+            resource.attach(context)
+        if any(self.registered.values()):
+            context.on_accepted()
+
+    def listed(self, unasked: Mapping[ResourceName, int]) -> None:
+        """See by ``NodeState.unasked`` of a new List whether another plugin serves one of the resources."""
         for name, one in self._running.items():
             one.listed(unasked.get(name, 0))
 
-    def prepare(self, supplies: Mapping[ResourceName, Supply], settings: Settings) -> Prepared:
+    def prepare(
+        self, supplies: Mapping[ResourceName, Supply], settings: Settings, context: ResourceContext
+    ) -> Prepared:
         """Return resources that are ready to start; nothing happens before that.
 
         ``InputError`` when the kubelet's directory leaves no room for a socket name.
@@ -81,49 +94,46 @@ class ResourcesInService:
         coming: dict[ResourceName, Coming] = {}
         for name, supply in supplies.items():
             resource = self._running.get(name) or RunningResource(
-                ResourceService(name, supply, self._context, settings[name]),
+                ResourceService(name, supply, context, settings[name]),
                 supply,
                 self._watch,
-                others=self._context.others,
+                context=context,
                 after=order,
-                on_accepted=self._on_accepted,
-                metrics=self._context.metrics,
-                log=self._context.log,
             )
             coming[name] = Coming(resource, supply, tuple(order))
             order.append(resource)
         return coming
 
     async def change(
-        self, prepared: Prepared, settings: Settings, *, known: Collection[ResourceName] = ()
-    ) -> bool:
+        self,
+        prepared: Prepared,
+        settings: Settings,
+        context: ResourceContext,
+        *,
+        other_source: Collection[ResourceName],
+    ) -> None:
         """Start what is prepared, or have its devices from the new supply; stop what has no settings now.
 
         Names that are new to the kubelet come last: before that, it has to know what the others still offer.
-        ``known`` are names that it has from another node of ours. Return whether resources have gone.
+        ``other_source`` are the resources whose new supply may select other devices than the present one.
         """
         gone = [name for name in self._running if name not in settings]
         await self._stop(gone)
         for name in gone:
-            self._context.node_state.set_devices(name, None)
-            self._context.metrics.forget(name)
+            context.node_state.set_devices(name, None)
+            context.metrics.forget(name)
         for name, kept in self._running.items():
             kept.service.reload(settings[name])
-        first = [one.resource for name, one in prepared.items() if name in self._running or name in known]
+        first = [one.resource for name, one in prepared.items() if name in self._running]
         for name, one in prepared.items():
             if name in self._running:
-                if name != next(iter(prepared)):
+                if name in other_source and name != next(iter(prepared)):
                     # Those before it scan first: a device that it has offered until now may be theirs.
-                    self._context.node_state.set_devices(name, ())
+                    context.node_state.set_devices(name, ())
                 await one.resource.change_supply(one.supply, after=one.after)
             else:
                 self._running[name] = one.resource
-                one.resource.start(before=() if name in known else first)
-        return bool(gone)
-
-    async def release(self) -> None:
-        """Change nothing any more; calls are answered until ``stop``."""
-        await asyncio.gather(*(one.release() for one in self._running.values()))
+                one.resource.start(before=first)
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, after the time limit at last."""

@@ -86,18 +86,18 @@ class Vacancy:
         self, resource: ResourceName, others: OtherPlugins, *, on_change: Callable[[], None]
     ) -> None:
         self._resource = resource
-        self._others = others
+        self.others = others
         self._clock = others.clock
         self._on_change = on_change
         self._kubelet: SocketIdentity | None = None
         self._returning: tuple[SocketIdentity, float] | None = None
         self.taken = False
 
-    async def wait(self) -> None:
+    async def wait(self, *, unless: Callable[[], bool]) -> None:
         pauses = Backoff(first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS)
         since = self._clock()
         try:
-            while not await self._is_vacant():
+            while not (unless() or await self._is_vacant()):
                 if self._clock() - since > CERTAIN_SECONDS:
                     self._set(taken=True)
                 await asyncio.sleep(pauses.pause())
@@ -105,7 +105,7 @@ class Vacancy:
             self._set(taken=False)
 
     async def _is_vacant(self) -> bool:
-        served, kubelet = await self._others.serve(self._resource), self._others.kubelet
+        served, kubelet = await self.others.serve(self._resource), self.others.kubelet
         if served:
             self._kubelet = kubelet
             return False

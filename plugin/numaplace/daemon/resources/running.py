@@ -8,17 +8,17 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
-from numaplace.daemon.resources.other_plugin import OtherPlugins, Rival, Vacancy
+from numaplace.daemon.resources.context import ResourceContext
+from numaplace.daemon.resources.other_plugin import Rival, Vacancy
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import Supply
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import supervise
+from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError
 from numaplace.kubelet.plugin.registration import Registrar
 from numaplace.kubelet.plugin.watch import SocketWatch
+from numaplace.kubelet.signals import Signal
 from numaplace.metrics.labels import FallbackReason, RegistrationResult
-from numaplace.metrics.metrics import Metrics
 from numaplace.model.device import Device
 from numaplace.model.names import ResourceName
 
@@ -30,7 +30,7 @@ _SOCKET_TOKEN = re.compile(r"-[0-9a-f]+\.sock")
 
 
 class RunningResource:
-    """Runs from ``start`` to ``stop``. ``on_accepted`` is called after each accepted registration.
+    """Runs from ``start`` to ``stop``.
 
     Its devices may come from another supply later: the kubelet keeps the server that it knows.
 
@@ -45,21 +45,18 @@ class RunningResource:
         supply: Supply,
         watch: SocketWatch,
         *,
-        others: OtherPlugins,
+        context: ResourceContext,
         after: Sequence[RunningResource],
-        on_accepted: Callable[[], None],
-        metrics: Metrics,
-        log: EventLog,
     ) -> None:
         self._service = service
         self._supply = supply
         self._after = _before_in_turn(supply, after)
-        self._on_accepted = on_accepted
-        self._metrics = metrics
-        self._log = log
-        self._refused = TroubleLog(log, "registration failed; will retry", clock=time.monotonic)
-        self._vacancy = Vacancy(service.resource, others, on_change=self._served_elsewhere_changed)
-        self._rival = Rival(clock=others.clock)
+        self._on_accepted = context.on_accepted
+        self._metrics = context.metrics
+        self._log = context.log
+        self._refused = TroubleLog(context.log, "registration failed; will retry", clock=time.monotonic)
+        self._vacancy = Vacancy(service.resource, context.others, on_change=self._served_elsewhere_changed)
+        self._rival = Rival(clock=context.clock)
         self._registrar = Registrar(
             service,
             watch,
@@ -69,6 +66,8 @@ class RunningResource:
         )
         self._looked = asyncio.Event()
         self._shown = asyncio.Event()
+        self._offered = False
+        self._offer_changed = Signal()
         self._before: Sequence[RunningResource] = ()
         self._scan: asyncio.Task[None] | None = None
         self._registration: asyncio.Task[None] | None = None
@@ -101,6 +100,18 @@ class RunningResource:
         if self._rival.listed(unasked):
             self._served_elsewhere_changed()
 
+    def attach(self, context: ResourceContext) -> None:
+        """Serve for another node, which learns the devices at once. The kubelet notices nothing."""
+        self._on_accepted = context.on_accepted
+        self._vacancy.others = context.others
+        # The new node has not been asked for any of the devices that pods hold.
+        self._rival.registered()
+        self._service.attach(context)
+        if self._offered:
+            self._service.put(self._service.topology.real_devices)
+        if self.served_elsewhere:
+            self._service.served_elsewhere(elsewhere=True)
+
     def start(self, *, before: Sequence[RunningResource] = ()) -> None:
         """Look for devices, and register.
 
@@ -119,11 +130,6 @@ class RunningResource:
         self._shown.clear()
         self._scan = self._supervised("rescan", self._look)
 
-    async def release(self) -> None:
-        """Change nothing any more; calls are answered until ``stop``."""
-        self._registrar.release()
-        await _end(self._scan, self._registration)
-
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
         await self._registrar.idle(timeout_seconds)
@@ -131,7 +137,6 @@ class RunningResource:
     async def stop(self) -> None:
         """End the streams without an empty list and remove the socket."""
         await _end(self._scan, self._registration)
-        await self._registrar.stop()
 
     def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
         resource = self._service.resource
@@ -146,9 +151,15 @@ class RunningResource:
             self._after = ()
         await self._supply.run(self._put)
 
-    def _put(self, devices: tuple[Device, ...]) -> None:
+    def _put(self, devices: tuple[Device, ...] | None) -> None:
         self._service.use(self._supply)
-        self._service.put(devices)
+        if devices is None:
+            self._service.withdraw()
+            self._metrics.forget_registered(self._service.resource)
+        else:
+            self._service.put(devices)
+        self._offered = devices is not None
+        self._offer_changed.notify()
         self._looked.set()
         if self._registrar.registered:
             self._shown.set()
@@ -170,12 +181,24 @@ class RunningResource:
                 for one in self._before:
                     await one.shown()
         self._before = ()
-        await self._registrar.run()
+        while True:
+            await self._offer_changed.until(lambda: self._offered or None)
+            await self._register_until_withdrawn()
+
+    async def _register_until_withdrawn(self) -> None:
+        """Stay registered, then end the stream without a list: to the kubelet, the plugin has exited."""
+        registering = asyncio.ensure_future(self._registrar.run())
+        registering.add_done_callback(lambda _: self._offer_changed.notify())
+        try:
+            await self._offer_changed.until(lambda: registering.done() or not self._offered or None)
+            if registering.done():
+                registering.result()
+        finally:
+            await _end(registering)
 
     async def _until_vacant(self) -> None:
-        # A vendor's plugin that registers with us may be known to the kubelet still.
-        if not self._supply.external:
-            await self._vacancy.wait()
+        # A vendor's plugin that is connected to us may be known to the kubelet still.
+        await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
 
     def _served_elsewhere_changed(self) -> None:
         resource, elsewhere = self._service.resource, self.served_elsewhere
@@ -218,10 +241,7 @@ def _before_in_turn(supply: Supply, after: Sequence[RunningResource]) -> Sequenc
 
 
 async def _end(*tasks: asyncio.Task[None] | None) -> None:
-    running = [task for task in tasks if task is not None]
-    for task in running:
-        task.cancel()
-    await asyncio.gather(*running, return_exceptions=True)
+    await end_tasks([task for task in tasks if task is not None])
 
 
 def _reason(error: Exception) -> FallbackReason:

@@ -33,11 +33,15 @@ class ResourceService:
         self.topology = PublishedTopology(resource, clock=context.clock)
         self._supply = supply
         self._former: Supply | None = None
+        self._settings: DecisionSettings = settings.decision
+        self._index = index_devices(())
+        self.attach(context)
+
+    def attach(self, context: ResourceContext) -> None:
+        """Answer with the state and the decisions of this node from now on."""
         self._node_state = context.node_state
         self._decider = context.decider
         self._steering = context.steering
-        self._settings: DecisionSettings = settings.decision
-        self._index = index_devices(())
 
     @property
     def settings(self) -> DecisionSettings:
@@ -81,6 +85,11 @@ class ResourceService:
         self._decider.serves(self.resource, self)
         self._node_state.set_devices(self.resource, devices)
         self.topology.replace(devices)
+        self._steering.reset()
+
+    def withdraw(self) -> None:
+        """Treat the resource as another plugin's until the next ``put``. No list is sent."""
+        self._node_state.set_devices(self.resource, None)
         self._steering.reset()
 
     def served_elsewhere(self, *, elsewhere: bool) -> None:

@@ -18,8 +18,8 @@ from numaplace.model.names import DeviceId, Ids
 UNKNOWN_DEVICE = "NOT_FOUND"
 """``PeerError.code`` of an Allocate for a device that the supply has never had."""
 
-PutDevices = Callable[[tuple[Device, ...]], None]
-"""Takes all devices of the resource as they are now."""
+PutDevices = Callable[[tuple[Device, ...] | None], None]
+"""Takes all devices of the resource as they are now; ``None`` withdraws the resource from the kubelet."""
 
 
 class Supply(Protocol):
@@ -31,7 +31,11 @@ class Supply(Protocol):
 
     @property
     def awaited(self) -> bool:
-        """Whether that process has never come, and there is nothing to register."""
+        """Whether that process has never come or has stayed away, and there is nothing to register."""
+
+    @property
+    def away(self) -> bool:
+        """Whether that process has gone: it may have registered with the kubelet instead."""
 
     @property
     def unusable(self) -> Ids:

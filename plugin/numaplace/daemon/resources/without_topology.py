@@ -27,6 +27,10 @@ class WithoutTopology:
         return self._supply.awaited
 
     @property
+    def away(self) -> bool:
+        return self._supply.away
+
+    @property
     def unusable(self) -> Ids:
         return self._supply.unusable
 
@@ -35,8 +39,8 @@ class WithoutTopology:
         return self._supply.options
 
     async def run(self, put: PutDevices) -> None:
-        def put_without(devices: tuple[Device, ...]) -> None:
-            put(tuple(replace(device, nodes=()) for device in devices))
+        def put_without(devices: tuple[Device, ...] | None) -> None:
+            put(None if devices is None else tuple(replace(device, nodes=()) for device in devices))
 
         await self._supply.run(put_without)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 
 from numaplace.cancelling import being_cancelled
 from numaplace.daemon.runtime.logs import EventLog
@@ -49,3 +49,10 @@ async def supervise(
             backoff.reset()
         restarted(task)
         await asyncio.sleep(backoff.pause())
+
+
+async def end_tasks(tasks: Collection[asyncio.Task[None]]) -> None:
+    """Cancel the tasks and wait for them."""
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)

@@ -12,7 +12,7 @@ Why in this way:
   takes over a path that another server owns and unlinks it when it stops. So each start has its own name.
 - The kubelet never reopens a stream that has ended, and a stopped former server must not be the reason for a
   gap. So a lost stream, too, leads to a new start, and the former server stops after the new one is accepted.
-  (Kubelets before 1.36 take the former server's end for the new one's: one more start repairs that.)
+  (Kubelets before 1.37 take the former server's end for the new one's: one more start repairs that.)
 - A kubelet that starts deletes all sockets here, ours included, and grpcio does not notice that.
 - The kubelet asks for the options once per registration.
 - A late notice about a kubelet.sock that the last registration has already used is no restart: identities
@@ -103,7 +103,6 @@ class Registrar:
         self._chance = chance
         self._clock = clock
         self._server: PluginServer | None = None
-        self._released = False
         self._next: PluginServer | None = None
         self._registered = False
         self._registrations = 0
@@ -148,22 +147,14 @@ class Registrar:
             following, self._next = self._next, None
             if following is not None:
                 await following.stop(0)
-            if not self._released:
-                await self.stop()
-
-    def release(self) -> None:
-        """Have the server answer beyond the end of ``run``, until ``stop``: another one takes its place."""
-        self._released = True
+            server, self._server = self._server, None
+            if server is not None:
+                await server.stop(self._times.stop_grace_seconds)
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
         if self._server is not None:
             await self._server.idle(timeout_seconds)
-
-    async def stop(self) -> None:
-        server, self._server = self._server, None
-        if server is not None:
-            await server.stop(self._times.stop_grace_seconds)
 
     async def _listens(self, kubelet: SocketIdentity) -> bool:
         """Wait until the socket can be connected to; return False when it is another one before that.
@@ -197,7 +188,7 @@ class Registrar:
 
     async def _prepare(self) -> PluginServer | None:
         """Return a server that is ready to be registered; ``None`` if there can be none."""
-        if self._next is not None and self._next.options != self._handler.options:
+        if self._next is not None and self._outdated(self._next):
             former, self._next = self._next, None
             await former.stop(0)
         if self._next is None:
@@ -280,8 +271,8 @@ class Registrar:
     def _loss(self, server: PluginServer, kubelet: SocketIdentity, accepted_at: float) -> str | None:
         if self._watch.kubelet() not in (None, kubelet):
             return "the kubelet's socket was replaced"
-        if server.options != self._handler.options:
-            return "the options changed"
+        if outdated := self._outdated(server):
+            return outdated
         if server.socket_lost:
             return "the own socket was removed"
         if server.streams:
@@ -290,6 +281,11 @@ class Registrar:
             return STREAM_ENDED
         late = self._clock() - accepted_at > self._times.stream_start_seconds
         return "the kubelet opened no stream" if late else None
+
+    def _outdated(self, server: PluginServer) -> str:
+        if server.path.parent != self._watch.directory:
+            return "the kubelet's directory changed"
+        return "the options changed" if server.options != self._handler.options else ""
 
     async def _pause(self, kubelet: SocketIdentity, seconds: float) -> None:
         """Wait; a kubelet other than the one that was tried ends the pause."""

@@ -45,6 +45,14 @@ class SocketWatch:
     def kubelet(self) -> SocketIdentity | None:
         return socket_identity(self.kubelet_path)
 
+    def move(self, directory: Path) -> None:
+        """Watch another directory from now on."""
+        if directory != self.directory:
+            self._directories.unfollow(self.directory, self._file_changed)
+            self.directory, self.kubelet_path = directory, directory / self.kubelet_path.name
+            self._directories.follow(directory, self._file_changed)
+            self.notify()
+
     def notify(self) -> None:
         self._changed.notify()
 

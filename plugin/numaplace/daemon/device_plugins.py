@@ -1,0 +1,184 @@
+"""The daemon's device-plugin connections: its servers at the kubelet, and the relay. They outlive reloads.
+
+Replacing a server costs pods on kubelets before 1.37, and a second stream to NVIDIA's plugin loses health
+events. So a reload only attaches them to another ``Node``, which makes the decisions.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from numaplace.config.schema import Config
+from numaplace.daemon.relay.times import RelayTimes
+from numaplace.daemon.reload_plan import new_resources, relay_rules_of, resource_settings_of, with_accepted
+from numaplace.daemon.resources.context import ResourceContext
+from numaplace.daemon.resources.in_service import ResourcesInService
+from numaplace.daemon.resources.sources import check_source
+from numaplace.daemon.runtime.logs import EventLog
+from numaplace.daemon.runtime.supervise import end_tasks, supervise
+from numaplace.daemon.supplies import supplies_of
+from numaplace.kubelet.directories import DirectoryWatch
+from numaplace.kubelet.plugin.server import socket_path
+from numaplace.kubelet.plugin.watch import SocketWatch
+from numaplace.metrics.metrics import Metrics
+from numaplace.model.names import ResourceName
+
+if TYPE_CHECKING:
+    from numaplace.daemon.relay.relay import Relay
+
+
+@dataclass(frozen=True, slots=True)
+class Attachment:
+    """A node's side. ``relay`` comes from ``relay_for``.
+
+    ``on_changed`` gets each configuration that is served, with the resources of ``relay.accept``.
+    """
+
+    context: ResourceContext
+    relay: Relay | None
+    on_changed: Callable[[Config], None]
+
+
+def check(config: Config) -> None:
+    """Raise ``InputError`` if a resource cannot be served."""
+    for resource in config.resources:
+        check_source(resource, config.host)
+        socket_path(config.kubelet.device_plugin_directory, resource.name)
+
+
+class DevicePlugins:
+    """Serves from the first ``attached`` context until the last one ends. The newest attachment decides."""
+
+    def __init__(
+        self,
+        config: Config,
+        *,
+        metrics: Metrics,
+        log: EventLog,
+        clock: Callable[[], float],
+        relay_times: RelayTimes | None = None,
+    ) -> None:
+        self._given = self._served = config
+        self._metrics = metrics
+        self._log = log
+        self._clock = clock
+        self._relay_times = relay_times or RelayTimes()
+        self.directories = DirectoryWatch(
+            on_degraded=self._inotify_failed, on_restored=self._inotify_restored
+        )
+        self.watch = SocketWatch(config.kubelet.device_plugin_directory, self.directories)
+        self.resources = ResourcesInService(self.watch)
+        self._relay: Relay | None = None
+        self._relay_running = AsyncExitStack()
+        self._attachment: Attachment
+        self._attached = 0
+        self._changing = asyncio.Lock()
+        self._new_names = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+
+    def relayed(self) -> frozenset[ResourceName]:
+        """Return the resources that vendors' plugins may supply."""
+        return frozenset() if self._relay is None else self._relay.names
+
+    def relay_for(self, config: Config) -> Relay | None:
+        """Return the relay that a configuration needs: the running one, or one that is not started yet."""
+        if not config.relays:
+            return None
+        # Imported with its first use (see ``import_parts``).
+        from numaplace.daemon.relay.relay import Relay, RelayContext
+
+        context = RelayContext(
+            self.directories, self._numa_nodes, self._metrics, self._log, self._clock, self._relay_times
+        )
+        return self._relay or Relay(relay_rules_of(config), context, on_names=self._new_names.set)
+
+    @asynccontextmanager
+    async def attached(self, config: Config, attachment: Attachment) -> AsyncIterator[None]:
+        """Serve a configuration that has passed ``check``, with the decisions of the attachment's node."""
+        self._attached += 1
+        try:
+            async with self._changing:
+                self._attachment = attachment
+                await self._attach(config, attachment)
+            yield
+        finally:
+            self._attached -= 1
+            if not self._attached:
+                await self._stop()
+
+    async def change(self, config: Config) -> None:
+        """Serve other resources or settings for the same node."""
+        async with self._changing:
+            await self._serve(config)
+
+    async def _attach(self, config: Config, attachment: Attachment) -> None:
+        if not self._tasks:
+            self._metrics.set_inotify(available=True)
+            self._tasks = [
+                self._supervised("directory-watch", self.directories.run),
+                self._supervised("socket-watch", self.watch.run),
+                self._supervised("accepted-resources", self._follow_accepted),
+            ]
+        self.watch.move(config.kubelet.device_plugin_directory)
+        self.resources.attach(attachment.context)
+        former, self._relay = self._relay, attachment.relay
+        if former is None and self._relay is not None:
+            # This restores the resources of ``relay.accept``: the daemon is not ready without them.
+            await self._relay_running.enter_async_context(self._relay.running())
+        await self._serve(config, renew=True)
+        if self._relay is None:
+            await self._relay_running.aclose()
+
+    async def _serve(self, given: Config, *, renew: bool = False) -> None:
+        """``renew``: supplies are made anew even where their source is the same, since they use the node."""
+        attachment, rules = self._attachment, relay_rules_of(given)
+        config = with_accepted(given, [name for name in self.relayed() if not rules.refusal(name)])
+        settings = resource_settings_of(config)
+        before = None if renew else self._served
+        supplies = supplies_of(config, attachment.context, relay=self._relay, before=before)
+        prepared = self.resources.prepare(supplies, settings, attachment.context)
+        other_source = {resource.name for resource in new_resources(config, before=self._served)}
+        await self.resources.change(prepared, settings, attachment.context, other_source=other_source)
+        self._given, self._served = given, config
+        attachment.on_changed(config)
+        if self._relay is not None and rules != self._relay.rules:
+            await self._relay.change(rules)
+
+    async def _follow_accepted(self) -> None:
+        """Serve the resources of ``relay.accept`` as they register, and drop them when they have expired."""
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._relay_times.expiry / 10):
+                    await self._new_names.wait()
+            self._new_names.clear()
+            async with self._changing:
+                if self._relay is not None and (
+                    self._relay.drop_expired() or not self._relay.names <= self.resources.names
+                ):
+                    await self._serve(self._given)
+
+    async def _stop(self) -> None:
+        await end_tasks(self._tasks)
+        await self.resources.stop()
+        # Vendors' plugins are disconnected last: some exit then, and no pod needs them any more.
+        await self._relay_running.aclose()
+
+    def _numa_nodes(self) -> Collection[int]:
+        return self._attachment.context.node_state.now.topology.nodes
+
+    def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
+        return asyncio.create_task(
+            supervise(task, run, log=self._log, restarted=self._metrics.restarted), name=task
+        )
+
+    def _inotify_failed(self, reason: str) -> None:
+        self._metrics.set_inotify(available=False)
+        self._log.warning("inotify is not available; sockets and device folders are polled", reason=reason)
+
+    def _inotify_restored(self) -> None:
+        self._metrics.set_inotify(available=True)
+        self._log.info("inotify is available again")
