@@ -18,7 +18,7 @@ from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, si
 from numaplace.doctor.vendors import usual_owner
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import DeviceId, ResourceName
-from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
 from numaplace.model.ranges import ranges
 from numaplace.state.snapshot import Snapshot
 from numaplace.state.usage import NO_USAGE, Usage
@@ -103,7 +103,7 @@ def _container(snapshot: Snapshot, container: ContainerUse) -> dict[str, Any]:
         "numaNodes": list(nodes_of(snapshot.container_mask(container))),
         "devices": [
             {"resource": block.resource, "ids": list(block.ids), "numaNodes": list(block.nodes)}
-            for block in _device_blocks(container)
+            for block in _device_blocks(snapshot, container)
         ],
         "cpus": sorted(container.cpus),
         "memory": _memory(container.memory),
@@ -244,7 +244,7 @@ def _pod_level(pod: PodUse) -> bool:
 def _container_row(snapshot: Snapshot, container: ContainerUse, *, colour: bool) -> tuple[str, ...]:
     nodes = nodes_of(snapshot.container_mask(container))
     shown = paint(ranges(nodes), YELLOW, colour=colour and len(nodes) > 1)
-    devices = "\n".join(map(_devices, _device_blocks(container)))
+    devices = "\n".join(map(_devices, _device_blocks(snapshot, container)))
     return (
         container.name,
         shown or NOTHING,
@@ -254,12 +254,13 @@ def _container_row(snapshot: Snapshot, container: ContainerUse, *, colour: bool)
     )
 
 
-def _device_blocks(container: ContainerUse) -> list[DeviceBlock]:
-    """Return one block for each resource and set of NUMA nodes: kubelets list each device by itself."""
-    ids: dict[tuple[ResourceName, tuple[int, ...]], list[DeviceId]] = {}
-    for block in container.devices:
-        ids.setdefault((block.resource, block.nodes), []).extend(block.ids)
-    blocks = (DeviceBlock(resource, tuple(sorted(one)), nodes) for (resource, nodes), one in ids.items())
+def _device_blocks(snapshot: Snapshot, container: ContainerUse) -> list[DeviceBlock]:
+    """Group the devices by resource and NUMA nodes; the kubelet lists each device and node separately."""
+    groups: dict[tuple[ResourceName, int], list[DeviceId]] = {}
+    for resource, ids in ids_by_resource(container.devices).items():
+        for id_ in sorted(ids):
+            groups.setdefault((resource, snapshot.devices(resource)[id_].mask), []).append(id_)
+    blocks = (DeviceBlock(resource, tuple(ids), nodes_of(mask)) for (resource, mask), ids in groups.items())
     return sorted(blocks, key=lambda block: (block.resource, block.ids))
 
 

@@ -17,7 +17,7 @@ from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser, result_text
 from numaplace.cli.inspect_output import DaemonDetails, as_document, as_tables
-from numaplace.cli.steering import own_nodes, placed_allocatable, placed_pods
+from numaplace.cli.steering import with_withheld_topology
 from numaplace.config.load import load_config
 from numaplace.config.schema import Config
 from numaplace.devices.host import read_topology
@@ -147,8 +147,7 @@ async def read_node(
             raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /steering")
         client = None
     allocatable, pods = await _read_kubelet(address)
-    nodes = own_nodes(steering)
-    view = NodeView.of(read_topology(sysfs), placed_allocatable(allocatable, nodes), placed_pods(pods, nodes))
+    view = NodeView.of(read_topology(sysfs), with_withheld_topology(allocatable, steering), pods)
     if client is not None and not view.manages_compute and (state := await client.read(State)):
         with suppress(ValueError, InputError):
             if (daemon_view := state.view()) is not None and daemon_view.manages_compute:

@@ -2,60 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from numaplace.api.steering import Steering
 from numaplace.cli.table import BOLD, YELLOW, paint
 from numaplace.doctor.text import counted
-from numaplace.model.names import DeviceId, ResourceName
-from numaplace.model.podresources import Allocatable, DeviceBlock, PodUse
+from numaplace.model.podresources import Allocatable, DeviceBlock
 from numaplace.model.ranges import ranges
 
-Nodes = Mapping[DeviceId, tuple[int, ...]]
 OFF = "off"
 
 
-def own_nodes(steering: Steering | None) -> Mapping[ResourceName, Nodes]:
-    """Return the NUMA nodes of the devices whose topology is withheld, by resource."""
-    return {
-        withheld.resource: {device.id: device.numa_nodes for device in withheld.devices}
+def with_withheld_topology(allocatable: Allocatable, steering: Steering | None) -> Allocatable:
+    """Give devices that the kubelet reports without topology their real NUMA nodes."""
+    real = {
+        (withheld.resource, device.id): device.numa_nodes
         for withheld in (steering.withheld if steering else ())
+        for device in withheld.devices
     }
-
-
-def placed_allocatable(allocatable: Allocatable, nodes: Mapping[ResourceName, Nodes]) -> Allocatable:
-    """Return the allocatable devices; those without topology get their known nodes."""
-    return replace(allocatable, devices=_placed(allocatable.devices, nodes))
-
-
-def placed_pods(pods: Sequence[PodUse], nodes: Mapping[ResourceName, Nodes]) -> tuple[PodUse, ...]:
-    """Return the pods, their devices likewise: a withheld device may have been allocated since."""
-    if not nodes:
-        return tuple(pods)
-    return tuple(
-        replace(
-            pod,
-            containers=tuple(replace(one, devices=_placed(one.devices, nodes)) for one in pod.containers),
-        )
-        for pod in pods
+    blocks = (
+        DeviceBlock(block.resource, (id_,), block.nodes or real.get((block.resource, id_), ()))
+        for block in allocatable.devices
+        for id_ in block.ids
     )
-
-
-def _placed(blocks: Iterable[DeviceBlock], nodes: Mapping[ResourceName, Nodes]) -> tuple[DeviceBlock, ...]:
-    return tuple(part for block in blocks for part in _parts(block, nodes.get(block.resource, {})))
-
-
-def _parts(block: DeviceBlock, nodes: Nodes) -> Iterator[DeviceBlock]:
-    """Split the block by its devices' nodes; topology that the kubelet shows takes precedence."""
-    if block.nodes or not nodes:
-        yield block
-        return
-    groups: dict[tuple[int, ...], list[DeviceId]] = {}
-    for id_ in block.ids:
-        groups.setdefault(nodes.get(id_, ()), []).append(id_)
-    for of_group, ids in groups.items():
-        yield DeviceBlock(block.resource, tuple(ids), of_group)
+    return replace(allocatable, devices=tuple(blocks)) if real else allocatable
 
 
 def steering_section(steering: Steering, *, colour: bool = False) -> str:
