@@ -42,6 +42,7 @@ MAX_DEVICES = 1 << 16
 
 _NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
+_read_cpus = lru_cache(maxsize=1024)(parse_cpulist)
 
 
 class NumaNode(Record, frozen=True):
@@ -166,7 +167,7 @@ class State(Endpoint, frozen=True):
         pods = [_read_pod(pod, numbered) for pod in self.pods]
         view = NodeView.of(
             _read_topology(self.numa_nodes),
-            Allocatable(cpus=parse_cpulist(self.cpus.allocatable), memory=_read_memory(self.memory)),
+            Allocatable(cpus=_read_cpus(self.cpus.allocatable), memory=_read_memory(self.memory)),
             pods,
             devices=numbered.devices,
             granted=numbered.unlisted,
@@ -243,22 +244,22 @@ def _write_held(snapshot: Snapshot, container: ContainerUse) -> Iterator[HeldDev
 
 @lru_cache(maxsize=1024)
 def _read_topology(nodes: tuple[NumaNode, ...]) -> NumaTopology:
-    cpus = {node.id: parse_cpulist(node.cpus) for node in nodes}
+    cpus = {node.id: _read_cpus(node.cpus) for node in nodes}
     return NumaTopology(tuple(sorted(node.id for node in nodes)), cpus)
 
 
 @lru_cache(maxsize=1024)
 def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus) -> StaticCpuPolicy | None:
     """Return the policy, cached because most nodes are alike. Without ``cores``, each CPU is a core."""
-    allocatable = parse_cpulist(cpus.allocatable)
+    allocatable = _read_cpus(cpus.allocatable)
     if not allocatable:
         return None
     cores = cpus.cores or tuple(
-        (str(cpu), node.id, node.id, node.id) for node in nodes for cpu in parse_cpulist(node.cpus)
+        (str(cpu), node.id, node.id, node.id) for node in nodes for cpu in _read_cpus(node.cpus)
     )
     details = {}
     for text, numa, socket, cache in cores:
-        threads = parse_cpulist(text)
+        threads = _read_cpus(text)
         details.update(dict.fromkeys(threads, CpuDetail(numa, socket, min(threads), cache)))
     topology = CpuTopology.of(details)
     options = {option.field: True for name, option in CPU_OPTIONS.items() if name in cpus.options}
@@ -277,12 +278,12 @@ def _read_pod(pod: Pod, numbered: _NumberedDevices) -> PodUse:
         ContainerUse(
             container.name,
             tuple(map(numbered.take, container.devices)),
-            parse_cpulist(container.cpus),
+            _read_cpus(container.cpus),
             _read_memory(container.memory),
         )
         for container in pod.containers
     )
-    return PodUse(pod.namespace, pod.name, containers, parse_cpulist(pod.cpus), _read_memory(pod.memory))
+    return PodUse(pod.namespace, pod.name, containers, _read_cpus(pod.cpus), _read_memory(pod.memory))
 
 
 class _NumberedDevices:

@@ -245,6 +245,8 @@ def _holder(now: Snapshot, pod: PodUse, places: Places, weight: float) -> Holder
 
 def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
     """Drop unhealthy devices: an eviction does not make them available."""
+    if not container.devices:
+        return container
     blocks = (
         replace(block, ids=tuple(id_ for id_ in block.ids if now.devices(block.resource)[id_].healthy))
         for block in container.devices

@@ -84,6 +84,7 @@ class ExclusiveCpus:
         self._running: dict[str, Running] = {}
         self._ledger = EMPTY
         self._told: Ledger | None = None
+        self._view: tuple[Ledger, NodeView] | None = None
         self._awaited: dict[PodKey, PodUid] = {}
         self._everything = cpu_list(allocator.cpu.topology.all_bits)
 
@@ -113,10 +114,14 @@ class ExclusiveCpus:
 
     @property
     def view(self) -> NodeView:
-        names = {pod.uid: key for key, pod in self._specs().pods.items()}
-        names |= {uid: key for key, uid in self._awaited.items()}
-        names |= {entry.key[0]: (entry.pod.namespace, entry.pod.name) for entry in self._running.values()}
-        return ledger_view(self._allocator, self._without_unused(), names)
+        """The ledger for reports; rebuilt only after the ledger has changed."""
+        ledger = self._without_unused()
+        if self._view is None or self._view[0] is not ledger:
+            names = {pod.uid: key for key, pod in self._specs().pods.items()}
+            names |= {uid: key for key, uid in self._awaited.items()}
+            names |= {entry.key[0]: (entry.pod.namespace, entry.pod.name) for entry in self._running.values()}
+            self._view = ledger, ledger_view(self._allocator, ledger, names)
+        return self._view[1]
 
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
