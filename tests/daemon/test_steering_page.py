@@ -69,7 +69,14 @@ def test_nothing_withheld_has_a_code_and_a_sentence() -> None:
 
 
 def test_steering_that_is_off() -> None:
-    assert steering_response(SteeringView(SteeringMode.OFF)) == Steering("off")
+    document = json.loads(encode(steering_response(SteeringView(SteeringMode.OFF))))
+    assert document == {
+        "mode": "off",
+        "withheld": [],
+        "refusals": [],
+        "requestsSource": "none",
+        "requests": [],
+    }
 
 
 def test_a_page_of_something_else() -> None:

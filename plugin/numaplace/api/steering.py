@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import ClassVar
 
+from msgspec import field
+
 from numaplace.api.codec import Endpoint, Record
 from numaplace.model.names import DeviceId, ResourceName
 
@@ -71,17 +73,17 @@ class Breaker(Record, frozen=True):
     trips: int = 0
 
 
-class Steering(Endpoint, frozen=True):
-    """With mode ``off``, all other fields have their defaults."""
+class Steering(Endpoint, frozen=True, omit_defaults=True):
+    """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted."""
 
     PATH: ClassVar[str] = "/steering"
 
     mode: str
     kubelet: Kubelet = Kubelet()
-    withheld: tuple[Withheld, ...] = ()
-    refusals: tuple[NotWithheld, ...] = ()
-    requests_source: str = "none"
-    requests: tuple[RequestOutcomes, ...] = ()
+    withheld: tuple[Withheld, ...] = field(default_factory=lambda: ())
+    refusals: tuple[NotWithheld, ...] = field(default_factory=lambda: ())
+    requests_source: str = field(default_factory=lambda: "none")
+    requests: tuple[RequestOutcomes, ...] = field(default_factory=lambda: ())
     breaker: Breaker = Breaker()
 
     def reasons(self) -> list[tuple[str, str]]:

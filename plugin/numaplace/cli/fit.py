@@ -1,4 +1,4 @@
-"""``numaplace fit REQUEST``: where a container would be aligned now, or after which pods have left."""
+"""``numaplace fit REQUEST``: where a container would be aligned, now or after evictions."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """``held`` is what each pod that would have to leave has on the node."""
+    """One node's verdict. ``held`` has the resources of each pod to evict."""
 
     name: str
     room: Room
@@ -44,10 +44,10 @@ class Answer:
 def parser() -> ArgumentParser:
     made = command_parser(
         "fit",
-        "Shows which nodes could align a container with this request now: all that it asks for\n"
-        "from as few NUMA nodes as the hardware allows. For the others, the fewest pods whose\n"
-        "leaving would make room. It is advice: nothing is changed. The scheduler has further\n"
-        "criteria, such as taints and the sum of all requests.",
+        "Shows which nodes could align a container with this request now, taking all its resources\n"
+        "from as few NUMA nodes as the hardware allows. For the other nodes, shows the fewest pods to\n"
+        "evict. Nothing is changed. The scheduler has further criteria, such as taints and the sum of\n"
+        "all requests.",
         epilog="exit codes: 0 a node could align it now, 1 none could, 2 bad input\n"
         "example: numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi",
     )
@@ -62,23 +62,23 @@ def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     request = parse_request(arguments.request)
     nodes = read_fleet(arguments, console)
-    answers = sorted((_answer(node, request) for node in nodes), key=lambda one: one.order)
+    answers = sorted((_answer(node, request) for node in nodes), key=lambda answer: answer.order)
     if arguments.output != "table":
-        document = {"request": dict(request), "nodes": [_document(one) for one in answers]}
+        document = {"request": dict(request), "nodes": [_document(answer) for answer in answers]}
         console.say_result(document, arguments.output)
     else:
         console.say(_text(answers, request, colour=console.colour))
-    return 0 if any(one.aligns == NOW for one in answers) else 1
+    return 0 if any(answer.aligns == NOW for answer in answers) else 1
 
 
 def parse_request(text: str) -> dict[ResourceName, int]:
-    """Return CPUs, bytes and devices of ``nvidia.com/gpu=4,cpu=32``; ``InputError`` says what is allowed."""
+    """Return CPUs, bytes and devices of ``nvidia.com/gpu=4,cpu=32``; ``InputError`` if it is invalid."""
     request: dict[ResourceName, int] = {}
-    for part in filter(None, (one.strip() for one in text.split(","))):
-        name, _, number = (one.strip() for one in part.partition("="))
+    for part in filter(None, (part.strip() for part in text.split(","))):
+        name, _, number = (word.strip() for word in part.partition("="))
         if name != CPU and not is_memory(name) and not is_extended_resource(name):
             raise InputError(
-                f'REQUEST: "{name}" is no resource: allowed are cpu, memory, hugepages-<size>, and names '
+                f'REQUEST: invalid resource "{name}": expected cpu, memory, hugepages-<size>, or a name '
                 "with a domain, such as nvidia.com/gpu"
             )
         try:
@@ -86,8 +86,9 @@ def parse_request(text: str) -> dict[ResourceName, int]:
         except ValueError:
             raise InputError(f'REQUEST: {name}: "{number}" is not {ALLOWED_QUANTITY}') from None
         if quantity <= 0 or quantity.denominator != 1:
-            what = "CPUs of a NUMA node are given out whole" if name == CPU else "it has to be a whole number"
-            raise InputError(f'REQUEST: {name}: "{number}" is not allowed: {what}, at least 1')
+            raise InputError(
+                f'REQUEST: {name}: invalid amount "{number}": must be a whole number, at least 1'
+            )
         if name in request:
             raise InputError(f"REQUEST: {name} is named twice")
         request[ResourceName(name)] = int(quantity)
@@ -105,7 +106,7 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
 
 
 def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amounts]:
-    """Return what these pods have: CPUs, bytes, devices."""
+    """Return the CPUs, bytes and devices that these pods hold."""
     if not pods:
         return {}
     found: dict[PodKey, Counter[ResourceName]] = {key: Counter() for key in pods}
@@ -148,19 +149,19 @@ def _document(answer: Answer) -> dict[str, Any]:
 def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
     rows = [
         (
-            one.name,
-            paint(one.aligns, GREEN, colour=colour and one.aligns == NOW),
-            ranges(nodes_of(one.room.mask)) or NOTHING,
-            one.room.problem or pods_text(one.held, request) or NOTHING,
+            answer.name,
+            paint(answer.aligns, GREEN, colour=colour and answer.aligns == NOW),
+            ranges(nodes_of(answer.room.mask)) or NOTHING,
+            answer.room.problem or pods_text(answer.held, request) or NOTHING,
         )
-        for one in answers
+        for answer in answers
     ]
     table = render_table(("NODE", "ALIGNS IT", "NUMA NODES", "IN THE WAY"), rows, colour=colour)
     asked = ", ".join(f"{name}: {quantity_text(name, number)}" for name, number in request.items())
-    ready = sum(one.aligns == NOW for one in answers)
+    ready = sum(answer.aligns == NOW for answer in answers)
     lines = [f"{ready} of {len(answers)} nodes could align {{{asked}}} now."]
     for name in request:
-        nodes = sorted(one.name for one in answers if name in one.room.uncounted)
+        nodes = sorted(answer.name for answer in answers if name in answer.room.uncounted)
         if nodes:
             where = f"{len(nodes)} nodes" if len(nodes) > 3 else ", ".join(nodes)
             lines.append(f"{name} is not counted on {where}: the kubelet takes it from any NUMA node there.")

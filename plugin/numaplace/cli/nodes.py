@@ -60,8 +60,8 @@ def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
             "largestSingleNodeFit": snapshot.largest_single_node_fit(name),
             "strategy": state.strategies.get(name),
             "numaNodes": [
-                {"id": one, "allocatable": usage.allocatable, "free": usage.free}
-                for one, usage in snapshot.per_node(name).items()
+                {"id": numa, "allocatable": usage.allocatable, "free": usage.free}
+                for numa, usage in snapshot.per_node(name).items()
             ],
         }
 
@@ -80,20 +80,24 @@ def _tables(nodes: Sequence[FleetNode], *, colour: bool) -> str:
 def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
     off = ", ".join(dict.fromkeys(feature.part for feature in node.state.off)) if node.state else "no answer"
     first = (node.name, paint(off, YELLOW, colour=colour) or NOTHING)
-    resources = [one for one in _resources(node) if one["allocatable"] and (_placed(one) or one["strategy"])]
-    for one in resources:
-        name = one["name"]
-        fit = amount(name, one["largestSingleNodeFit"]) if _placed(one) else NOTHING
-        numbers = [amount(name, one[key]) for key in ("free", "allocatable")]
-        yield first[0], name, *numbers, fit, one["strategy"] or NOTHING, first[1]
+    resources = [
+        resource
+        for resource in _resources(node)
+        if resource["allocatable"] and (_placed(resource) or resource["strategy"])
+    ]
+    for resource in resources:
+        name = resource["name"]
+        fit = amount(name, resource["largestSingleNodeFit"]) if _placed(resource) else NOTHING
+        numbers = [amount(name, resource[key]) for key in ("free", "allocatable")]
+        yield first[0], name, *numbers, fit, resource["strategy"] or NOTHING, first[1]
         first = ("", "")
     if not resources:
         yield first[0], *[NOTHING] * 5, first[1]
 
 
 def _placed(resource: dict[str, Any]) -> bool:
-    """Return whether any of it has a NUMA node. What has none is shown if numaplace serves it."""
-    return any(one["allocatable"] for one in resource["numaNodes"])
+    """Return whether the resource has NUMA topology. If not, it is shown only if numaplace serves it."""
+    return any(numa["allocatable"] for numa in resource["numaNodes"])
 
 
 def _off_text(nodes: Iterable[FleetNode]) -> str:

@@ -1,4 +1,4 @@
-"""``numaplace report``: running containers on more NUMA nodes than they need, and what would change that."""
+"""``numaplace report``: running containers on more NUMA nodes than they need, and the pods to evict."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from numaplace.state.misaligned import Misaligned, amounts_with_topology, misali
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A container; ``room`` is where it would be aligned if its pod started anew."""
+    """A container; ``room`` is where it would be aligned if its pod were recreated."""
 
     node: str
     found: Misaligned
@@ -37,8 +37,8 @@ def parser() -> ArgumentParser:
     made = command_parser(
         "report",
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
-        "they need, how old their pods are, and which pods would have to leave before such a\n"
-        "container could be aligned. A kubelet never moves what runs: the pod has to start anew.",
+        "they need, the age of their pods, and the pods to evict before such a container could be\n"
+        "aligned. The kubelet never moves a running container: its pod must be recreated.",
         epilog="example: numaplace report",
     )
     add_fleet_options(made)
@@ -51,7 +51,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     cases = [case for node in nodes for case in _cases(node)]
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in nodes if node.problem]
-        document = {"containers": [_document(one) for one in cases], "problems": problems}
+        document = {"containers": list(map(_document, cases)), "problems": problems}
         console.say_result(document, arguments.output)
     else:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
@@ -68,10 +68,10 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         return
     snapshot = node.view.snapshot
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
-    for one in misaligned_containers(snapshot):
-        amounts = amounts_with_topology(snapshot, one.container)
-        room = find_room(node.view, amounts, but={one.pod.key})
-        yield Case(node.name, one, amounts, created[one.pod.key], room, held_by(snapshot, room.leaving))
+    for found in misaligned_containers(snapshot):
+        amounts = amounts_with_topology(snapshot, found.container)
+        room = find_room(node.view, amounts, but={found.pod.key})
+        yield Case(node.name, found, amounts, created[found.pod.key], room, held_by(snapshot, room.leaving))
 
 
 def _document(case: Case) -> dict[str, Any]:

@@ -33,12 +33,12 @@ from numaplace.state.view import NodeView
 MAX_MASKS = 64
 NO_LIMIT = 1 << 60
 MAX_TRIES = 4
-"""How many ways to make room are given to the managers, the smallest first."""
+"""How many sets of pods to evict the managers check, smallest first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """The ``mask`` of the NUMA nodes that would hold the request once ``leaving`` have left.
+    """The ``mask`` of the NUMA nodes that would hold the request after evicting the pods ``leaving``.
 
     The mask is 0 if nothing helps, or if that is not ``known``; ``problem`` is a clause that says why.
     ``uncounted`` are the requested resources that no manager of this node pins.
@@ -73,7 +73,8 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
     for name, amount in request.items():
         capacity = _capacity(node, name, pinned=name in total)
         if capacity is not None and capacity < amount:
-            return Room(0, problem=f"it has {'too little' if capacity else 'no'} {name}")
+            problem = f"it has {'too little' if capacity else 'no'} {name}"
+            return Room(0, problem=problem, uncounted=tuple(other for other in uncounted if other != name))
     if not total:
         return Room(now.topology.mask, uncounted=uncounted)
     try:
@@ -89,10 +90,10 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
     if mask := judge.mask(now):
         return Room(mask)
-    for leaving in _ways(now, judge.total)[:MAX_TRIES]:
+    for leaving in _evictions(now, judge.total)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
-    return Room(0, problem="no pods were found whose leaving would make room")
+    return Room(0, problem="no eviction was found that would make room")
 
 
 class _UnknownError(Exception):
@@ -117,7 +118,7 @@ class _Judge:
         self._best: Prediction | None = None
 
     def compare_with(self, empty: Snapshot) -> bool:
-        """Measure by what the empty node gives from now on; return whether it gives anything."""
+        """Use the empty node's result as the standard; return whether that node admits the request."""
         if self._preferred(empty):
             return True
         if self._refuses:
@@ -168,8 +169,8 @@ Places = Mapping[ResourceName, int]
 """The mask of the NUMA nodes that a resource is to come from."""
 
 
-def _ways(now: Snapshot, total: Amounts) -> list[tuple[PodKey, ...]]:
-    """Return sets of pods whose leaving frees enough, the smallest first; then those that hold the least."""
+def _evictions(now: Snapshot, total: Amounts) -> list[tuple[PodKey, ...]]:
+    """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
     weights = {pod.key: _weight(now, pod) for pod in now.pods}
     found = {}
     for places in _places(now, total):
