@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.model.device import natural_key
-from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.mask import nodes_of
+from numaplace.model.names import DeviceId
 from numaplace.model.pairs import usual_kind
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
@@ -70,15 +71,13 @@ def _cpu_groups(topology: CpuTopology) -> dict[str, Any]:
 
 def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
     """Yield the devices; those of one resource that share NUMA nodes and hardware are in one entry."""
-    healthy = _nodes_of_devices(node, held=False)
-    everything = _nodes_of_devices(node, held=True)
-    for resource, devices in sorted(everything.items()):
+    snapshot = node.view.snapshot
+    for resource in sorted(snapshot.device_states):
+        devices = snapshot.devices(resource)
         entries: dict[tuple[Any, ...], list[DeviceId]] = {}
         for id_ in sorted(devices, key=natural_key):
-            known = healthy.get(resource, {})
-            nodes = known.get(id_) or devices[id_]
             path = node.places[id_].path if id_ in node.places else ()
-            entries.setdefault((tuple(sorted(nodes)), id_ in known, path), []).append(id_)
+            entries.setdefault((nodes_of(devices[id_].mask), devices[id_].healthy, path), []).append(id_)
         # Healthy ones first, by NUMA node.
         for (nodes, is_healthy, path), ids in sorted(
             entries.items(), key=lambda item: (not item[0][1], item[0][0])
@@ -95,17 +94,3 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
             if not is_healthy:
                 entry["healthy"] = False
             yield entry
-
-
-def _nodes_of_devices(node: LiveNode, *, held: bool) -> Mapping[ResourceName, Mapping[DeviceId, set[int]]]:
-    """Return the NUMA nodes of the devices that are allocatable, and with ``held`` of those in use, too."""
-    found: dict[ResourceName, dict[DeviceId, set[int]]] = {}
-    blocks = list(node.view.allocatable.devices)
-    if held:
-        blocks += [block for pod in node.view.pods for one in pod.containers for block in one.devices]
-    for block in blocks:
-        for id_ in block.ids:
-            found.setdefault(block.resource, {}).setdefault(id_, set()).update(
-                set(block.nodes).intersection(node.view.topology.nodes)
-            )
-    return found
