@@ -290,3 +290,19 @@ def test_what_is_for_exclusive_cpus_has_no_effect_without_them(tmp_path):
     )
     file.write_text(resources + settings.replace("MODE", "exclusive"))
     assert load_config(file, env={}, flags={}).warnings == ()
+
+
+@pytest.mark.parametrize("large", [False, True])
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("strategy:\u00a0none\ndeadline: 1s", "line 1 has a no-break space (U+00A0)"),
+        ("host:\n\tsysfs: /sys", "line 2 has a tab (U+0009)"),
+        ("# a\u00a0comment\nstrategy: a: b", None),
+    ],
+)
+def test_a_syntax_error_names_a_character_that_looks_like_a_space(text, cause, large):
+    with pytest.raises(ConfigError) as error:
+        parse_document(text, source="file", large=large)
+    [problem] = error.value.problems
+    assert cause in problem if cause else "U+" not in problem

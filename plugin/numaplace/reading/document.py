@@ -7,6 +7,8 @@ make a number of it, and ``off`` is ``off``.
 
 from __future__ import annotations
 
+import re
+import unicodedata
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,6 +23,8 @@ from numaplace.reading.limits import MAX_KEY_LENGTH, TooLargeError, check_size
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 SMALL_LENGTH = 64 * 1024
 """Longer texts are parsed by the C parser, in a tenth of the time."""
+
+_INVISIBLE = re.compile(r"[\t\u00a0\u2000-\u200d\u202f\u2060\u3000]")
 
 _PREFIX = "tag:yaml.org,2002:"
 _MERGE = f"{_PREFIX}merge"
@@ -100,7 +104,7 @@ def parse_document(
     except TooLargeError as error:
         raise ConfigError((f"{source}:{error.line}: {error.problem}",)) from error
     except yaml.MarkedYAMLError as error:
-        raise ConfigError((_syntax_problem(error, source=source),)) from error
+        raise ConfigError((_syntax_problem(error, text, source=source),)) from error
     except yaml.YAMLError as error:
         reason = " ".join(str(error).split())
         raise ConfigError((f"{source}: is not YAML: {reason}",)) from error
@@ -143,7 +147,7 @@ def plain_documents(text: str | bytes) -> Iterator[object]:
         check_size(text, loader=_FAST_LOADER)
         yield from yaml.load_all(text, Loader=_PlainLoader)
     except yaml.MarkedYAMLError as error:
-        reason, mark = _reason_of(error)
+        reason, mark = _reason_of(error, text if isinstance(text, str) else text.decode(errors="replace"))
         raise ValueError(f"line {mark.line + 1}: {reason}" if mark else reason) from error
     except (yaml.YAMLError, RecursionError, ValueError, LookupError, AttributeError) as error:
         # PyYAML's constructors raise the latter three where tag and value do not fit: ``!!bool x``.
@@ -170,15 +174,27 @@ def _merge_items(value: yaml.Node) -> list[yaml.Node]:
     return value.value if isinstance(value, yaml.SequenceNode) else [value]
 
 
-def _syntax_problem(error: yaml.MarkedYAMLError, *, source: str) -> str:
-    reason, mark = _reason_of(error)
+def _syntax_problem(error: yaml.MarkedYAMLError, text: str, *, source: str) -> str:
+    reason, mark = _reason_of(error, text)
     place = f"{source}:{mark.line + 1}:{mark.column + 1}" if mark else source
     return f"{place}: is not YAML: {reason}"
 
 
-def _reason_of(error: yaml.MarkedYAMLError) -> tuple[str, yaml.Mark | None]:
+def _reason_of(error: yaml.MarkedYAMLError, text: str) -> tuple[str, yaml.Mark | None]:
     reason = "; ".join(part for part in (error.context, error.problem) if part)
-    return reason, error.problem_mark or error.context_mark
+    mark = error.problem_mark or error.context_mark
+    return reason + (_invisible_cause(text, mark.line) if mark else ""), mark
+
+
+def _invisible_cause(text: str, line: int) -> str:
+    """Name a character that looks like a space in the line of a syntax error, or just before it; else ""."""
+    lines = text.split("\n", line + 1)[: line + 1]
+    for number in range(len(lines), max(len(lines) - 2, 0), -1):
+        if found := _INVISIBLE.search(lines[number - 1].partition("#")[0]):
+            character = found[0]
+            name = "tab" if character == "\t" else unicodedata.name(character).lower()
+            return f"; line {number} has a {name} (U+{ord(character):04X}): use plain spaces"
+    return ""
 
 
 class _Converter:
