@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 from numaplace.devices.fake import FakeHost
 from numaplace.devices.functions_by_id import find_places
-from numaplace.devices.places import PciPlaces, Place
+from numaplace.devices.places import PciPlaces, Place, topology_file_problems
 from numaplace.devices.topology_file import load_topology_file
+from numaplace.devices.vendor_numa import topology_file_lookup
 from numaplace.errors import ConfigError
 from numaplace.model.located import locate
 from numaplace.model.names import DeviceId
@@ -167,3 +168,75 @@ def test_ids_of_vendors_plugins_lead_to_their_functions(below_a_switch: FakeHost
         "card0-1": ("0000:03:00.0", "gpu"),
         "mlx5_0": (PF, "nic"),
     }
+
+
+def test_shares_and_partitions_have_the_path_of_their_gpu(host):
+    host.gpu("nvidia", "0000:03:00.0", numa=0)
+    uuid = host.gpu("nvidia", GPU, numa=0, uuid="GPU-8f6e2c1a-0b1c-4d2e-8f3a-123456789012")
+    host.gpu("amd", "0000:c1:00.0", numa=1, partitions=2)
+    host.gpu("amd", "0000:c2:00.0", numa=1, partitions=2, partition_mark=".")
+    nvidia = [uuid, f"{uuid}::12", f"{uuid}-0", f"{uuid}-10"]
+    gke = ["nvidia1", "nvidia1/vgpu3", "nvidia1/gi13", "nvidia1/gi0/vgpu1"]
+    unknown = ["nvidia10", "nvidia1x", "nvidiactl", f"{uuid}0", f"MIG-{uuid[4:]}", "1", "amdgpu_xcp_9"]
+    found = find_places(host.roots, [*nvidia, *gke, "amdgpu_xcp_0", "amdgpu_xcp.0", *unknown])
+    assert {id_: place.path[-1] for id_, place in found.items()} == {
+        **dict.fromkeys(nvidia + gke, GPU),
+        "amdgpu_xcp_0": "0000:c1:00.0",
+        "amdgpu_xcp.0": "0000:c2:00.0",
+    }
+    assert {place.kind for place in found.values()} == {DeviceKind.GPU}
+
+
+def write_topology(file, *cpus):
+    """Each of ``cpus`` is a numaid and the addresses below it."""
+    elements = (
+        f'<cpu numaid="{numaid}">' + "".join(f'<pci busid="{address}"/>' for address in addresses) + "</cpu>"
+        for numaid, *addresses in cpus
+    )
+    file.write_text(f"<system>{''.join(elements)}</system>")
+
+
+@pytest.mark.parametrize(
+    ("sysfs", "numaid", "expected"),
+    [(-1, 1, (1,)), (None, 1, (1,)), (0, 1, (0,)), (-1, -1, ()), (-1, "", ()), (-1, 2, ())],
+)
+def test_numaid_counts_where_sysfs_has_no_numa_node(sysfs, numaid, expected, host, source, file, tmp_path):
+    uuid = host.gpu("nvidia", GPU, numa=sysfs)
+    (vf,) = host.pf(PF, "ib0", numa=sysfs, vfs=1)
+    write_topology(file, (numaid, f"0000{GPU}", PF))
+    declared = tmp_path / "devices.yaml"
+    declared.write_text(f"- {{id: hca, pciAddress: {PF}}}")
+    for scan in (source("gpu", vendor="nvidia").scan(), source("sriov").scan()):
+        assert [device.nodes for device in scan.devices] == [expected]
+    # Declared and relayed devices take a NUMA node from sysfs only on request.
+    expected = expected if sysfs != 0 else ()
+    assert [device.nodes for device in source("declared", file=declared).scan().devices] == [expected]
+    relayed = [f"{uuid}::1", "nvidia0", vf]
+    assert topology_file_lookup(host.roots).nodes_of(relayed) == dict.fromkeys(
+        relayed if expected else (), expected
+    )
+
+
+def test_one_numaid_that_the_host_lacks_voids_all(host, source, file):
+    host.gpu("nvidia", GPU)
+    host.gpu("nvidia", "0000:28:00.0")
+    write_topology(file, (0, GPU), (2, "0000:28:00.0"))
+    assert [device.nodes for device in source("gpu", vendor="nvidia").scan().devices] == [(), ()]
+
+
+@pytest.mark.parametrize(
+    ("cpus", "says"),
+    [
+        ([(0, GPU, PF, "0000:77:00.0")], None),
+        ([(0, "0000:77:00.0")], "no GPU or NIC"),
+        ([(0, "0000:00:1f.0")], "no GPU or NIC"),
+        ([(0, PF)], GPU),
+        ([(0, GPU), (3, PF)], "NUMA node 3"),
+    ],
+)
+def test_a_topology_file_that_does_not_fit_the_host(cpus, says, host, file):
+    host.gpu("nvidia", GPU)
+    host.pf(PF, "ib0", vfs=1)
+    host.pci("0000:00:1f.0", vendor="8086", device="a30a", pci_class="060100")
+    write_topology(file, *cpus)
+    assert [says in problem for problem in topology_file_problems(host.roots)] == [True] * bool(says)

@@ -81,7 +81,7 @@ def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PciDevices]:
             place = places.place_of(function.address)
             if place.kind is DeviceKind.OTHER:
                 continue
-            node = function.numa_node
+            node = places.node_of(function.address, function.numa_node)
             mask = mask_of((node,)) if node is not None and node >= 0 else 0
             names = (name for kind in ("net", "infiniband") for name in names_in(f"{function.path}/{kind}"))
             ids = (function.address, *names)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache
 
-from numaplace.devices.gpu.nvidia import addresses_by_uuid
-from numaplace.devices.pci import PCI_ADDRESS
+from numaplace.devices.files import exists
+from numaplace.devices.gpu.amd import addresses_by_partition
+from numaplace.devices.gpu.nvidia import addresses_by_name
+from numaplace.devices.pci import PCI_ADDRESS, PCI_DEVICES
 from numaplace.devices.places import PciPlaces, Place
 from numaplace.devices.roots import HostRoots
 from numaplace.model.names import DeviceId
@@ -16,8 +19,10 @@ from numaplace.model.names import DeviceId
 _ADDRESS = re.compile(rf"(?<![0-9a-f:.])0*({PCI_ADDRESS.pattern})(?![0-9a-f])")
 # Intel's plugin: the card and one of its shares.
 _SHARE = re.compile(r"(card[0-9]{1,4})-[0-9]{1,4}")
-# NVIDIA's plugin numbers the replicas of a shared GPU after this.
+# NVIDIA's plugin lists UUIDs under every deviceIDStrategy, and numbers replicas after this.
 _REPLICA = "::"
+# HAMi's shares, GPU-<uuid>-3; GKE's MIG instances and shares, nvidia0/gi1/vgpu0. MIG UUIDs name no GPU.
+_NVIDIA_PART = re.compile(r"(GPU-.+)-\d{1,6}|(nvidia\d+)(?:/gi\d+)?(?:/vgpu\d+)?", re.ASCII)
 # RDMA and network devices by their names, such as mlx5_0 and ens1f0.
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,31}", re.ASCII)
 
@@ -25,19 +30,25 @@ Found = Iterator[tuple[DeviceId, str]]
 """Ids with the addresses of their PCI functions."""
 
 
-def by_pci_address(_roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the one address that is in an id, as in those of the SR-IOV plugin and of AMD's."""
+def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
+    """Find the one address that is in an id, as in those of the SR-IOV plugin and of AMD's.
+
+    AMD's plugin names only the first partition of a GPU so; the others (``amdgpu_xcp_1``) have its address.
+    """
+    partitions = addresses_by_partition(roots.sysfs)
     for id_ in ids:
-        addresses = set(_ADDRESS.findall(id_.lower()))
+        addresses = set(_ADDRESS.findall(partitions.get(id_, id_).lower()))
         if len(addresses) == 1:
             yield id_, addresses.pop()
 
 
 def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the GPU that NVIDIA's driver lists with this UUID."""
-    addresses = addresses_by_uuid(roots.procfs)
+    """Find the NVIDIA GPU that an id names, whole or in part, by its UUID or its device node."""
+    addresses = addresses_by_name(roots.procfs)
     for id_ in ids:
-        if address := addresses.get(id_.partition(_REPLICA)[0]):
+        name = id_.partition(_REPLICA)[0]
+        part = _NVIDIA_PART.fullmatch(name)
+        if address := addresses.get(name) or (part and addresses.get(part[1] or part[2])):
             yield id_, address
 
 
@@ -66,14 +77,19 @@ Rule = Callable[[HostRoots, Collection[DeviceId]], Found]
 RULES: tuple[Rule, ...] = (by_pci_address, by_gpu_uuid, by_parent_id, by_name)
 
 
+def by_any_rule(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
+    """Find each id's function by the first rule that leads to a function of this host."""
+    found: dict[DeviceId, str] = {}
+    for rule in RULES:
+        for id_, address in rule(roots, [id_ for id_ in ids if id_ not in found]):
+            if address and exists(f"{roots.sysfs}/{PCI_DEVICES}/{address}"):
+                found.setdefault(id_, address)
+    yield from found.items()
+
+
 def find_places(roots: HostRoots, ids: Collection[DeviceId]) -> Mapping[DeviceId, Place]:
     """Return where the devices are on the PCI bus, those whose ids lead to a function. Never raises."""
     places = PciPlaces(roots)
     places.refresh()
-    found: dict[DeviceId, Place] = {}
-    for rule in RULES:
-        for id_, address in rule(roots, [one for one in ids if one not in found]):
-            place = places.place_of(address)
-            if place.path:
-                found.setdefault(id_, place)
-    return found
+    place_of = cache(places.place_of)
+    return {id_: place for id_, address in by_any_rule(roots, ids) if (place := place_of(address)).path}

@@ -1,18 +1,20 @@
 """Where PCI functions are in the PCI Express tree, and what they are.
 
 From sysfs: ``/sys/bus/pci/devices/<address>`` is a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``.
-A topology file, if there is one, comes first: inside virtual machines the bus is often flat.
+A topology file, if there is one, comes first: inside virtual machines the bus is often flat. Its NUMA
+nodes count only where sysfs has none.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from numaplace.devices.files import link_name, link_target, read_text
-from numaplace.devices.pci import PCI_DEVICES
+from numaplace.devices.host import read_nodes
+from numaplace.devices.pci import PCI_DEVICES, PciBus, read_numa_node
 from numaplace.devices.roots import HostRoots
 from numaplace.errors import ConfigError
 from numaplace.model.pci import DeviceKind, PciPath
@@ -55,10 +57,13 @@ class PciPlaces:
     """Looks functions up by their address. Reads files; never raises."""
 
     def __init__(self, roots: HostRoots) -> None:
+        self._sysfs = roots.sysfs
         self._directory = roots.sysfs / PCI_DEVICES
         self._file = roots.topology_file
         self._stamp: tuple[int, int, int] | None = None
         self._stated: Mapping[str, PciPath] = {}
+        self._stated_nodes: Mapping[str, int] = {}
+        self._absent_nodes: list[int] = []
         self.problems: tuple[str, ...] = ()
         """What was wrong with the topology file at the last ``refresh``. What it said before stays."""
 
@@ -74,7 +79,8 @@ class PciPlaces:
             stamp = (found.st_ino, found.st_size, found.st_mtime_ns)
             if stamp != self._stamp:
                 self._stamp, self.problems = stamp, ()
-                self._stated = load_topology_file(self._file)
+                self._stated, self._stated_nodes = load_topology_file(self._file)
+            self._absent_nodes = sorted(set(self._stated_nodes.values()) - set(read_nodes(self._sysfs)))
         except OSError as error:
             self.problems = (f"{self._file}: cannot be read: {error.strerror}",)
         except ConfigError as error:
@@ -90,12 +96,59 @@ class PciPlaces:
         bridge = next((number for number, part in enumerate(parts) if _HOST_BRIDGE.fullmatch(part)), None)
         return () if bridge is None else tuple(parts[bridge:])
 
+    def stated_node(self, address: str) -> int | None:
+        """Return the topology file's NUMA node of a function or its PF, unless sysfs has one, as NCCL does.
+
+        A file with a NUMA node that the host lacks gives none at all: if only some devices of a resource have
+        a NUMA node, the Topology Manager may reject pods that need the others.
+        """
+        if not self._stated_nodes or self._absent_nodes:
+            return None
+        if (kernel_node := read_numa_node(self._sysfs, address)) is not None and kernel_node >= 0:
+            return None
+        physfn = link_name(f"{self._directory}/{address}/physfn")
+        return self._stated_nodes.get(address, self._stated_nodes.get(physfn))
+
+    def node_of(self, address: str, kernel_node: int | None) -> int | None:
+        """Return a function's NUMA node: ``stated_node``, else the one from sysfs."""
+        stated = self.stated_node(address)
+        return kernel_node if stated is None else stated
+
+    def mismatches(self) -> Iterator[str]:
+        """Yield how the topology file differs from this host."""
+        if not self._stated:
+            return
+        functions = list(PciBus(self._sysfs).functions(classes=tuple(_KINDS)))
+        kinds = {function.address: _kind_of(function.pci_class, function.vendor) for function in functions}
+        if all(kinds.get(address, DeviceKind.OTHER) is DeviceKind.OTHER for address in self._stated):
+            yield f"{self._file}: names no GPU or NIC of this host"
+            return
+        named = {
+            function.address
+            for function in functions
+            if {function.address, function.physfn} & self._stated.keys()
+        }
+        if gpus := [
+            address for address, kind in kinds.items() if kind is DeviceKind.GPU and address not in named
+        ]:
+            yield f"{self._file}: lacks GPUs of this host: {', '.join(gpus)}"
+        if self._absent_nodes:
+            nodes = ", ".join(map(str, self._absent_nodes))
+            yield f"{self._file}: this host has no NUMA node {nodes}, so every numaid is ignored"
+
     def place_of(self, address: str) -> Place:
         folder = f"{self._directory}/{address}"
         pci_class, vendor = (
             read_text(f"{folder}/{name}").lower().removeprefix("0x") for name in ("class", "vendor")
         )
         return Place(self.path_of(address, physfn=link_name(f"{folder}/physfn")), _kind_of(pci_class, vendor))
+
+
+def topology_file_problems(roots: HostRoots) -> tuple[str, ...]:
+    """Return why the topology file, if there is one, cannot be read or does not fit this host."""
+    places = PciPlaces(roots)
+    places.refresh()
+    return (*places.problems, *places.mismatches())
 
 
 def _kind_of(pci_class: str, vendor: str) -> DeviceKind:

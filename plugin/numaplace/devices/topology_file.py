@@ -7,20 +7,24 @@ NCCL's ``src/graph/xml.cc``.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
+from numaplace.devices.files import to_int
 from numaplace.errors import ConfigError
 from numaplace.model.pci import PciPath
 from numaplace.reading.files import read_given
 
 MAX_FILE_BYTES = 4 << 20
 _MOST_PARTS = 64
+# nvidia-smi prints domains with eight digits, sysfs with four.
+_LEADING_ZEROS = re.compile(r"^0+(?=[0-9a-f]{4,}:)")
 
 
-def load_topology_file(file: Path) -> Mapping[str, PciPath]:
-    """Return the path of each device by its PCI address. Raises ``ConfigError`` if the file is none."""
+def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, int]]:
+    """Return the devices' paths and NUMA nodes (``numaid``) by PCI address. Raises ``ConfigError``."""
     text = read_given(file, max_bytes=MAX_FILE_BYTES)
     if b"<!ENTITY" in text:
         raise ConfigError((f"{file}: has entities, which are not allowed",))
@@ -28,14 +32,16 @@ def load_topology_file(file: Path) -> Mapping[str, PciPath]:
         top = fromstring(text)  # noqa: S314 - without entities, of bounded size
     except (ParseError, ValueError, LookupError) as error:
         raise ConfigError((f"{file}: is not XML: {error}",)) from error
-    found = {
-        address: path
-        for number, cpu in enumerate(top.iter("cpu"))
-        for address, path in _devices(cpu, (f"cpu{cpu.get('numaid', number)}",))
-    }
-    if not found:
+    paths: dict[str, PciPath] = {}
+    nodes: dict[str, int] = {}
+    for number, cpu in enumerate(top.iter("cpu")):
+        devices = dict(_devices(cpu, (f"cpu{cpu.get('numaid', number)}",)))
+        paths |= devices
+        if (node := to_int(cpu.get("numaid", ""))) is not None and node >= 0:
+            nodes |= dict.fromkeys(devices, node)
+    if not paths:
         raise ConfigError((f"{file}: has no <pci busid=...> below a <cpu>: is it an NCCL topology file?",))
-    return found
+    return paths, nodes
 
 
 def _devices(parent: Element, above: PciPath) -> Iterator[tuple[str, PciPath]]:
@@ -46,7 +52,7 @@ def _devices(parent: Element, above: PciPath) -> Iterator[tuple[str, PciPath]]:
     if len(above) > _MOST_PARTS:
         return
     for one in parent.findall("pci"):
-        address = one.get("busid", "").lower()
+        address = _LEADING_ZEROS.sub("", one.get("busid", "").strip().lower())
         here = (*above, f"port {address.partition('.')[0]}", address)
         if one.find("pci") is not None:
             yield from _devices(one, here)

@@ -10,10 +10,11 @@ from pathlib import Path
 from typing import Protocol
 
 from numaplace.devices.files import noting_trouble
-from numaplace.devices.functions_by_id import Rule, by_gpu_uuid, by_parent_id, by_pci_address
+from numaplace.devices.functions_by_id import Rule, by_any_rule, by_gpu_uuid, by_parent_id, by_pci_address
 from numaplace.devices.numa import NumaCheck
 from numaplace.devices.numa_file import FILE_RULE, NumaFile
 from numaplace.devices.pci import read_numa_node
+from numaplace.devices.places import PciPlaces
 from numaplace.devices.roots import HostRoots
 from numaplace.devices.spec import NumaFromSpec
 from numaplace.errors import InputError
@@ -53,21 +54,30 @@ def make_numa_lookup(spec: NumaFromSpec, roots: HostRoots) -> NumaLookup:
     raise InputError(f"{spec.rule}: no rule for NUMA nodes: allowed are {', '.join(RULES)} (with its file)")
 
 
+def topology_file_lookup(roots: HostRoots) -> NumaLookup:
+    """Return the lookup without a rule: the topology file's NUMA nodes, where sysfs has none."""
+    return _HostLookup(by_any_rule, roots, from_sysfs=False)
+
+
 class _HostLookup:
-    def __init__(self, rule: Rule, roots: HostRoots) -> None:
+    def __init__(self, rule: Rule, roots: HostRoots, *, from_sysfs: bool = True) -> None:
         self._rule = rule
+        self._from_sysfs = from_sysfs
+        self._places = PciPlaces(roots)
         self._roots = roots
         self.problems: tuple[str, ...] = ()
 
     def nodes_of(self, ids: Collection[DeviceId]) -> Mapping[DeviceId, tuple[int, ...]]:
         with noting_trouble() as unread:
-            claims = (
-                (id_, (read_numa_node(self._roots.sysfs, address),))
-                for id_, address in self._rule(self._roots, ids)
-            )
+            self._places.refresh()
+            claims = ((id_, (self._node_of(address),)) for id_, address in self._rule(self._roots, ids))
             found, warnings = _existing(claims, self._roots.sysfs)
-        self.problems = (*dict.fromkeys(unread), *warnings)
+        self.problems = (*dict.fromkeys(unread), *warnings, *self._places.problems)
         return found
+
+    def _node_of(self, address: str) -> int | None:
+        kernel_node = read_numa_node(self._roots.sysfs, address) if self._from_sysfs else None
+        return self._places.node_of(address, kernel_node)
 
 
 class _FileLookup:

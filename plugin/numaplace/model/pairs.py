@@ -12,7 +12,10 @@ from numaplace.model.pci import DeviceKind
 _PARTNER = {DeviceKind.GPU: DeviceKind.NIC, DeviceKind.NIC: DeviceKind.GPU}
 _WORDS = {
     DeviceKind.GPU: frozenset({"gpu", "pgpu", "vgpu", "mig", "i915", "xe"}),
-    DeviceKind.NIC: frozenset({"vf", "nic", "nics", "mlnxnics", "sriov", "netdevice", "rdma", "hca", "ib"}),
+    DeviceKind.NIC: frozenset(
+        {"vf", "nic", "nics", "mlnxnics", "sriov", "netdevice", "rdma", "hca", "ib"}
+        | {"efa", "erdma", "roce", "infiniband"}
+    ),
 }
 
 

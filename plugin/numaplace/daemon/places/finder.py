@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.devices.functions_by_id import find_places
+from numaplace.devices.places import topology_file_problems
 from numaplace.devices.roots import HostRoots
 from numaplace.model.located import Located, LocatedResources
 from numaplace.model.names import DeviceId, ResourceName
@@ -45,6 +47,8 @@ class PlaceFinder:
             self._due.set()
 
     async def run(self) -> None:
+        if self._roots.topology_file is not None:
+            await self._check_topology_file()
         while True:
             await self._due.wait()
             self._due.clear()
@@ -59,6 +63,12 @@ class PlaceFinder:
                 continue
             self._known = masks
             self._node_state.with_places(located)
+
+    async def _check_topology_file(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LIMIT_SECONDS):
+                for problem in await in_thread(lambda: topology_file_problems(self._roots), name="places"):
+                    self._log.warning("host.topologyFile does not describe this host", reason=problem)
 
 
 def _without_place(state: NodeState) -> Masks:

@@ -9,7 +9,7 @@ from numaplace.devices.roots import HostRoots
 from numaplace.devices.scan import Source
 from numaplace.devices.source import make_source
 from numaplace.devices.spec import DeclaredSpec, GpuSpec, NumaFromSpec, SourceSpec, SriovSelectors, SriovSpec
-from numaplace.devices.vendor_numa import NumaLookup, make_numa_lookup
+from numaplace.devices.vendor_numa import NumaLookup, make_numa_lookup, topology_file_lookup
 from numaplace.errors import InputError
 
 
@@ -33,7 +33,7 @@ def check_source(resource: ResourceConfig, host: HostConfig) -> None:
 def numa_lookup_of(relay: RelayConfig, host: HostConfig) -> NumaLookup | None:
     """Return where the NUMA nodes come from that a vendor's plugin does not publish; ``None``: nowhere."""
     if relay.numa_from is None:
-        return None
+        return None if host.topology_file is None else topology_file_lookup(roots_of(host))
     return make_numa_lookup(NumaFromSpec(relay.numa_from.value, relay.numa_file), roots_of(host))
 
 

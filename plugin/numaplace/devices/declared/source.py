@@ -43,9 +43,8 @@ class DeclaredSource:
             return Scan(failed=True, warnings=error.problems)
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()
-        checked = tuple(
-            replace(self._placed(device), nodes=numa.nodes(device.id, device.nodes)) for device in devices
-        )
+        placed = map(self._placed, devices)
+        checked = tuple(replace(device, nodes=numa.nodes(device.id, device.nodes)) for device in placed)
         return Scan(checked, warnings=(*numa.warnings, *self._places.problems))
 
     def _declared(self) -> tuple[Device, ...]:
@@ -59,6 +58,8 @@ class DeclaredSource:
         """Add what follows from a device's PCI address and from the resource's name."""
         path, kind = device.pci_path, device.kind
         if len(path) == 1:
+            if not device.nodes and (node := self._places.stated_node(path[0])) is not None:
+                device = replace(device, nodes=(node,))
             place = self._places.place_of(path[0])
             path = place.path
             kind = place.kind if kind is DeviceKind.OTHER else kind

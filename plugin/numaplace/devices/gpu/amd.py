@@ -43,6 +43,11 @@ def _left_out(host: GpuHost) -> Iterator[LeftOut]:
             yield LeftOut(name, "a compute partition that is not in use")
 
 
+def addresses_by_partition(sysfs: Path) -> dict[str, str]:
+    """Return the PCI address of the GPU of each further partition that is in use."""
+    return {name: gpu for name, _, gpu in _partitions(sysfs) if gpu}
+
+
 def _partitions(sysfs: Path) -> Iterator[tuple[str, tuple[DeviceNode, ...], str]]:
     """Yield each further partition's name and nodes, and the PCI address of its GPU ("" if it is not in use).
 

@@ -21,11 +21,16 @@ from numaplace.model.device import ContainerEdits, DeviceNode
 _CONTROL_NODES = ("nvidiactl", "nvidia-uvm", "nvidia-uvm-tools", "nvidia-modeset")
 
 
-def addresses_by_uuid(procfs: Path) -> dict[str, str]:
-    """Return the PCI addresses of the GPUs that the driver lists, by UUID; of those that have one."""
-    gpus = _driver(procfs) / "gpus"
-    found = ((_uuid(_facts(procfs, address)), address) for address in names_in(gpus))
-    return {uuid: address for uuid, address in found if uuid}
+def addresses_by_name(procfs: Path) -> dict[str, str]:
+    """Return the PCI addresses of the GPUs that the driver lists, by UUID and by name (``nvidia0``)."""
+    found = {}
+    for address in names_in(_driver(procfs) / "gpus"):
+        facts = _facts(procfs, address)
+        if uuid := _uuid(facts):
+            found[uuid] = address
+        if (minor := to_int(facts.get("Device Minor", ""))) is not None:
+            found[f"nvidia{minor}"] = address
+    return found
 
 
 def _driver(procfs: Path) -> Path:

@@ -49,10 +49,11 @@ class GpuSource:
                 left_out.append(LeftOut(function.address, units, passing=passing))
                 continue
             place = self._places.path_of(function.address, physfn=function.physfn)
+            node = self._places.node_of(function.address, function.numa_node)
             devices += [
                 Device(
                     id=DeviceId(unit.id),
-                    nodes=numa.nodes(unit.id, (function.numa_node,)),
+                    nodes=numa.nodes(unit.id, (node,)),
                     group=function.address,
                     edits=unit.edits,
                     pci_path=place,

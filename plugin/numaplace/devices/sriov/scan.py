@@ -122,7 +122,7 @@ class SriovSource:
             return LeftOut(card.address, edits, passing=True)
         return Device(
             id=DeviceId(card.address),
-            nodes=numa.nodes(card.address, (function.numa_node,)),
+            nodes=numa.nodes(card.address, (self._places.node_of(card.address, function.numa_node),)),
             group=card.pf.address,
             edits=edits,
             pci_path=paths[card.pf.address],

@@ -109,7 +109,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
             detail = "numa_node in sysfs is -1: the firmware does not say"
             advice = (
                 "update the firmware (ACPI _PXM of the PCI root); where the slot is known, root may "
-                "write its node: echo 1 > /sys/bus/pci/devices/<address>/numa_node"
+                "write its node: echo 1 > /sys/bus/pci/devices/<address>/numa_node. In a cloud's virtual "
+                "machine, set host.topologyFile to its NCCL topology file"
             )
         else:
             detail = f"numa_node in sysfs is {text}; this machine has {known}"
