@@ -198,6 +198,10 @@ def _node(folder: Path, stack: contextlib.ExitStack) -> dict[str, object]:
     return {
         "strategy": "least-allocated",
         "resources": [{"name": RESOURCE, "sriov": {"drivers": ["iavf"]}}],
-        "host": {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs)},
+        "host": {
+            "sysfs": str(host.roots.sysfs),
+            "procfs": str(host.roots.procfs),
+            "deviceInfoDirectory": str(folder / "devinfo"),
+        },
         "nri": {"mode": "exclusive", "socket": str(folder / "nri.sock")},
     }

@@ -89,5 +89,10 @@ def host_of(folder: Path) -> dict[str, object]:
             {"name": VFIO_VFS, "sriov": {"drivers": ["vfio-pci"]}},
             {"name": GPUS, "gpu": {"vendor": "nvidia"}},
         ],
-        "host": {"sysfs": str(roots.sysfs), "devfs": str(roots.devfs), "procfs": str(roots.procfs)},
+        "host": {
+            "sysfs": str(roots.sysfs),
+            "devfs": str(roots.devfs),
+            "procfs": str(roots.procfs),
+            "deviceInfoDirectory": str(roots.sysfs.parent / "devinfo"),
+        },
     }

@@ -76,6 +76,7 @@ spec:
             - {name: dev, mountPath: /host/dev, readOnly: true}
             - {name: proc-driver, mountPath: /host/proc/driver, readOnly: true}
             - {name: proc-net, mountPath: /host/proc/1/net, readOnly: true}
+            - {name: device-info, mountPath: /var/run/k8s.cni.cncf.io/devinfo/dp}
             - {name: cdi-etc, mountPath: /etc/cdi, readOnly: true}
             - {name: cdi-run, mountPath: /var/run/cdi, readOnly: true}
       volumes:
@@ -97,6 +98,8 @@ spec:
           hostPath: {path: /proc/driver, type: Directory}
         - name: proc-net
           hostPath: {path: /proc/1/net, type: Directory}
+        - name: device-info
+          hostPath: {path: /var/run/k8s.cni.cncf.io/devinfo/dp, type: DirectoryOrCreate}
         - name: cdi-etc
           hostPath: {path: /etc/cdi, type: DirectoryOrCreate}
         - name: cdi-run

@@ -62,7 +62,12 @@ class EquippedNode:
             else {"mode": "auto", "trustRequests": True, **steering},
             # What has gone is known by the next List only.
             **({} if steering is None else {"pollInterval": "500ms"}),
-            "host": {"sysfs": str(root / "sys"), "devfs": str(root / "dev"), "procfs": str(root / "proc")},
+            "host": {
+                "sysfs": str(root / "sys"),
+                "devfs": str(root / "dev"),
+                "procfs": str(root / "proc"),
+                "deviceInfoDirectory": str(root / "devinfo"),
+            },
         }
 
     @contextlib.contextmanager

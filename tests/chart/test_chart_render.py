@@ -111,7 +111,8 @@ def test_the_container_may_nothing_but_open_roots_sockets(file: Path) -> None:
         }
         writable = [path for path, mount in chart.mounts(name).items() if not mount.get("readOnly")]
         paths = chart.host_paths(name)
-        assert writable == [paths[volume] for volume in ("device-plugins", "relay") if volume in paths]
+        allowed = ("device-plugins", "relay", "device-info")
+        assert writable == [paths[volume] for volume in allowed if volume in paths]
 
 
 @every_values
@@ -133,19 +134,22 @@ def test_folders_of_the_node_are_mounted_where_the_configuration_looks(file: Pat
         assert at.get("proc-driver", f"{host['procfs']}/driver") == f"{host['procfs']}/driver"
 
 
+SRIOV_MOUNTS = {"proc-net", "device-info"}
+
+
 @pytest.mark.parametrize(
     ("resources", "mounted"),
     [
-        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf", "mlx5_core"]}}], {"proc-net"}),
-        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf", "vfio-pci"]}}], {"dev", "proc-net"}),
-        ([{"name": "a.com/vf", "sriov": {"drivers": ["mlx5_core"], "rdma": True}}], {"dev", "proc-net"}),
-        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf"], "vhostNet": True}}], {"dev", "proc-net"}),
-        ([{"name": "a.com/vf", "sriov": {}}], {"dev", "proc-net"}),
+        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf", "mlx5_core"]}}], SRIOV_MOUNTS),
+        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf", "vfio-pci"]}}], {"dev", *SRIOV_MOUNTS}),
+        ([{"name": "a.com/vf", "sriov": {"drivers": ["mlx5_core"], "rdma": True}}], {"dev", *SRIOV_MOUNTS}),
+        ([{"name": "a.com/vf", "sriov": {"drivers": ["iavf"], "vhostNet": True}}], {"dev", *SRIOV_MOUNTS}),
+        ([{"name": "a.com/vf", "sriov": {}}], {"dev", *SRIOV_MOUNTS}),
         (
             [{"name": "a.com/vf", "sriov": [{"drivers": ["iavf"]}, {"drivers": ["vfio-pci"]}]}],
-            {"dev", "proc-net"},
+            {"dev", *SRIOV_MOUNTS},
         ),
-        ([{"name": "a.com/vf", "sriov": None}], {"dev", "proc-net"}),
+        ([{"name": "a.com/vf", "sriov": None}], {"dev", *SRIOV_MOUNTS}),
         ([{"name": "amd.com/gpu", "gpu": {"vendor": "amd"}}], {"dev"}),
         (
             [{"name": "nvidia.com/gpu", "gpu": {"vendor": "nvidia"}}],
@@ -162,6 +166,16 @@ def test_only_what_the_resources_need_is_mounted(
 ) -> None:
     chart = render(with_config({"resources": resources}), tmp_path)
     assert chart.host_paths().keys() == {"device-plugins", "pod-resources", "pods-api", "sys"} | mounted
+
+
+def test_device_info_files_go_where_multus_reads_them_unless_switched_off(tmp_path: Path) -> None:
+    directory = "/var/run/k8s.cni.cncf.io/devinfo/dp"
+    resources = [{"name": "a.com/vf", "sriov": {}}]
+    chart = render(with_config({"resources": resources}), tmp_path)
+    assert chart.mounts()[directory] == {"name": "device-info", "mountPath": directory}
+    assert chart.host_paths()["device-info"] == directory
+    off = render(with_config({"resources": resources, "host": {"deviceInfoDirectory": ""}}), tmp_path)
+    assert "device-info" not in off.host_paths()
 
 
 def test_the_folder_that_is_the_daemons_is_mounted_where_vendors_plugins_register(tmp_path: Path) -> None:

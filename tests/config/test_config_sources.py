@@ -53,6 +53,7 @@ OTHER_VALUES = {
     "host.devfs": "/h/dev",
     "host.procfs": "/h/proc",
     "host.topologyFile": "/h/topo.xml",
+    "host.deviceInfoDirectory": "/h/devinfo",
     "http.address": "127.0.0.1:0",
 }
 

@@ -251,6 +251,7 @@ class Site:
                 "sysfs": str(self.host.roots.sysfs),
                 "devfs": str(self.host.roots.devfs),
                 "procfs": str(self.host.roots.procfs),
+                "deviceInfoDirectory": str(self.root / "devinfo"),
             },
             "http": {"address": "off"},
             **changes,

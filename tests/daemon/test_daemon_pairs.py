@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-from daemon_site import GPU, MACHINE, VF, Served, Site
+from daemon_site import GPU, MACHINE, VF, Served, Site, until
 from in_memory import short_folder
 from numaplace.devices.fake import FakeHost
 from numaplace.kubelet.emulator import KubeletEmulator
@@ -125,3 +125,19 @@ async def test_relayed_gpus_and_own_vfs_form_pairs(four_switches: Site) -> None:
                 admission = await four_switches.admit(f"p{number}", {GPU: 1, VF: 1}, resource_order=order)
                 held = admission.containers["main"]
                 assert len({switches[one] for ids in held.values() for one in ids}) == 1
+
+
+async def test_relayed_gpus_get_the_numa_nodes_of_the_topology_file(four_switches: Site) -> None:
+    """As on AWS's g5: sysfs has no NUMA node for them, so the vendor's plugin publishes none."""
+    site = four_switches
+    file = site.root / "topo.xml"
+    file.write_text('<system><cpu numaid="1"><pci busid="0000:13:00.0"/></cpu></system>')
+    site.host.set_numa("0000:13:00.0", -1)
+    host = site.document()["host"] | {"topologyFile": str(file)}
+    async with relay_site(site) as relay, relay.serving(NVIDIA, host=host, **PAGES) as served:
+        await relay.vendor(NVIDIA, devices=[Device(DeviceId("nvidia0")), Device(DeviceId("42"))])
+        await relay.at_kubelet(GPU, 2)
+        published = {id_: device.nodes for id_, device in site.kubelet.published(GPU).items()}
+        assert published == {"nvidia0": (1,), "42": ()}
+        await served.shows(1, "numaplace_devices_without_pci_path", resource=GPU)
+        await until(lambda: served.log.events("host.topologyFile does not describe this host"))

@@ -86,7 +86,7 @@ def test_daemonset_mounts_what_its_configuration_names(
     assert any(path.is_relative_to(host.procfs) for path in mounted)
     assert {mount["name"] for mount in mounted.values()} == {volume["name"] for volume in pod["volumes"]}
     writable = [path for path, mount in mounted.items() if not mount.get("readOnly")]
-    assert writable == [kubelet.device_plugin_directory]
+    assert writable == [kubelet.device_plugin_directory, host.device_info_directory]
 
 
 def test_daemonset_is_restricted_and_mounts_folders_only(manifests: dict[str, dict[str, Any]]) -> None:

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 from doctor_site import GPU_ONLY, VF_ONLY, Patient
+from emulator.smallplugin import SmallPlugin, device
 from numaplace.devices.fake import FakeHost
+from numaplace.doctor.checks.table import examine
+from numaplace.doctor.facts import DaemonFact, Sample
 from numaplace.doctor.findings import Level
 
 PF = "0000:1b:00.0"
@@ -204,3 +208,53 @@ async def test_a_whole_card_that_is_left_out_is_named_with_the_key(running):
     resource["sriov"]["wholeCards"] = False
     report = await running.examine(resources=[resource])
     assert [finding for finding in report.worse_than_ok() if finding.check == "devices"] == []
+
+
+@pytest.mark.parametrize(
+    "resources", [GPU_ONLY, [{"name": "nvidia.com/gpu", "relay": {}}]], ids=["own", "relayed"]
+)
+@pytest.mark.parametrize("text", ['<system><cpu><pci busid="0000:10:1c.0"/></cpu></system>', "<system"])
+async def test_a_topology_file_that_is_of_no_use_is_reported_once(running, resources, text):
+    file = running.site.root / "topo.xml"
+    file.write_text(text)
+    host = running.site.document()["host"] | {"topologyFile": str(file)}
+    report = await running.examine(resources=resources, host=host)
+    report.warning("devices", str(file))
+
+
+@pytest.mark.parametrize(
+    ("resource", "id_", "closeness", "level"),
+    [
+        ("nvidia.com/gpu", "nvidia0/vgpu1", "auto", None),
+        ("nvidia.com/gpu", "42", "auto", Level.WARNING),
+        ("nvidia.com/gpu", "42", "off", None),
+        ("nvidia.com/mig-1g.10gb", "MIG-3f45d38c", "auto", Level.WARNING),
+        ("nvidia.com/GA102GL_A10", "42", "auto", Level.UNKNOWN),
+        ("nvidia.com/GA102GL_A10", "42", [["nvidia.com/GA102GL_A10", "intel.com/vf"]], Level.WARNING),
+        ("gpu.intel.com/i915_monitoring", "all", "auto", None),
+    ],
+)
+async def test_ids_that_cannot_be_located_for_pairs(running, resource, id_, closeness, level):
+    async with SmallPlugin(running.kubelet.device_plugins_dir, resource, [device(id_, [0])]) as plugin:
+        await plugin.register()
+        await running.kubelet.wait_registered(resource, count=1)
+        report = await running.examine(
+            resources=[*VF_ONLY, {"name": resource, "relay": {}}], closeness=closeness
+        )
+    found = [finding for finding in report.worse_than_ok() if finding.check == "devices"]
+    assert [(finding.level, id_ in finding.detail) for finding in found] == [(level, True)] * bool(level)
+
+
+@pytest.mark.parametrize(
+    ("blocked", "metric", "warned"),
+    [(True, None, True), (False, None, False), (False, 1, True), (True, 0, False)],
+)
+async def test_device_info_files_that_cannot_be_written(running, blocked, metric, warned):
+    if blocked:
+        (running.site.root / "devinfo").write_text("")
+    facts = await running.facts()
+    if metric is not None:
+        sample = Sample("numaplace_device_info_failed", {"resource": "intel.com/vf"}, metric)
+        facts = replace(facts, daemon=DaemonFact("http://127.0.0.1:9477", 200, "ready", samples=(sample,)))
+    found = [finding for finding in examine(facts) if "devinfo" in finding.detail]
+    assert [finding.level for finding in found] == [Level.WARNING] * warned

@@ -58,7 +58,7 @@ def config(root: Path, kubelet: KubeletEmulator) -> Path:
             "podsSocket": str(kubelet.pods_socket),
             "configFile": str(root / "kubelet.yaml"),
         },
-        "host": {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs)},
+        "host": {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs), "deviceInfoDirectory": ""},
         "http": {"address": ""},
     }
     file = root / "numaplace.yaml"

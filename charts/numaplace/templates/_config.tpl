@@ -195,6 +195,10 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $path := printf "%s/1/net" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}
 {{/* The first process of the node is in the host's network namespace, as long as there is a node. */}}
 {{- $mounts = append $mounts (dict "name" "proc-net" "hostPath" "/proc/1/net" "mountPath" $path "readOnly" true "create" false) -}}
+{{- $info := include "numaplace.get" (list . "host" "deviceInfoDirectory" "/var/run/k8s.cni.cncf.io/devinfo/dp") -}}
+{{- if $info -}}
+{{- $mounts = append $mounts (dict "name" "device-info" "hostPath" (clean $info) "mountPath" (clean $info) "readOnly" false "create" true) -}}
+{{- end -}}
 {{- end -}}
 {{- if or $nvidia $uuids -}}
 {{- $path := printf "%s/driver" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}

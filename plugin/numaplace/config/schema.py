@@ -328,6 +328,9 @@ class HostConfig(msgspec.Struct, frozen=True, kw_only=True):
             "NCCL's topology file, for virtual machines whose PCI bus is flat",
         ),
     ] = msgspec.field(default=None, name="topologyFile")
+    device_info_directory: Annotated[
+        Path | None, Leaf(path(empty=True), "where Multus reads the device-info files of sriov resources")
+    ] = msgspec.field(default=Path("/var/run/k8s.cni.cncf.io/devinfo/dp"), name="deviceInfoDirectory")
 
 
 class HttpConfig(msgspec.Struct, frozen=True, kw_only=True):

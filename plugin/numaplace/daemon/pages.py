@@ -17,7 +17,7 @@ from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.places.page import containers_by_level, pci_topology
+from numaplace.daemon.places.page import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.runtime.http import HttpServer, Pages
 from numaplace.daemon.runtime.listener import listen_on
@@ -151,6 +151,8 @@ class NodePages:
         if view := self.view():
             self.metrics.set_snapshot(view.snapshot)
         self.metrics.set_paired(containers_by_level(self.node_state.now, self.config().closeness))
+        for name, count in devices_without_path(self.node_state.now).items():
+            self.metrics.set_without_pci_path(name, count)
         elsewhere = self.resources.served_elsewhere
         for name, registered in self.resources.registered.items():
             self.metrics.set_registered(name, registered=registered)

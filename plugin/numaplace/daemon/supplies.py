@@ -10,8 +10,10 @@ from numaplace.daemon.reload_plan import new_resources, resource_settings_of
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.host_supply import HostSupply
 from numaplace.daemon.resources.sources import numa_lookup_of, source_of
+from numaplace.daemon.resources.sriov_supply import SriovSupply
 from numaplace.daemon.resources.supply import Supply
 from numaplace.daemon.resources.without_topology import WithoutTopology
+from numaplace.devices.sriov.device_info import DeviceInfoFiles
 from numaplace.model.names import ResourceName
 
 if TYPE_CHECKING:
@@ -43,6 +45,9 @@ def _supply(
     supply: Supply
     if resource.relay is not None and relay is not None:
         supply = relay.supply(resource.name, numa_lookup_of(resource.relay, host))
+    elif resource.sriov is not None and host.device_info_directory is not None:
+        files = DeviceInfoFiles(host.device_info_directory, resource=resource.name, sysfs=host.sysfs)
+        supply = SriovSupply(resource.name, source_of(resource, host), context, settings, files=files)
     else:
         supply = HostSupply(resource.name, source_of(resource, host), context, settings)
     return WithoutTopology(supply) if resource.exclude_topology else supply

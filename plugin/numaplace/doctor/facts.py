@@ -12,6 +12,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
+from numaplace.devices.places import Place
 from numaplace.devices.scan import Scan
 from numaplace.kubelet.config.distributions import Distribution
 from numaplace.kubelet.config.read import KubeletFact
@@ -171,6 +172,11 @@ class Facts:
     daemon: DaemonFact | None = None
     limits: LimitsFact = field(default_factory=LimitsFact)
     nri_socket: PathKind = PathKind.MISSING
+    places: Mapping[DeviceId, Place] = field(default_factory=dict)
+    """The PCI paths of the kubelet's allocatable devices, as far as their ids lead to one."""
+    topology_file_problems: tuple[str, ...] = ()
+    device_info_error: str = ""
+    """Why this process cannot write to ``host.deviceInfoDirectory``."""
 
     @property
     def kubelet_version(self) -> str:

@@ -22,10 +22,14 @@ from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.files import names_in, read_int, read_text
+from numaplace.devices.functions_by_id import find_places
 from numaplace.devices.host import read_topology
 from numaplace.devices.memory import read_memory
 from numaplace.devices.pci import PCI_ADDRESS, PCI_DEVICES
+from numaplace.devices.places import topology_file_problems
+from numaplace.devices.roots import HostRoots
 from numaplace.devices.scan import Scan, Source
+from numaplace.devices.sriov.device_info import why_not_writable
 from numaplace.doctor.facts import (
     CallFact,
     DaemonFact,
@@ -86,6 +90,14 @@ async def look(options: ProbeOptions) -> Facts:
     daemon = listen and await _daemon(DaemonClient.local(listen, timeout_seconds=options.timeout_seconds))
     sysfs = config.host.sysfs
     topology = read_topology(sysfs)
+    roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
+    device_info = config.host.device_info_directory
+    pod_resources = await _pod_resources(options)
+    ids = (
+        {id_ for block in pod_resources.capacity.devices for id_ in block.ids}
+        if pod_resources.capacity
+        else set()
+    )
     return Facts(
         config=config,
         config_warnings=options.config_warnings,
@@ -93,7 +105,7 @@ async def look(options: ProbeOptions) -> Facts:
         folder=look_at_folder(folder, procfs=options.own_procfs),
         registry=look_at_folder(folder.parent / "plugins_registry", procfs=options.own_procfs),
         kubelet_socket=look_at_socket(folder / KUBELET_SOCKET, procfs=options.own_procfs),
-        pod_resources=await _pod_resources(options),
+        pod_resources=pod_resources,
         pods_api=await _pods_api(options),
         kubelet=await in_thread(
             partial(
@@ -118,6 +130,9 @@ async def look(options: ProbeOptions) -> Facts:
         daemon=daemon,
         limits=_limits(options),
         nri_socket=kind_of(config.nri.socket),
+        places=await in_thread(partial(find_places, roots, ids), name="PCI paths"),
+        topology_file_problems=await in_thread(partial(topology_file_problems, roots), name="topology file"),
+        device_info_error="" if device_info is None else why_not_writable(device_info),
     )
 
 

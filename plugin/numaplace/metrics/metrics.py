@@ -88,6 +88,12 @@ class Metrics:
         self._left_out = families.gauge(
             "devices_left_out", "Devices that were found but are not offered; the log says why.", "resource"
         )
+        self._without_pci_path = families.gauge(
+            "devices_without_pci_path", "Devices that cannot be located, and so form no pairs.", "resource"
+        )
+        self._device_info_failed = families.gauge(
+            "device_info_failed", "1 while device-info files for Multus cannot be written.", "resource"
+        )
         self._unmatched = families.gauge("selectors_unmatched", "1 when no device matches.", "resource")
         self._scan_failed = families.gauge(
             "device_scan_failed", "1 when the last scan of the host failed.", "resource"
@@ -189,6 +195,12 @@ class Metrics:
         self._left_out.at(resource).set(left_out)
         self._unmatched.at(resource).set(int(matched_nothing))
         self._scan_failed.at(resource).set(int(failed))
+
+    def set_without_pci_path(self, resource: ResourceName, count: int) -> None:
+        self._without_pci_path.at(resource).set(count)
+
+    def set_device_info_failed(self, resource: ResourceName, *, failed: bool) -> None:
+        self._device_info_failed.at(resource).set(int(failed))
 
     def registration(self, resource: ResourceName, *, result: RegistrationResult) -> None:
         self._registrations.at(resource, result).inc()

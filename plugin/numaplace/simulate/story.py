@@ -115,6 +115,7 @@ def configuration(setting: DemoSetting, *, root: Path, host: FakeHost) -> dict[s
             "sysfs": str(host.roots.sysfs),
             "devfs": str(host.roots.devfs),
             "procfs": str(host.roots.procfs),
+            "deviceInfoDirectory": str(root / "devinfo"),
         },
         "http": {"address": ""},
     }

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from numaplace.api.topology import DevicePair, PairedContainer, PciDevices, PciTopology
 from numaplace.model.device import natural_key
+from numaplace.model.names import ResourceName
 from numaplace.model.pairs import Closeness
 from numaplace.model.pci import Level
 from numaplace.model.podresources import ContainerUse, PodUse
@@ -27,6 +28,14 @@ def paired_containers(state: NodeState, closeness: Closeness) -> Iterator[Paired
 def containers_by_level(state: NodeState, closeness: Closeness) -> Mapping[Level, int]:
     """Return how many containers have their worst pair at each level."""
     return Counter(worst_level(pairs) for _, _, pairs in paired_containers(state, closeness))
+
+
+def devices_without_path(state: NodeState) -> Mapping[ResourceName, int]:
+    """Return how many devices of each served resource cannot be located, and so form no pairs."""
+    return {
+        name: len(devices.keys() - (state.located[name].sites.keys() if name in state.located else ()))
+        for name, devices in state.devices.items()
+    }
 
 
 def pci_topology(state: NodeState, closeness: Closeness) -> PciTopology:

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
+from numaplace.config.accept import accepted
+from numaplace.devices.places import Place
 from numaplace.devices.sriov.selectors import NOT_REQUESTED
 from numaplace.doctor.facts import Facts, ScanFact
 from numaplace.doctor.findings import Finding, Level
 from numaplace.doctor.text import counted, listed
+from numaplace.model.device import natural_key
 from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.pairs import usual_kind
+from numaplace.model.pci import DeviceKind
 from numaplace.model.podresources import ids_by_resource
 
 _ADVICE = (
@@ -72,18 +77,27 @@ def devices(facts: Facts) -> Iterator[Finding]:
                 "has to be valid",
             )
             continue
-        yield from _found(resource, fact)
+        yield from _found(facts, resource, fact)
         yield from _left_out(resource, fact)
         yield from _unhealthy(facts, resource, fact)
     yield from _shared(facts)
+    for problem in facts.topology_file_problems:
+        yield Finding(
+            Level.WARNING,
+            "host.topologyFile does not describe this host",
+            problem,
+            "name the NCCL topology file of this instance type (NCCL_TOPO_FILE), or remove the key",
+        )
+    yield from _unpairable(facts)
+    yield from _device_info(facts)
 
 
-def _found(resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
+def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
     scan = fact.scan
     placeless = tuple(f"{device.id}: NUMA node " for device in scan.devices if not device.nodes)
     for warning in scan.warnings:
-        if warning.startswith(placeless):
-            continue  # the check numa reports them
+        if warning.startswith(placeless) or warning in facts.topology_file_problems:
+            continue  # reported once, elsewhere
         yield Finding(
             Level.WARNING,
             f"{resource}: {warning}",
@@ -176,3 +190,78 @@ def _shared(facts: Facts) -> Iterator[Finding]:
             listed(ids),
             "make the selectors of these resources exclude each other",
         )
+
+
+def _device_info(facts: Facts) -> Iterator[Finding]:
+    """Go by the daemon's metric where there is one: this process may have other mounts and permissions."""
+    samples = facts.daemon.values("numaplace_device_info_failed") if facts.daemon else ()
+    if samples:
+        failing = [sample.labels.get("resource", "") for sample in samples if sample.value]
+    elif facts.device_info_error and facts.uid == 0:
+        failing = [resource.name for resource in facts.config.resources if resource.sriov is not None]
+    else:
+        return
+    if failing:
+        yield Finding(
+            Level.WARNING,
+            f"{listed(failing)}: device-info files cannot be written, so pods start without the PCI "
+            "address in their network-status annotation, which KubeVirt needs",
+            facts.device_info_error
+            or f"the daemon cannot write to {facts.config.host.device_info_directory}",
+            "make host.deviceInfoDirectory writable for the daemon: a hostPath in a pod, RuntimeDirectory "
+            'in a systemd unit. Without Multus, set it to ""',
+        )
+
+
+def _unpairable(facts: Facts) -> Iterator[Finding]:
+    """Find devices that are to be paired, but have no PCI path."""
+    config, resources = facts.config, _places_by_resource(facts)
+    kinds = {resource: _kind_of(resource, places) for resource, places in resources.items()}
+    configured = {resource.name for resource in config.resources}
+    served = {name for name in resources if name in configured or accepted(config.relay.accept, name)}
+    for resource, places in resources.items():
+        ids = sorted((id_ for id_, place in places.items() if not place.path), key=natural_key)
+        # Intel's plugin has resources such as i915_monitoring, whose one device stands for all GPUs.
+        if not ids or resource.endswith("monitoring"):
+            continue
+        count = f"{resource}: {len(ids)} of {counted(len(places), 'device')} cannot be located on the PCI bus"
+        detail = f"ids that lead to no PCI function: {listed(ids)}"
+        partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
+        if partners and served & {resource, *partners}:
+            yield Finding(
+                Level.WARNING,
+                f"{count}, so closeness does not pair them with {listed(sorted(partners))}",
+                detail,
+                "docs/gpudirect.md lists the ids that can be located. Those of NVIDIA GPUs need the host's "
+                "/proc/driver under host.procfs, declared devices a pciAddress. If these pairs are not "
+                "needed, set closeness to off or to the other pairs",
+            )
+        elif (
+            config.closeness.stated is None
+            and kinds[resource] is DeviceKind.OTHER
+            and resource in served - facts.scans.keys()
+            and set(kinds.values()) != {DeviceKind.OTHER}
+        ):
+            yield Finding(Level.UNKNOWN, f"{count}: if they are GPUs or NICs, they form no pairs", detail)
+
+
+def _places_by_resource(facts: Facts) -> dict[ResourceName, dict[DeviceId, Place]]:
+    capacity = facts.pod_resources.capacity
+    found = {
+        resource: {id_: facts.places.get(id_, Place()) for id_ in ids}
+        for resource, ids in sorted(ids_by_resource(capacity.devices if capacity else ()).items())
+    }
+    for resource, fact in facts.scans.items():
+        if fact.scan.devices:
+            found[resource] = {
+                device.id: Place(device.pci_path, device.kind)
+                if device.pci_path
+                else facts.places.get(device.id, Place((), device.kind))
+                for device in fact.scan.devices
+            }
+    return found
+
+
+def _kind_of(resource: ResourceName, places: Mapping[DeviceId, Place]) -> DeviceKind:
+    kinds = (place.kind for place in places.values() if place.kind is not DeviceKind.OTHER)
+    return next(kinds, usual_kind(resource))
