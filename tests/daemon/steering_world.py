@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from daemon_site import RecordedLog
+from numaplace.daemon.kubelet_probe import KnownKubelet, KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
-from numaplace.daemon.steering.kubelet_probe import KnownKubelet
 from numaplace.daemon.steering.report import SteeringReport
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.suspension import BreakerBox
@@ -97,8 +97,16 @@ class World:
             clock=lambda: self.now,
             times=Times(),
         )
+        self.probe = KubeletProbe(
+            self,
+            self.node_state,
+            steerable=context.resources,
+            metrics=self.metrics,
+            log=self.log,
+            clock=context.clock,
+        )
         self.steerer = SteeringController(
-            context, self.settings, kubelet=self, checkpoint=self.checkpoint, breaker=BreakerBox()
+            context, self.settings, probe=self.probe, checkpoint=self.checkpoint, breaker=BreakerBox()
         )
         self.steerer.start()
 
@@ -155,6 +163,7 @@ class World:
             case "lost":
                 self.checkpoint.written = {GPU: ids} if number % 3 else None
                 self.node_state.kubelet_restarted()
+                self.probe.kubelet_restarted()
                 self.steerer.kubelet_lost()
             case "returned":
                 self.steerer.kubelet_returned()
@@ -166,6 +175,7 @@ class World:
                 self.published[resource].taken = not self.published[resource].taken
             case "unknown":
                 self.known = not self.known
+                self.probe.kubelet_restarted()
                 self.steerer.kubelet_lost()
             case "off":
                 self.reload(on=not self.settings.on)

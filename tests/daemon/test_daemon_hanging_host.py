@@ -8,12 +8,11 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from daemon_site import GPU, LIMIT_SECONDS, PATIENT, SIZES, VF, Site, until
+from daemon_site import GPU, LIMIT_SECONDS, SIZES, VF, Site, until
 from numaplace.simulate.process import running_daemon
 
 
@@ -82,11 +81,11 @@ async def test_a_kubelet_configuration_that_hangs_is_looked_up_again(
 ) -> None:
     """It is reported once. Steering goes on, and withholds nothing."""
     end = threading.Event()
-    monkeypatch.setattr("numaplace.daemon.steering.kubelet_probe.LOOKUP_SECONDS", 0.05)
-    monkeypatch.setattr("numaplace.daemon.steering.kubelet_probe.look_at_kubelet", lambda **_: end.wait())
+    monkeypatch.setattr("numaplace.daemon.kubelet_probe.LOOKUP_SECONDS", 0.05)
+    monkeypatch.setattr("numaplace.daemon.kubelet_probe.look_at_kubelet", lambda **_: end.wait())
     kubelet = {**site.document()["kubelet"], "configFile": str(site.write({}, "kubelet.yaml"))}
-    times = replace(PATIENT, lookup_first_seconds=0.05)
-    async with site.serving(kubelet=kubelet, times=times) as served:
+    monkeypatch.setattr("numaplace.daemon.kubelet_probe.FIRST_RETRY_SECONDS", 0.05)
+    async with site.serving(kubelet=kubelet) as served:
         failures = {"reason": "error"}
         await until(lambda: served.count("numaplace_steering_failures_total", **failures) >= 2)
         assert len(served.log.events("the kubelet's configuration could not be looked up; will retry")) == 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import time
@@ -19,8 +20,8 @@ from numaplace.cluster.fake import FakeApiServer
 from numaplace.config.schema import Config
 from numaplace.daemon.cluster.connect import cluster_part
 from numaplace.daemon.cluster.part import ClusterPart
+from numaplace.daemon.kubelet_probe import KnownKubelet, find_kubelet, find_version, steering_node
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.steering.kubelet_probe import KnownKubelet, find_kubelet, find_version, steering_node
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.host import read_topology
 from numaplace.engine.options import PolicyName
@@ -38,6 +39,7 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import MEMORY, ResourceName, Strategy
 from numaplace.model.podresources import Allocatable, MemoryBlock
 from numaplace.model.topology import NumaTopology
+from steering_world import World
 
 TOPOLOGY = NumaTopology(NODES, {node: frozenset(range(8 * node, 8 * node + 8)) for node in NODES})
 CPUS = CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu, cpu // 8) for cpu in range(16)})
@@ -337,3 +339,25 @@ def test_many_numa_nodes_are_not_predicted(policy: str) -> None:
     assert (node.policy, node.memory) == (PolicyName.NONE if policy == "none" else None, None)
     assert isinstance(node.cpu, StaticCpuPolicy), "where the CPUs are is told all the same"
     assert "36 NUMA nodes are too many" in node.problem
+
+
+async def test_all_parts_share_one_lookup_per_kubelet() -> None:
+    world = World()
+    find, lookups = world.find, []
+
+    async def counted():
+        lookups.append(world.now)
+        await asyncio.sleep(0)
+        return replace(await find(), passing=False)
+
+    world.find = counted
+    first, second = await asyncio.gather(world.probe.read(), world.probe.read())
+    assert (first is second, len(lookups)) == (True, 1)
+    world.now += 61
+    await world.probe.read()
+    assert len(lookups) == 1, "a refusal is retried later"
+    await world.probe.read(retry_seconds=60)
+    assert len(lookups) == 2
+    world.probe.kubelet_restarted()
+    await world.probe.read()
+    assert len(lookups) == 3

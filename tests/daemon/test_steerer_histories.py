@@ -7,6 +7,7 @@ import asyncio
 from effort import examples
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from numaplace.kubelet.config.model import KnownKubelet
 from steering_world import GPU, World
 
 WHATS = ("grant", "pod", "delete", "refused", "lost", "returned", "reset", "away", "stuck", "unknown", "off")
@@ -58,14 +59,16 @@ async def test_a_kubelet_that_starts_while_the_one_before_is_asked_is_no_unknown
     async def find_while_it_restarts():
         if not lost:
             lost.append(world.now)
+            world.probe.kubelet_restarted()
             world.steerer.kubelet_lost()
+            return KnownKubelet(problem="of the former kubelet")
         return await find()
 
     world.find = find_while_it_restarts
     await world.step("list", 0)
     reasons = {one.reason.value for one in world.steerer.status.decision.refusals}
     assert (lost, reasons) == ([world.now], {"kubelet-just-started"})
-    assert world.log.events("steering") == []
+    assert world.probe.known.problem == ""
 
 
 async def test_a_look_at_the_kubelets_configuration_that_fails_is_repeated_soon():

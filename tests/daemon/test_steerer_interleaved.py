@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from numaplace.daemon.steering.times import Times
+from numaplace.daemon.kubelet_probe import RETRY_SECONDS
 from numaplace.model.names import DeviceId
 from numaplace.model.podresources import ContainerUse, DeviceBlock, PodUse
 from steering_world import DEVICES, GPU, VF, World
@@ -73,7 +73,7 @@ async def unknown():
         await made.step(what, number)
     assert made.published[GPU].withheld == 0
     made.known = True
-    made.now += Times().lookup_retry_seconds
+    made.now += RETRY_SECONDS
     await made.live(timeout_seconds=1)
     return made
 

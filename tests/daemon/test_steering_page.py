@@ -7,7 +7,7 @@ import json
 from numaplace.api.codec import decode, encode
 from numaplace.api.steering import Steering
 from numaplace.config.schema import SteeringMode
-from numaplace.daemon.steering.kubelet_probe import KnownKubelet
+from numaplace.daemon.kubelet_probe import KnownKubelet
 from numaplace.daemon.steering.page import SteeringView, hidden_nodes, steering_response
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.kubelet.config.read import KubeletSettings

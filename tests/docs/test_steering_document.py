@@ -12,7 +12,7 @@ from msgspec import to_builtins
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.schema import SteeringMode
-from numaplace.daemon.steering.kubelet_probe import KnownKubelet
+from numaplace.daemon.kubelet_probe import KnownKubelet
 from numaplace.daemon.steering.page import SteeringView, steering_response
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.doctor.checks.steering import LASTING

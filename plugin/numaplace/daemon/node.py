@@ -12,6 +12,7 @@ from numaplace.config.schema import Config, NriMode, SteeringMode
 from numaplace.daemon.cluster.connect import cluster_part
 from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
 from numaplace.daemon.kubelet_link import KubeletLink
+from numaplace.daemon.kubelet_probe import KubeletOfNode, KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.pages import NodePages
 from numaplace.daemon.places.finder import PlaceFinder
@@ -32,7 +33,6 @@ from numaplace.daemon.state_page import node_view
 from numaplace.daemon.steering.build import make_steering
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
-from numaplace.daemon.steering.kubelet_probe import find_kubelet
 from numaplace.daemon.steering.page import SteeringView, steering_view
 from numaplace.daemon.steering.report import SteeringReport
 from numaplace.daemon.steering.settings import Settings
@@ -104,23 +104,29 @@ class Node:
         self._poller = self._kubelet.poller
         self._cluster = cluster_part(config.cluster, env=env or {}, metrics=metrics, log=log, clock=clock)
         self._pods = PodSpecs(
-            config.kubelet.pods_socket,
-            self._cluster,
-            observe=metrics.podresources_call,
-            on_read=lambda: self._steerer.wake(),
+            config.kubelet.pods_socket, self._cluster, observe=metrics.podresources_call, log=log, clock=clock
+        )
+        self.probe = probe = KubeletProbe(
+            KubeletOfNode(config, self._cluster, self._node_state.now.topology),
+            self._node_state,
+            steerable=self._services,
+            metrics=metrics,
             log=log,
             clock=clock,
         )
+        self._relay = self._plugins.relay_for(config)
+        self._nri = nri = self._make_nri() if config.nri.mode is not NriMode.OFF else None
+        self._publisher = self._make_publisher() if config.cluster.node_resource_topology else None
         self._decider = Decider(
             node_state=self._node_state,
             poller=self._poller,
             metrics=metrics,
             log=log,
             clock=clock,
-            kubelet=lambda: self._steerer.kubelet_model,
+            kubelet=lambda: probe.model,
             pods=self._pods,
             decided=self._decided,
-            planner=lambda: None if self._nri is None else self._nri.planner,
+            planner=lambda: None if nri is None else nri.planner,
         )
         self._steerer = make_steering(
             config,
@@ -133,9 +139,11 @@ class Node:
                 clock,
                 times or Times(),
             ),
+            probe=probe,
             cluster=self._cluster,
             breaker=box or BreakerBox(),
         )
+        self._pods.on_read = self._steerer.wake
         self._context = ResourceContext(
             self._node_state,
             self._decider,
@@ -149,9 +157,6 @@ class Node:
             checkpoint=self._kubelet.checkpoint,
             on_accepted=self._accepted,
         )
-        self._relay = self._plugins.relay_for(config)
-        self._nri = self._make_nri() if config.nri.mode is not NriMode.OFF else None
-        self._publisher = self._make_publisher() if config.cluster.node_resource_topology else None
         self._places = PlaceFinder(self._node_state, roots_of(config.host), log)
         self._pages = NodePages(
             self._node_state,
@@ -183,8 +188,7 @@ class Node:
             self._kubelet.checkpoint,
             lambda: self.resources.topologies.keys(),
             lambda: self._pods.specs,
-            lambda: self._steerer.status.known,
-            partial(find_kubelet, self._config, self._cluster),
+            self.probe,
             self._metrics.nri,
             self._log,
             self._clock,
@@ -201,7 +205,7 @@ class Node:
         context = PublisherContext(
             self._node_state,
             self._poller,
-            partial(find_kubelet, self._config, self._cluster),
+            self.probe,
             self._view,
             self._metrics,
             self._log,
@@ -209,6 +213,7 @@ class Node:
         )
         publisher = TopologyPublisher(self._config, self._cluster, context)
         self._node_state.on_granted = self._cluster.on_bound = publisher.changed
+        self.probe.notify(publisher.changed)
         return publisher
 
     @asynccontextmanager
@@ -234,6 +239,7 @@ class Node:
                 self._supervised("places", self._places.run),
             ]
             self._until_released += [
+                self._supervised("kubelet-configuration", self.probe.run),
                 self._supervised("steering", self._steerer.run),
                 *(self._supervised(task, run) for task, run in self._cluster_tasks.items()),
             ]
@@ -365,9 +371,8 @@ class Node:
         if self._kubelet.is_another():
             self._node_state.kubelet_restarted()
             self._pods.kubelet_restarted()
+            self.probe.kubelet_restarted()
             self._steerer.kubelet_lost()
-            if self._publisher is not None:
-                self._publisher.kubelet_restarted()
         self._steerer.kubelet_returned()
         self._poller.refresh_allocatable()
 
@@ -377,8 +382,8 @@ class Node:
     def _view(self, kubelet: KnownKubelet | None = None) -> NodeView | None:
         return node_view(
             self._node_state.now,
-            kubelet or self._steerer.status.known,
-            cpu_policy=self._steerer.kubelet_model.cpu,
+            kubelet or self.probe.known,
+            cpu_policy=self.probe.model.cpu,
             nri=None if self._nri is None else self._nri.view,
         )
 

@@ -39,7 +39,7 @@ class ApiServerPods(Protocol):
 class PodSpecs:
     """All specs that are known. ``socket`` is that of the Pods API; without it and ``server`` there are none.
 
-    ``on_read`` is called when the Pods API has answered. ``clock`` is monotonic, in seconds.
+    ``clock`` is monotonic, in seconds.
     """
 
     def __init__(
@@ -48,12 +48,12 @@ class PodSpecs:
         server: ApiServerPods | None,
         *,
         observe: CallObserver,
-        on_read: Callable[[], None],
         log: EventLog,
         clock: Callable[[], float],
     ) -> None:
         self._server = server
-        self._on_read = on_read
+        self.on_read: Callable[[], None] = lambda: None
+        """Called when the Pods API has responded."""
         self._log = log
         self._trouble = TroubleLog(
             log, _TROUBLE, over="the kubelet's Pods API answers", clock=clock, quiet_seconds=_QUIET_SECONDS
@@ -123,7 +123,7 @@ class PodSpecs:
         if error is None:
             self._trouble.ended()
             self._tell(served=True)
-            self._on_read()
+            self.on_read()
         elif error.code in NOT_SERVED:
             self._tell(served=False, reason=str(error))
         elif error.code not in STARTING:

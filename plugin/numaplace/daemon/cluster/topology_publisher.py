@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -28,6 +28,7 @@ from numaplace.cluster.node_resource_topology import (
 from numaplace.cluster.watch import NOT_PERMITTED
 from numaplace.config.schema import Config
 from numaplace.daemon.cluster.part import ClusterPart
+from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.trouble_log import TroubleLog
@@ -98,12 +99,12 @@ class PublisherTimes:
 class PublisherContext:
     """What the object is made of, besides the API server's pods.
 
-    ``find_kubelet`` reads the kubelet's configuration, ``view`` builds the node's view with it.
+    ``view`` builds the node's view with the kubelet's configuration.
     """
 
     node: NodeStateHolder
     lists: Lists
-    find_kubelet: Callable[[], Awaitable[KnownKubelet]]
+    kubelet: KubeletProbe
     view: Callable[[KnownKubelet], NodeView | None]
     metrics: Metrics
     log: EventLog
@@ -140,7 +141,6 @@ class TopologyPublisher:
         self._changed = asyncio.Event()
         self._version = -1
         self._kubelet = KnownKubelet()
-        self._asked_at: float | None = None
         self._memory: Mapping[int, Amounts] = {}
         self._written: Content | None = None
         self._due_at = 0.0
@@ -155,10 +155,6 @@ class TopologyPublisher:
         """Look at a new List: most are like the one before."""
         if self._context.node.now.version != self._version:
             self._changed.set()
-
-    def kubelet_restarted(self) -> None:
-        self._asked_at = None
-        self._changed.set()
 
     def status(self) -> PublisherStatus:
         return PublisherStatus(self._problem, self._advice, self._other_producer)
@@ -215,14 +211,11 @@ class TopologyPublisher:
 
     async def _ask(self) -> None:
         """Read what the zones are measured by: memory, and the kubelet's configuration since its start."""
-        now = self._context.clock()
-        known = self._kubelet.settings is not None
-        if self._asked_at is not None and (known or now - self._asked_at < self._times.ask_again):
-            return
-        self._asked_at = now
-        sysfs, nodes = self._config.host.sysfs, self._context.node.now.topology.nodes
-        self._memory = await in_thread(partial(read_memory, sysfs, nodes), name="memory of NUMA nodes")
-        self._kubelet = await self._context.find_kubelet()
+        known = await self._context.kubelet.read(retry_seconds=self._times.ask_again)
+        if known is not self._kubelet:
+            sysfs, nodes = self._config.host.sysfs, self._context.node.now.topology.nodes
+            self._memory = await in_thread(partial(read_memory, sysfs, nodes), name="memory of NUMA nodes")
+            self._kubelet = known
 
     async def _write(self, content: Content) -> None:
         times, now = self._times, self._context.clock()

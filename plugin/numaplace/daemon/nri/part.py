@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Protocol
@@ -12,6 +12,7 @@ from typing import Protocol
 from numaplace.api.nri import CpuPool, NriContainer, NriStatus
 from numaplace.cluster.events import Note
 from numaplace.config.schema import Config, NriMode
+from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import Checkpoint, DeviceNodes, Lists
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
@@ -22,7 +23,6 @@ from numaplace.daemon.preference.decider import Planner
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError
-from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.metrics.nri import NriMetrics
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import ResourceName
@@ -56,8 +56,8 @@ class Pinner(Plugin, Protocol):
 class NriContext:
     """What the plugin works on.
 
-    ``ours`` are the resources in service, ``specs`` the pods whose requests are known. ``kubelet`` is what is
-    known of its configuration, ``find_kubelet`` reads that. ``send`` takes Events, if any are sent.
+    ``ours`` are the resources in service, ``specs`` the pods whose requests are known. ``send`` takes
+    Events, if any are sent.
     """
 
     node: NodeStateHolder
@@ -65,8 +65,7 @@ class NriContext:
     checkpoint: Checkpoint
     ours: Callable[[], Collection[ResourceName]]
     specs: Callable[[], Specs]
-    kubelet: Callable[[], KnownKubelet]
-    find_kubelet: Callable[[], Awaitable[KnownKubelet]]
+    kubelet: KubeletProbe
     metrics: NriMetrics
     log: EventLog
     clock: Callable[[], float]
@@ -122,7 +121,7 @@ class NriPart:
             return FollowDevices(self._devices, host, self._report)
         reserved = config.nri.reserved_cpus
         if not reserved:
-            known = await context.find_kubelet()
+            known = await context.kubelet.read()
             reserved = known.settings.reserved_cpus if known.settings else ""
         return ExclusiveCpus(
             await read_allocator(config, topology, reserved_cpus=reserved),
@@ -142,7 +141,7 @@ class NriPart:
             return "the kubelet's CPU manager is static"
         if seen is not None and seen.allocatable.memory:
             return "the kubelet's memory manager is Static"
-        settings = self._context.kubelet().settings
+        settings = self._context.kubelet.known.settings
         if settings is not None and settings.policy != PolicyName.NONE:
             return f"the kubelet's Topology Manager policy is {settings.policy}"
         return ""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from numaplace.config.schema import Config
+from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
-from numaplace.daemon.steering.kubelet_probe import KubeletOfNode
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.kubelet.checkpoint import Checkpoint
@@ -17,16 +17,22 @@ if TYPE_CHECKING:
 
 
 def make_steering(
-    config: Config, context: SteeringContext, *, cluster: ClusterPart | None, breaker: BreakerBox
+    config: Config,
+    context: SteeringContext,
+    *,
+    probe: KubeletProbe,
+    cluster: ClusterPart | None,
+    breaker: BreakerBox,
 ) -> SteeringController:
     """Return the steering of a node; ``config`` is the one with the node's sockets and host roots."""
     controller = SteeringController(
         context,
         Settings.of(config),
-        kubelet=KubeletOfNode(config, cluster, context.state.topology),
+        probe=probe,
         checkpoint=Checkpoint(config.kubelet.device_plugin_directory),
         breaker=breaker,
     )
+    probe.notify(controller.wake)
     if cluster is not None:
         cluster.notify(on_change=controller.pods_changed, on_refused=controller.pod_refused)
     return controller

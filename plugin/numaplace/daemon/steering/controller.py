@@ -20,10 +20,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterator
 
+from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.steering.at_rest import AtRest
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.effects import Granted, InForce
-from numaplace.daemon.steering.kubelet_probe import KubeletProbe, KubeletSource
 from numaplace.daemon.steering.on_allocate import NextAdmission, NoSetError
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.quiescence import Quiescence
@@ -48,13 +48,13 @@ class SteeringController:
         context: SteeringContext,
         settings: Settings,
         *,
-        kubelet: KubeletSource,
+        probe: KubeletProbe,
         checkpoint: WrittenDown,
         breaker: BreakerBox,
     ) -> None:
         self._context = context
         self._settings = settings
-        self._probe = KubeletProbe(kubelet, context)
+        self._probe = probe
         self._possible = PossibleRequests(context)
         self._quiescence = Quiescence(context)
         self._suspension = Suspension(
@@ -109,7 +109,6 @@ class SteeringController:
     def kubelet_lost(self) -> None:
         self._quiescence.active()
         self._suspension.kubelet_lost()
-        self._probe.kubelet_lost()
         self._expose(refused(Reason.KUBELET_STARTED))
 
     def kubelet_returned(self) -> None:
@@ -168,10 +167,6 @@ class SteeringController:
         return self._next.without_steering((resource, frozenset(ids)))
 
     @property
-    def kubelet_model(self) -> KubeletModel:
-        return self._probe.model
-
-    @property
     def status(self) -> SteeringStatus:
         return SteeringStatus(
             self._probe.known,
@@ -199,7 +194,7 @@ class SteeringController:
 
     async def look(self) -> None:
         """Decide, if it is time. Inputs are read first, so that all are of one moment."""
-        await self._probe.ask()
+        await self._probe.read()
         if self._settings.on and self._suspension.off(self._settings) is None:
             await self._quiescence.ask_for_list()
             await self._suspension.read()
@@ -304,7 +299,6 @@ class SteeringController:
         self._expose(refused(Reason.FAILED, what))
 
     def _due_seconds(self) -> Iterator[float | None]:
-        yield self._probe.due_seconds
         settings, now = self._settings, self._context.clock()
         if settings.on:
             yield from (one for one in (*self._suspension.times(settings), self._retry_at) if one > now)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 
+from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.effects import Granted, InForce, SteeredGrants
-from numaplace.daemon.steering.kubelet_probe import KubeletProbe
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.requests import PossibleRequests
 from numaplace.daemon.steering.settings import Settings

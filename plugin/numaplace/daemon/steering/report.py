@@ -17,7 +17,6 @@ from numaplace.steering.decision import Reason, SteeringDecision, WithoutSteerin
 from numaplace.steering.text import decision_lines, refusal_text, steered_text
 
 FAILED = "steering failed; all topology is published"
-NOT_LOOKED_UP = "the kubelet's configuration could not be looked up; will retry"
 
 COME_AND_GO = frozenset(
     {
@@ -53,7 +52,6 @@ class SteeringReport:
         self._metrics = metrics
         self._reasons: frozenset[Reason] | None = None
         self._failure = TroubleLog(log, FAILED, over="steering works again", clock=time.monotonic)
-        self._no_lookup = TroubleLog(log, NOT_LOOKED_UP, clock=time.monotonic)
 
     def computed(self, decision: SteeringDecision, *, duration_seconds: float) -> None:
         self._metrics.count_decision(decision, duration_seconds=duration_seconds)
@@ -97,13 +95,6 @@ class SteeringReport:
         """Report a failure; logged once until something has worked again."""
         self._metrics.count_failure(reason)
         self._failure.happened(reason, exc=exc, reason=what)
-
-    def lookup_failed(self, exc: Exception) -> None:
-        self._metrics.count_failure(SteeringFailure.ERROR)
-        self._no_lookup.happened(repr(exc), exc=exc)
-
-    def looked_up(self) -> None:
-        self._no_lookup.ended()
 
     def worked(self) -> None:
         self._failure.ended(after=self._failure.key)

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
+from numaplace.daemon.kubelet_probe import NOT_ASKED, KubeletProbe
 from numaplace.daemon.steering.context import SteeringContext
-from numaplace.daemon.steering.kubelet_probe import NOT_ASKED, KubeletProbe
 from numaplace.daemon.steering.quiescence import Quiescence
 from numaplace.daemon.steering.report import Passing
 from numaplace.daemon.steering.settings import Settings

@@ -24,10 +24,7 @@ class Times:
     refusal that the API server reports.
 
     The kubelet: after a start, its checkpoint is waited for until ``restart_seconds``: devices of a pod that
-    was deleted while the kubelet was down are never in use again. Its configuration is looked up again
-    ``lookup_first_seconds`` after an exception, doubled each time; ``lookup_retry_seconds`` after no answer;
-    ``lookup_refused_seconds`` after a refusal: rights may be given later, and an API server that has just
-    started refuses what it will allow.
+    was deleted while the kubelet was down are never in use again.
     """
 
     quiet_seconds: float = QUIET_SECONDS
@@ -44,6 +41,3 @@ class Times:
     set_retry_seconds: float = 5.0
     blame_seconds: float = 10.0
     restart_seconds: float = 300.0
-    lookup_first_seconds: float = 1.0
-    lookup_retry_seconds: float = 60.0
-    lookup_refused_seconds: float = 900.0

@@ -1,14 +1,19 @@
-"""The configuration of this node's kubelet: its file, or configz through the API server."""
+"""The owner of the kubelet's configuration: read from its file, or from configz through the API server."""
 
 from __future__ import annotations
 
 import asyncio
+import math
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Any, Protocol
 
 from numaplace.config.schema import Config
-from numaplace.daemon.steering.context import SteeringContext
+from numaplace.daemon.node_state import NodeStateHolder
+from numaplace.daemon.runtime.logs import EventLog
+from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.errors import PeerError
 from numaplace.kubelet.config.model import KnownKubelet, steering_node
@@ -16,6 +21,8 @@ from numaplace.kubelet.config.read import look_at_kubelet, settings_of
 from numaplace.kubelet.config.running_version import running_version
 from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.managers.cpu.topology import CpuTopology
+from numaplace.metrics.labels import SteeringFailure
+from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import Backoff
 from numaplace.model.podresources import Allocatable, MemoryBlock
@@ -23,18 +30,33 @@ from numaplace.model.topology import NumaTopology
 from numaplace.prediction.model import KubeletModel
 from numaplace.threads import in_thread
 
-if TYPE_CHECKING:
-    from numaplace.daemon.cluster.part import ClusterPart
-
 LOOKUP_SECONDS = 30.0
 """Files that hang, and a node's CPUs, count as not known after this time."""
 
+FIRST_RETRY_SECONDS = 1.0
+"""Pause after an exception. It doubles up to ``RETRY_SECONDS``."""
+RETRY_SECONDS = 60.0
+"""Pause after the API server has not responded."""
+REFUSED_RETRY_SECONDS = 900.0
+"""Pause otherwise: permissions may be granted later, and a starting API server denies what it will allow."""
+
 CONFIGZ_SECONDS = 10.0
+NOT_LOOKED_UP = "the kubelet's configuration could not be looked up; will retry"
 NOT_ASKED = KnownKubelet(problem="it has not been read yet")
 
 _REFUSED = ("401", "403")
 
 _Basis = tuple[int, frozenset[int], tuple[MemoryBlock, ...], frozenset[ResourceName]]
+
+
+class ApiServer(Protocol):
+    """The API server's knowledge of the kubelet (``daemon.cluster.part``); ``PeerError`` on failure."""
+
+    node_name: str
+
+    async def configz(self) -> Mapping[str, Any]: ...
+
+    async def kubelet_version(self) -> str: ...
 
 
 class KubeletSource(Protocol):
@@ -48,63 +70,98 @@ class KubeletSource(Protocol):
 
 
 class KubeletProbe:
-    """Reads the configuration, and keeps it until another kubelet may have started."""
+    """Reads the configuration while ``run`` runs, and keeps it until another kubelet has started.
 
-    def __init__(self, source: KubeletSource, context: SteeringContext) -> None:
+    ``steerable`` returns the resources that numaplace publishes. ``clock`` is monotonic, in seconds.
+    """
+
+    def __init__(
+        self,
+        source: KubeletSource,
+        node: NodeStateHolder,
+        *,
+        steerable: Callable[[], Collection[ResourceName]],
+        metrics: Metrics,
+        log: EventLog,
+        clock: Callable[[], float],
+    ) -> None:
         self._source = source
-        self._context = context
-        self._times = context.times
-        self._asked_at: float | None = None
+        self._node = node
+        self._steerable = steerable
+        self._metrics = metrics
+        self._clock = clock
+        self._failure = TroubleLog(log, NOT_LOOKED_UP, clock=clock)
+        self._reading = asyncio.Lock()
+        self._restarted = asyncio.Event()
+        self._listeners: list[Callable[[], None]] = []
+        self._read_at = -math.inf
+        self._pause_seconds = 0.0
+        self._backoff = Backoff(first_seconds=FIRST_RETRY_SECONDS, longest_seconds=RETRY_SECONDS)
         self._generation = 0
-        self._backoff = Backoff(
-            first_seconds=self._times.lookup_first_seconds, longest_seconds=self._times.lookup_retry_seconds
-        )
-        self._retry_seconds: float | None = None
         self._model: tuple[_Basis, KubeletModel] | None = None
         self.known = NOT_ASKED
 
-    def kubelet_lost(self) -> None:
-        self._asked_at = None
+    def notify(self, listener: Callable[[], None]) -> None:
+        """Call the listener after each lookup."""
+        self._listeners.append(listener)
+
+    def kubelet_restarted(self) -> None:
+        self._read_at, self._pause_seconds = -math.inf, 0.0
         self._generation += 1
         self.known = NOT_ASKED
+        self._restarted.set()
 
-    @property
-    def due_seconds(self) -> float | None:
-        if self._asked_at is None:
-            return self._context.clock()
-        if self.known.settings is not None and not self.known.version_problem:
-            return None
-        times = self._times
-        if self._retry_seconds is not None:
-            return self._asked_at + self._retry_seconds
-        passing = self.known.passing or self.known.version_problem
-        return self._asked_at + (times.lookup_retry_seconds if passing else times.lookup_refused_seconds)
+    async def run(self) -> None:
+        while True:
+            await self.read()
+            self._restarted.clear()
+            pause_seconds = self._read_at + self._pause_seconds - self._clock()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None if pause_seconds == math.inf else pause_seconds):
+                    await self._restarted.wait()
 
-    async def ask(self) -> None:
-        """Read the configuration, if it is time. An exception is reported; nothing is known then."""
-        due = self.due_seconds
-        if due is None or due > self._context.clock():
-            return
-        generation = self._generation
-        self._asked_at = self._context.clock()
+    async def read(self, *, retry_seconds: float = math.inf) -> KnownKubelet:
+        """Return the running kubelet's configuration, after a lookup if one is due. Callers share lookups.
+
+        ``retry_seconds`` limits the pause after a lookup that found no settings.
+        """
+        async with self._reading:
+            limit = retry_seconds if self.known.settings is None else math.inf
+            if self._clock() >= self._read_at + min(self._pause_seconds, limit):
+                while not await self._look_up():
+                    pass
+        return self.known
+
+    async def _look_up(self) -> bool:
+        """Return False if the kubelet has restarted meanwhile. After an exception nothing is known."""
+        generation, started = self._generation, self._clock()
         try:
             async with asyncio.timeout(LOOKUP_SECONDS):
-                known, failed = await self._source.find(), False
-            self._context.report.looked_up()
-        except Exception as exc:  # noqa: BLE001 - whatever it is, nothing is withheld until it is known
-            known, failed = KnownKubelet(problem=f"it could not be read: {exc!r}"), True
-            self._context.report.lookup_failed(exc)
-        if generation == self._generation:
-            self.known = known
-            self._retry_seconds = self._backoff.pause() if failed else None
-            if not failed:
-                self._backoff.reset()
-            self._generation += 1
+                known = await self._source.find()
+        except Exception as exc:  # noqa: BLE001 - reported; nothing is withheld until it is known
+            known, pause_seconds = (
+                KnownKubelet(problem=f"it could not be read: {exc!r}"),
+                self._backoff.pause(),
+            )
+            self._metrics.steering.count_failure(SteeringFailure.ERROR)
+            self._failure.happened(repr(exc), exc=exc)
+        else:
+            pause_seconds = _pause_after(known)
+            self._backoff.reset()
+            self._failure.ended()
+        if generation != self._generation:
+            return False
+        self.known, self._read_at, self._pause_seconds = known, started, pause_seconds
+        self._generation += 1
+        for listener in self._listeners:
+            listener()
+        return True
 
     @property
     def model(self) -> KubeletModel:
         """The kubelet by what is known now; an equal one is the same object."""
-        allocatable, steerable = self._context.allocatable, frozenset(self._context.resources())
+        seen, steerable = self._node.now.observation, frozenset(self._steerable())
+        allocatable = Allocatable() if seen is None else seen.allocatable
         # What is shown of devices changes with each withheld set, and is no part of the model.
         basis = (self._generation, allocatable.cpus, allocatable.memory, steerable)
         if self._model is None or self._model[0] != basis:
@@ -115,10 +172,16 @@ class KubeletProbe:
         return self._model[1]
 
 
+def _pause_after(known: KnownKubelet) -> float:
+    if known.settings is not None and not known.version_problem:
+        return math.inf
+    return RETRY_SECONDS if known.passing or known.version_problem else REFUSED_RETRY_SECONDS
+
+
 class KubeletOfNode:
     """Finds the kubelet's configuration, and the CPUs that it sees, as ``config`` says."""
 
-    def __init__(self, config: Config, cluster: ClusterPart | None, topology: NumaTopology) -> None:
+    def __init__(self, config: Config, cluster: ApiServer | None, topology: NumaTopology) -> None:
         self._config = config
         self._cluster = cluster
         self._topology = topology
@@ -147,7 +210,7 @@ class KubeletOfNode:
         )
 
 
-async def find_kubelet(config: Config, cluster: ClusterPart | None) -> KnownKubelet:
+async def find_kubelet(config: Config, cluster: ApiServer | None) -> KnownKubelet:
     """Return what ``kubelet.configFile`` says, or else the node's configz.
 
     A kubelet reads its configuration when it starts: ask again after each restart. A file that was changed
@@ -179,7 +242,7 @@ async def find_kubelet(config: Config, cluster: ClusterPart | None) -> KnownKube
     return KnownKubelet(settings_of(document), f"configz of node {cluster.node_name}")
 
 
-async def find_version(config: Config, cluster: ClusterPart | None) -> str:
+async def find_version(config: Config, cluster: ApiServer | None) -> str:
     """Return the kubelet's version by its process, or else by the node's object; empty if neither shows it.
 
     ``PeerError``: the API server does not answer now.
