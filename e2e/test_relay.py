@@ -6,7 +6,7 @@ import os
 import random
 import signal
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 import pytest
@@ -18,7 +18,6 @@ from harness.logs import LogKeeper
 from harness.personas import SPREAD, PersonaSite, persona_site
 from harness.pods import Pod, unique
 from harness.report import Report
-from harness.waiters import until
 from personas import INTEL, NVIDIA, SRIOV, VENDORS, Vendor
 
 RESTARTS = int(os.environ.get("NUMAPLACE_RELAY_RESTARTS", "4"))
@@ -68,28 +67,20 @@ def restart_kubelet(site: PersonaSite) -> None:
     site.node.kubelet.start()
 
 
-def restart_persona(site: PersonaSite, name: str, number: signal.Signals) -> Callable[[], None]:
-    """Send a signal; the process is started again when its end is seen. Return what waits for all of that."""
+def restart_persona(site: PersonaSite, name: str, number: signal.Signals) -> None:
+    """Send a signal, and wait for the next process. Pods that come meanwhile: test_relay_life.py."""
     persona = site.personas[name]
-    ended = len(persona.exits)
+    exits = {name: len(persona.exits)}
     persona.signal(number)
-
-    def wait() -> None:
-        def back() -> bool:
-            persona.keep()
-            page = {one["resource"]: one for one in site.daemon.page("/relay")["resources"]}
-            one = page[persona.vendor.resource]
-            # Its devices alone say nothing: they stay as they are in the grace.
-            return len(persona.exits) > ended and one["state"] == "serving"
-
-        until(back, f"{name} to have ended and be back", detail=site.daemon.tail)
-
-    return wait
+    site.wait_back(exits)
 
 
-def restart_numaplace(site: PersonaSite, *, killed: bool) -> None:
+def restart_numaplace(site: PersonaSite, *, killed: bool) -> Mapping[str, int]:
+    """Return the exits so far of the personas that do not survive it."""
+    exits = {name: len(one.exits) for name, one in site.personas.items() if one.vendor.stream_closed}
     site.daemon.kill() if killed else site.daemon.terminate()
     site.daemon.start()
+    return exits
 
 
 def test_the_kubelet_restarts(site: PersonaSite) -> None:
@@ -107,20 +98,20 @@ def test_the_kubelet_restarts(site: PersonaSite) -> None:
 @pytest.mark.parametrize("name", VENDORS)
 def test_a_vendor_restarts(site: PersonaSite, name: str, number: signal.Signals) -> None:
     site.wait_full()
-    back = restart_persona(site, name, number)
+    restart_persona(site, name, number)
+    site.wait_full()
     pod = one_of_each()
     site.node.create(pod)
     assert site.outcome(pod) is None
-    back()
-    site.wait_full()
 
 
 @pytest.mark.parametrize("killed", [False, True])
 def test_numaplace_restarts(site: PersonaSite, killed: bool) -> None:
     pod = one_of_each()
     run_one_by_one(site.node, [pod])
-    restart_numaplace(site, killed=killed)
+    exits = restart_numaplace(site, killed=killed)
     site.daemon.wait_ready()
+    site.wait_back(exits)
     site.wait_full()
     after = one_of_each()
     site.node.create(after)
@@ -138,7 +129,7 @@ def direct(tools: Tools, scratch: Path, logs: LogKeeper) -> Mapping[str, Sequenc
 def test_restarts_in_random_order(
     direct: Mapping[str, Sequence[float]], site: PersonaSite, report: Report
 ) -> None:
-    """Pods created at once run if the kubelet has devices, and it has them as soon as without numaplace.
+    """Pods run if the kubelet has devices; after its start it has them as soon as without numaplace.
 
     Refusals while numaplace is away are counted.
     """
@@ -174,13 +165,15 @@ def test_restarts_in_random_order(
             had = starts[0].had_devices(vendor.resource, pod.name)
             judge(refusal, party if had else f"{party}, before it had devices")
         elif party == "vendor":
-            back = restart_persona(site, name, chance.choice((signal.SIGTERM, signal.SIGKILL)))
+            restart_persona(site, name, chance.choice((signal.SIGTERM, signal.SIGKILL)))
+            site.wait_full()
             judge(outcome(vendor), party)
-            back()
         else:
-            restart_numaplace(site, killed=chance.random() < 0.5)
+            exits = restart_numaplace(site, killed=chance.random() < 0.5)
             judge(outcome(vendor), "numaplace, while away")
             site.daemon.wait_ready()
+            site.wait_back(exits)
+            site.wait_full()
             judge(outcome(vendor), party)
         site.node.clear()
     site.wait_full()

@@ -89,6 +89,9 @@ class SimulatedNode:
     def running(self, name: str) -> frozenset[str]:
         return self.runtime.running(_full(name))
 
+    def crash(self, name: str) -> None:
+        self.runtime.crash(_full(name))
+
     def rejected(self, name: str) -> Rejected | None:
         return _rejection(self.kubelet.pods().get(_full(name), {}))
 

@@ -100,6 +100,13 @@ class StubRuntime:
                 if one.pod == pod and one.state == pb.CONTAINER_RUNNING
             )
 
+    def crash(self, pod: str) -> None:
+        """End the pod's containers as if their processes had been killed."""
+        with self._book.lock:
+            for container in self._book.containers.values():
+                if container.pod == pod:
+                    _finish(container)
+
     def all_running(self) -> dict[str, frozenset[str]]:
         """Pod name -> the names of its containers that run now; pods without any are left out."""
         found: dict[str, set[str]] = {}

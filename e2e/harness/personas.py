@@ -7,11 +7,12 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import grpc
+from numaplace.model.device import Device
 from personas import VENDORS, Vendor
 
 from harness.backend import Rejected, SimulatedNode, Tools, simulated_node
@@ -33,13 +34,14 @@ class PersonaProcess:
     """A vendor's plugin as a process; ``keep`` starts it again when it has ended, as its DaemonSet would."""
 
     def __init__(self, vendor: Vendor, directory: Path, folder: Path) -> None:
-        devices = [{"id": one.id, "nodes": list(one.nodes)} for one in vendor.devices(SPREAD)]
+        self._devices = folder / f"{vendor.name}.json"
+        self.set_devices(vendor.devices(SPREAD))
         self.vendor = vendor
         self.exits: list[int] = []
         self._log = folder / f"{vendor.name}.log"
         self._command = [
             sys.executable, "-m", "personas", vendor.name, "--directory", str(directory),
-            "--devices", json.dumps(devices),
+            "--devices", str(self._devices),
         ]  # fmt: skip
         self._process: Process | None = None
 
@@ -51,6 +53,14 @@ class PersonaProcess:
     def process(self) -> Process:
         assert self._process is not None
         return self._process
+
+    def register_in(self, directory: Path) -> None:
+        """Use another directory from the next start on."""
+        self._command[self._command.index("--directory") + 1] = str(directory)
+
+    def set_devices(self, devices: Sequence[Device]) -> None:
+        entries = [{"id": one.id, "nodes": list(one.nodes), "healthy": one.healthy} for one in devices]
+        self._devices.write_text(json.dumps(entries))
 
     def start(self) -> None:
         env = {**os.environ, "PYTHONPATH": str(_TESTS)}
@@ -99,6 +109,20 @@ class PersonaSite:
             detail=lambda: (self.counts(), self.daemon.tail()),
         )
 
+    def wait_back(self, exits: Mapping[str, int]) -> None:
+        """Wait until these personas have exited more often than that, and the relay is connected to all."""
+
+        def back() -> bool:
+            for persona in self.personas.values():
+                persona.keep()
+            # Devices alone say nothing: they stay as they are in the grace.
+            states = {resource["state"] for resource in self.daemon.page("/relay")["resources"]}
+            return states == {"serving"} and all(
+                len(self.personas[name].exits) > exits[name] for name in exits
+            )
+
+        until(back, f"{', '.join(exits)} to have exited and be back", detail=self.daemon.tail)
+
     def outcome(self, pod: Pod, *, limit_seconds: float = 40) -> Rejected | None:
         """Wait until the pod runs (None) or is refused."""
         wanted = set(pod.lasting_containers)
@@ -130,8 +154,9 @@ def persona_site(
     options: KubeletOptions,
     strategy: str = "least-allocated",
     relayed: bool = True,
+    vendors: Collection[Vendor] = tuple(VENDORS.values()),
 ) -> Iterator[PersonaSite]:
-    """Start a node, numaplace with a relay, and all personas.
+    """Start a node, numaplace with a relay, and the personas.
 
     Without ``relayed`` there is no numaplace, and the personas register with the kubelet.
     """
@@ -163,7 +188,7 @@ def persona_site(
             daemon.start()
             until((directory / "kubelet.sock").exists, "numaplace to listen", detail=daemon.tail)
         site = PersonaSite(node, hardware, daemon)
-        for vendor in VENDORS.values():
+        for vendor in vendors:
             persona = PersonaProcess(vendor, directory, node.folder)
             stack.callback(persona.kill)
             persona.start()

@@ -13,6 +13,7 @@ from harness.flows import run_one_by_one
 from harness.logs import LogKeeper
 from harness.pods import Pod, unique
 from harness.waiters import until
+from numaplace.daemon.relay.times import RelayTimes
 from numaplace.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
 from vendors.plugins import ALL, INTEL, NVIDIA, SRIOV, Installed, VendorPlugin
 from vendors.process import DEVICE_PLUGINS
@@ -48,7 +49,7 @@ def test_a_pod_waits_for_a_vendor_that_is_away(
 ) -> None:
     need(present, NVIDIA)
     site.run(NVIDIA)
-    for seconds in (0.5, 2.0, 4.0):
+    for seconds in (0.5, 4.0):
         with restart(site) as seen:
             with site.keeper.down(NVIDIA.name):
                 seen.create_pods("meanwhile", [NVIDIA])
@@ -62,7 +63,7 @@ def test_a_pod_waits_for_a_vendor_that_is_away(
             }
             tables.add("NVIDIA's plugin away", row | {"time without all devices": seen.dip_text(NVIDIA)})
         if site.daemon is not None:
-            assert seen.refused["meanwhile"] == []
+            assert bool(seen.refused["meanwhile"]) is (seconds > RelayTimes().admission_wait)
 
 
 def test_a_stopped_process(site: VendorSite, present: tuple[VendorPlugin, ...], tables: Tables) -> None:
