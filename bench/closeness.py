@@ -15,8 +15,7 @@ from numaplace.daemon.preference.decider import Decider
 from numaplace.daemon.preference.request import PreferredRequest
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.decide import Resource
-from numaplace.decision.settings import DecisionSettings
-from numaplace.engine.options import PolicyOptions
+from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.api import podresources_pb2 as pb
 from numaplace.kubelet.podresources.convert import ListDecoder
 from numaplace.kubelet.podresources.poller import Poller
@@ -85,8 +84,9 @@ class _Node:
         self._state = NodeStateHolder(NumaTopology((0, 1)), clock=self._clock)
         for name, found in devices.items():
             self._state.set_devices(name, found)
-        options = PolicyOptions(strategy=Strategy.MOST_ALLOCATED)
-        settings = DecisionSettings(options, 10.0, follow_cpus=False, closeness=closeness)
+        settings = PlacementSettings(
+            strategy=Strategy.MOST_ALLOCATED, deadline_seconds=10.0, follow_cpus=False, closeness=closeness
+        )
         self._served = {name: _Served(Resource(index, settings)) for name, index in self._index.items()}
         self._decider = Decider(
             node_state=self._state,

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.engine.weights import parse_weights
 from numaplace.model.names import CPU, Strategy
 from numaplace.model.pairs import CLOSENESS_AUTO, CLOSENESS_OFF
 from numaplace.prediction.request import Request
-from numaplace.simulate.scenario.records import Enforcement, KubeletSettings, PlacementSettings, Scenario
+from numaplace.simulate.scenario.records import Enforcement, KubeletSettings, Scenario
 
 from study.worlds import GPU, World, machine_of, reserved_cpus
 
@@ -113,10 +114,10 @@ def scenario_of(world: World, arm: Arm) -> Scenario:
             reserved_cpus=reserved_cpus(world),
             gates=GATES,
         ),
+        enforcement=arm.enforcement,
         placement=PlacementSettings(
             strategy=arm.strategy,
             weights=parse_weights(world.weights if arm.weighted else ""),
-            enforcement=arm.enforcement,
             prefer_closest=arm.closest,
             requests=requests_of(world),
             trusted=True,

@@ -5,10 +5,10 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.weights import weights_from_mapping
 from numaplace.model.names import CPU, MEMORY, ResourceName, Strategy
 from numaplace.prediction.request import Request, is_compute
-from numaplace.steering.choose import SteeringSettings
 
 from harness.generate import Scenario, make_kubelet
 from harness.generate_node import Machine, make_even_machine, make_machine
@@ -29,7 +29,7 @@ class SteeringCase:
     scenario: Scenario
     requests: tuple[Request, ...]
     tried: tuple[Request, ...]
-    settings: SteeringSettings
+    settings: PlacementSettings
     steerable: frozenset[ResourceName]
 
 
@@ -52,7 +52,7 @@ def steering_case(seed: int) -> SteeringCase:
         scenario,
         requests=tuple(dict.fromkeys(known)) if declared else (),
         tried=tuple(dict.fromkeys(known if declared else [*known, *(requests.make() for _ in range(6))])),
-        settings=SteeringSettings(
+        settings=PlacementSettings(
             strategy=rng.choice(
                 [Strategy.LEAST_ALLOCATED, Strategy.LEAST_ALLOCATED, Strategy.MOST_ALLOCATED]
             ),

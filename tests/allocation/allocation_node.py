@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from numaplace.allocation.allocator import AllocationSettings, Allocator, allocator_for
+from numaplace.allocation.allocator import Allocator, allocator_for
 from numaplace.allocation.devices import ResourceDevices
+from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.managers.memory.machine import machine_memory
 from numaplace.managers.pod import Container, Pod
@@ -24,7 +25,7 @@ def allocator(nodes: int = 2, *, memory: int = 32, **settings) -> Allocator:
         NumaTopology(tuple(range(nodes)), cpus),
         CpuTopology.of(details),
         memory=machine_memory({node: {MEMORY: memory * GI} for node in range(nodes)}, {}),
-        settings=AllocationSettings(**{"reserved_cpus": frozenset({0}), **settings}),
+        settings=PlacementSettings(**{"reserved_cpus": frozenset({0}), **settings}),
     )
 
 

@@ -6,7 +6,7 @@ from allocation_node import GPU, allocator, container, gpus, pod
 from numaplace.allocation.ledger import EMPTY, shared_bits
 from numaplace.allocation.pinning import Pinning, pinning_of
 from numaplace.allocation.plan import plan
-from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.engine.options import PolicyName
 from numaplace.managers.cpu.bits import cpus_of
 from numaplace.model.names import Strategy
 
@@ -57,7 +57,6 @@ def test_a_strict_policy_refuses_and_still_has_a_plan():
 
 
 def test_the_strategy_counts():
-    options = PolicyOptions(strategy=Strategy.LEAST_ALLOCATED)
-    node = allocator(options=options)
+    node = allocator(strategy=Strategy.LEAST_ALLOCATED)
     ledger = plan(node, EMPTY, pod("a", cpu=2)).ledger
     assert plan(node, ledger, pod("b", cpu=2)).containers["main"].affinity == 0b10

@@ -13,6 +13,7 @@ from numaplace.daemon.steering.report import SteeringReport
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.errors import PeerError
 from numaplace.managers.cpu.policy import NoneCpuPolicy
@@ -26,7 +27,6 @@ from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock,
 from numaplace.model.topology import NumaTopology
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings
 
 GPU, VF = ResourceName("example.com/gpu"), ResourceName("example.com/vf")
 NODES = (0, 1)
@@ -83,9 +83,9 @@ class World:
             self.node_state.set_devices(resource, devices)
         self.published = {resource: Published() for resource in DEVICES}
         self.checkpoint = Checkpoint()
-        choice = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED, always=True)
         declared = (Request.of({GPU: 1}), Request.of({VF: 1}))
-        self.settings = Settings(True, choice, declared, backoff_seconds=5.0, deadline_seconds=60.0)
+        choice = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED, always=True, requests=declared)
+        self.settings = Settings(True, choice, backoff_seconds=5.0, deadline_seconds=60.0)
         self.log = RecordedLog()
         self.metrics = Metrics(version="test", clock=lambda: self.now)
         context = SteeringContext(

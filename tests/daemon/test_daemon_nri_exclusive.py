@@ -329,10 +329,13 @@ async def test_from_exclusive_to_follow_and_back(node: Node) -> None:
         assert cpus(node, plain) == ALL - cpus(node, first)
 
 
-async def test_it_starts_again_with_another_strategy(node: Node) -> None:
+@pytest.mark.parametrize("of_a_resource", [False, True])
+async def test_it_starts_again_with_another_strategy(node: Node, of_a_resource: bool) -> None:
+    vf, gpu = node.site.document()["resources"]
+    strategy = {"strategy": "most-allocated"}
     async with node.serving("exclusive") as served:
         changed = node.site.config(
-            strategy="most-allocated",
+            **({"resources": [vf, gpu | strategy]} if of_a_resource else strategy),
             nri={"mode": "exclusive", "socket": str(node.runtime.socket)},
             http={"address": f"127.0.0.1:{served.node.port}"},
         )

@@ -11,12 +11,13 @@ from pathlib import Path
 
 import pytest
 from daemon_site import RecordedLog
-from numaplace.allocation.allocator import AllocationSettings, allocator_for
+from numaplace.allocation.allocator import allocator_for
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.report import NriReport
 from numaplace.daemon.runtime.logs import EventLog
+from numaplace.decision.settings import PlacementSettings
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PeerError
 from numaplace.kubelet.checkpoint import Checkpoint
@@ -32,7 +33,7 @@ TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(8)), 1: frozenset(range(8, 1
 ALLOCATOR = allocator_for(
     TOPOLOGY,
     CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu // 2 * 2, cpu // 8) for cpu in CPUS}),
-    settings=AllocationSettings(),
+    settings=PlacementSettings(),
 )
 CREATED = "io.kubernetes.cri-o.Created"
 GUARANTEED, BURSTABLE = "/kubepods/pod1", "/kubepods/burstable/pod1"

@@ -9,6 +9,7 @@ from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.requests import PossibleRequests
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.times import Times
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.managers.cpu.policy import NoneCpuPolicy
 from numaplace.managers.memory.machine import machine_memory
@@ -19,7 +20,6 @@ from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock,
 from numaplace.model.topology import NumaTopology
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings
 
 GPU, NIC = ResourceName("example.com/gpu"), ResourceName("vendor.example/nic")
 NODES = (0, 1)
@@ -51,7 +51,9 @@ def followed(*declared, trusted=True, policy=PolicyName.BEST_EFFORT, seen=(), re
     node = KubeletModel(
         NumaTopology(NODES), policy, cpu=NoneCpuPolicy(), memory=memory, steerable=frozenset({GPU})
     )
-    PossibleRequests(context).update(node, Settings(True, SteeringSettings(), declared, trusted=trusted))
+    PossibleRequests(context).update(
+        node, Settings(True, PlacementSettings(requests=declared, trusted=trusted))
+    )
     return told[-1]
 
 

@@ -10,10 +10,11 @@ from numaplace.config.schema import SteeringMode
 from numaplace.daemon.kubelet_probe import KnownKubelet
 from numaplace.daemon.steering.page import SteeringView, hidden_nodes, steering_response
 from numaplace.daemon.steering.status import SteeringStatus
+from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, Strategy
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason, Refusal, SteeringDecision
 from steering.steering_machine import GPU, VF, Hardware, Machine, per_node, request
 
@@ -24,7 +25,7 @@ ONE = request(gpu=1, cpu=2, memory=1)
 def decided() -> SteeringDecision:
     machine = Machine(Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4), VF: per_node(4, 4)}))
     machine.create("p", ONE)
-    settings = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED)
+    settings = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED)
     return choose(machine.hardware.steering_node(), machine.states(), [ONE], settings=settings)
 
 

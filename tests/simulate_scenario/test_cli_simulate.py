@@ -286,7 +286,9 @@ kubelet: {featureGates: {TopologyManagerPolicyOptions: true, CPUManagerPolicyAlp
 """)
     code, _, err = call("simulate", str(file))
     assert code == 0
-    assert err == f"note: {file}:3: kubelet.featureGates: no part in this: TopologyManagerPolicyOptions\n"
+    assert (
+        err == f"note: {file}:3: kubelet.featureGates: no effect on placement: TopologyManagerPolicyOptions\n"
+    )
 
 
 def test_a_container_is_where_its_cpus_and_devices_are(tmp_path):

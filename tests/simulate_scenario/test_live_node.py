@@ -87,8 +87,11 @@ def test_settings_of_the_daemon():
         steering=SteeringConfig(mode=SteeringMode.OFF),
     )
     found = scenario_of(replace(NODE, config=config))
-    assert found.document["placement"] == {"strategy": "most-allocated", "enforcement": "preferred"}
-    assert "example.com/a: least-allocated" in found.notes["placement"][1]
+    assert found.document["placement"] == {
+        "strategy": "most-allocated",
+        "enforcement": "preferred",
+        "resources": [{"name": A, "strategy": "least-allocated"}],
+    }
 
 
 def test_the_kubelets_gates():

@@ -96,7 +96,7 @@ def test_everything_that_a_file_may_say():
         "example.com/any": ["any-any-0", "any-any-1"],
     }
     assert scenario.kubelet.hard_eviction == pytest.approx(0.05, rel=1e-6)
-    assert scenario.placement.enforcement is Enforcement.OFF
+    assert scenario.enforcement is Enforcement.OFF
     assert scenario.allocated[0].amounts == {CPU: 8000, MEMORY: 32 * GIB, "nvidia.com/gpu": 1}
     create_a, create_b, unhealthy, delete = scenario.steps
     assert isinstance(create_a, Create)
@@ -115,7 +115,7 @@ def test_json_is_read_too(tmp_path):
     file.write_text(json.dumps(read_yaml(FULL), indent="\t"))
     scenario = load_scenario(file)
     assert scenario.machine == parse_scenario(FULL, source="full").machine
-    assert scenario.placement.enforcement is Enforcement.OFF
+    assert scenario.enforcement is Enforcement.OFF
 
 
 def test_a_file_that_cannot_be_read(tmp_path):

@@ -187,6 +187,33 @@ def test_under_policy_none_it_is_the_plugin_that_chooses_and_says_so():
     assert steering == preferred
 
 
+@pytest.mark.parametrize(("first", "reasons"), [({GPU: 1, VF: 1}, []), ({VF: 1}, ["several-sizes"])])
+def test_a_pod_of_an_undeclared_request_counts_as_in_the_daemon(first, reasons):
+    """NUMA node 0 has a VF for each GPU, until a pod without a GPU takes one."""
+    requests = [{GPU: 1}, {GPU: 1, VF: 1}]
+    document = {
+        "node": {
+            "numaNodes": [{"id": numa, "cpus": str(numa)} for numa in (0, 1)],
+            "devices": [
+                {"resource": name, "numa": numa, "count": 2} for name in (GPU, VF) for numa in (0, 1)
+            ],
+        },
+        "kubelet": {"topologyManagerPolicy": "single-numa-node"},
+        "placement": {
+            "strategy": "least-allocated",
+            "enforcement": "steering",
+            "steering": {"requests": requests, "trustRequests": True},
+        },
+        "steps": [
+            {"create": {"name": f"p{number}", "containers": [{"name": "main", **request}]}}
+            for number, request in enumerate([{GPU: 1}, first, {GPU: 1}, {GPU: 1}])
+        ],
+    }
+    steps = run_document(simulate(parsed(document)))["steps"]
+    found = {reason["reason"] for step in steps[2:] for reason in step["steering"]["reasons"]}
+    assert sorted(found & {"several-sizes"}) == reasons
+
+
 def test_the_document_says_what_is_withheld_and_what_it_changed():
     step = run_document(simulate(parse_scenario(EXAMPLE.read_text(), source="example")))["steps"][0]
     assert step["steering"] == {

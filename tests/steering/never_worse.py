@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.engine.weights import weights_from_mapping
 from numaplace.managers.admission import Scope
@@ -12,7 +13,6 @@ from numaplace.managers.cpu.options import CpuPolicyOptions
 from numaplace.model.mask import width
 from numaplace.model.names import CPU, MEMORY, DeviceId, Strategy
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings
 from steering_machine import GIB, GPU, NIC, VF, Hardware, Machine, per_node
 
 POLICIES = [PolicyName.BEST_EFFORT, PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE]
@@ -89,7 +89,7 @@ def case(seed, *, even):
     known = requests(rng.choice((1, 1, 2, 3, 5)))
     fills = [rng.choice([*known, *requests(1)]) for _ in range(rng.randrange(1, 3 * nodes))]
     machine = filled(Machine(hardware), [(one, rng.random() < 0.8) for one in fills])
-    settings = SteeringSettings(
+    settings = PlacementSettings(
         strategy=rng.choice((Strategy.LEAST_ALLOCATED, Strategy.LEAST_ALLOCATED, Strategy.MOST_ALLOCATED)),
         weights=weights_from_mapping(
             rng.choice(({}, {CPU: 0, MEMORY: 0}, {names[0]: 10}, {CPU: 3, names[0]: 6}))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.device_manager import AllocateCall, ContainerRequest, PodUid
 from numaplace.managers.devices import natural_order
 from numaplace.managers.kubelet import DeviceProvider
@@ -18,7 +19,6 @@ from numaplace.state.admission import AdmissionLog
 from numaplace.state.attribution import NO_SPECS, Specs, attribute
 from numaplace.state.list_change import ListChange
 from numaplace.state.snapshot import Snapshot, build_snapshot
-from numaplace.steering.choose import SteeringSettings
 from numaplace.steering.triggers import (
     Decided,
     GrantSeen,
@@ -77,7 +77,7 @@ class SteeredMachine(Machine):
         self,
         hardware: Hardware,
         requests: RequestsInForce,
-        settings: SteeringSettings,
+        settings: PlacementSettings,
         *,
         specs: bool = False,
     ) -> None:

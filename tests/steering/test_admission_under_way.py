@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from effort import in_chunks
+from numaplace.decision.settings import Headroom, PlacementSettings
 from numaplace.managers.admission import Scope
 from numaplace.model.mask import mask_of, width
 from numaplace.model.names import Strategy
@@ -19,12 +20,11 @@ from numaplace.steering.admission.holdings import (
     states_to_come,
 )
 from numaplace.steering.admission.next_states import next_states
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason
-from numaplace.steering.search import Headroom
 from steering_machine import GPU, VF, Hardware, Machine, per_node, pick, request
 
-LEAST = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED, always=True)
+LEAST = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED, always=True)
 
 
 def at_allocate(machine, name, one):
@@ -41,11 +41,11 @@ def test_cpus_that_the_container_will_take_are_counted():
     node = hardware.steering_node()
     machine.create("p", one, withheld={GPU: 0b1})
     state = machine.state(devices_only="p")
-    naive = choose(node, [state], [one], settings=SteeringSettings(strategy=Strategy.MOST_ALLOCATED))
+    naive = choose(node, [state], [one], settings=PlacementSettings(strategy=Strategy.MOST_ALLOCATED))
     assert naive.withheld == {GPU: 0b1}
     assert pick(machine.copy().create("q", one, withheld=naive.withheld)) is None
     states = next_states(node, state, {GPU: 1}, mask=0b10, requests=[one])
-    decision = choose(node, states, [one], settings=SteeringSettings(strategy=Strategy.MOST_ALLOCATED))
+    decision = choose(node, states, [one], settings=PlacementSettings(strategy=Strategy.MOST_ALLOCATED))
     assert pick(machine.create("q", one, withheld=decision.withheld)) == (0,)
 
 
@@ -220,7 +220,7 @@ def test_headroom_is_kept_on_the_wanted_node(headroom, steers):
     hardware = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
     machine, one = Machine(hardware), request(gpu=1, cpu=2, memory=1)
     machine.create("p", one)
-    settings = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED, headroom=headroom)
+    settings = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED, headroom=headroom)
     decision = choose(hardware.steering_node(), machine.states(), [one], settings=settings)
     assert decision.steers is steers
     if not steers:

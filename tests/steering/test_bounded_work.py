@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 import pytest
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.options import CpuPolicyOptions
@@ -15,10 +16,10 @@ from numaplace.prediction.forecast import ALLOCATION_COST
 from numaplace.prediction.predict import predict
 from numaplace.prediction.request import Request
 from numaplace.steering.admission.next_states import next_states
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from steering_machine import GPU, Hardware, Machine, per_node, request
 
-SETTINGS = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED, always=True)
+SETTINGS = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED, always=True)
 
 
 @dataclass(frozen=True)

@@ -7,13 +7,14 @@ from random import Random
 
 import pytest
 from effort import in_chunks, part
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.weights import parse_weights
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.options import CpuPolicyOptions
 from numaplace.model.names import Strategy
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason
 from steering_machine import GPU, NIC, VF, Hardware, Machine, per_node, pick, request
 
@@ -25,7 +26,7 @@ FOUR = Hardware(4, (16,) * 4, (32,) * 4, {GPU: per_node(4, 4, 4, 4), VF: per_nod
 def reasons(hardware, requests, *, strategy=LEAST):
     machine = Machine(hardware)
     machine.create("first", requests[0])
-    settings = SteeringSettings(strategy=strategy)
+    settings = PlacementSettings(strategy=strategy)
     decision = choose(hardware.steering_node(), machine.states(), requests, settings=settings)
     return {one.reason for one in decision.refusals}
 
@@ -71,7 +72,7 @@ def test_what_others_hold_counts():
     machine = Machine(FOUR)
     for number, one in enumerate([requests[0], request(cpu=2, memory=1)]):
         machine.create(f"p{number}", one)
-    settings = SteeringSettings(strategy=LEAST)
+    settings = PlacementSettings(strategy=LEAST)
     decision = choose(FOUR.steering_node(), machine.states(), requests, settings=settings)
     assert [one.reason for one in decision.refusals] == [Reason.SEVERAL_SIZES]
 
@@ -87,7 +88,7 @@ def test_what_others_hold_is_not_there_when_a_small_pod_goes(policy):
         if name == "gone":
             machine.delete("a")
             continue
-        decision = choose(node, machine.states(), requests, settings=SteeringSettings(strategy=LEAST))
+        decision = choose(node, machine.states(), requests, settings=PlacementSettings(strategy=LEAST))
         assert machine.create(name, requests[one], withheld=decision.withheld).admitted
         assert machine.on_one_node(name)
 
@@ -101,7 +102,7 @@ def test_what_others_hold_makes_no_room(stranger):
         machine = Machine(hardware)
         for number, one in enumerate([*requests, *before]):
             machine.create(f"p{number}", one)
-        settings = SteeringSettings(strategy=LEAST)
+        settings = PlacementSettings(strategy=LEAST)
         decision = choose(hardware.steering_node(), machine.states(), requests, settings=settings)
         assert {one.reason for one in decision.refusals} == {Reason.SEVERAL_SIZES}
 
@@ -111,7 +112,7 @@ def test_what_the_known_requests_hold_does_not_count_against_them(scope):
     """Exactly four times the CPUs of the largest are there, and pods of all sizes."""
     hardware, machine = replace(FOUR, scope=scope), Machine(replace(FOUR, scope=scope))
     requests = [request(gpu=1, cpu=cpu, memory=2) for cpu in (1, 2, 4)]
-    settings = SteeringSettings(strategy=LEAST)
+    settings = PlacementSettings(strategy=LEAST)
     for number in range(12):
         decision = choose(hardware.steering_node(), machine.states(), requests, settings=settings)
         assert Reason.SEVERAL_SIZES not in {one.reason for one in decision.refusals}
@@ -129,7 +130,7 @@ def aligned(hardware, one, count, *, before=(), steered):
     for number, other in enumerate(before):
         machine.create(f"b{number}", other)
     for number in range(count):
-        settings = SteeringSettings(strategy=LEAST if steered else Strategy.NONE)
+        settings = PlacementSettings(strategy=LEAST if steered else Strategy.NONE)
         withheld = choose(node, machine.states(), [one], settings=settings).withheld
         outcome = machine.create(f"p{number}", one, withheld=withheld)
         found.append(outcome.admitted and outcome.affinities["c0"].preferred)
@@ -152,7 +153,7 @@ def test_requests_that_compete_through_a_third_one(policy):
     hardware = Hardware(2, (4, 4), (), {GPU: per_node(4, 4), VF: per_node(2, 2)}, policy=policy)
     gpu, both, vf = request(gpu=1, cpu=2, memory=1), request(vf=1, cpu=2, memory=1), request(vf=1)
     moves = [(False, 0.0, one) for one in (gpu, gpu, vf, vf, both, both)]
-    for settings in (None, SteeringSettings(strategy=LEAST)):
+    for settings in (None, PlacementSettings(strategy=LEAST)):
         fates, _ = played(hardware, [gpu, both, vf], moves, settings)
         assert fates == [(True, True)] * 6
     assert reasons(hardware, [gpu, both, vf]) == {Reason.SEVERAL_SIZES}
@@ -261,7 +262,7 @@ def test_all_of_a_history_is_admitted_and_aligned_as_without(strategy, seeds):
         rng = Random(f"{strategy} {seed}")
         hardware, requests = generated(rng)
         moves = history(rng, requests, 30)
-        settings = SteeringSettings(
+        settings = PlacementSettings(
             strategy=strategy, weights=parse_weights(rng.choice(("", "cpu=0", "example.com/gpu=10")))
         )
         without, _ = played(hardware, requests, moves, None)
@@ -302,7 +303,7 @@ def test_all_of_a_history_on_an_odd_machine_is_admitted_as_without(seeds):
         rng = Random(seed)
         hardware, requests = odd(rng)
         moves = history(rng, requests, 30)
-        settings = SteeringSettings(strategy=rng.choice((LEAST, LEAST, MOST)))
+        settings = PlacementSettings(strategy=rng.choice((LEAST, LEAST, MOST)))
         fates, count = played(hardware, requests, moves, settings)
         if count:
             steered += 1
@@ -317,7 +318,7 @@ def test_all_of_a_history_on_an_odd_machine_is_admitted_as_without(seeds):
 def test_requests_that_are_as_good_as_one_go_where_the_kep_sends_them(policy, strategy, weights):
     hardware = replace(FOUR, policy=policy)
     requests = [request(gpu=1, cpu=cpu, memory=2) for cpu in (1, 2, 4)]
-    settings = SteeringSettings(strategy=strategy, weights=parse_weights(weights))
+    settings = PlacementSettings(strategy=strategy, weights=parse_weights(weights))
     scored = PolicyOptions(strategy=strategy, weights=parse_weights(weights))
     moved = 0
     for seed in range(part(6)):

@@ -7,16 +7,17 @@ from dataclasses import replace
 import pytest
 from effort import in_chunks
 from never_worse import assert_not_worse, case
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.model.names import CPU, MEMORY, Strategy
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason
 from steering_machine import GIB, GPU, VF, Hardware, Machine, per_node, request
 
 REFUSING = [PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE]
-MOST = SteeringSettings(strategy=Strategy.MOST_ALLOCATED)
-LEAST = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED)
+MOST = PlacementSettings(strategy=Strategy.MOST_ALLOCATED)
+LEAST = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED)
 
 
 @in_chunks(900, size=150)

@@ -7,6 +7,7 @@ from effort import examples, in_chunks
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from never_worse import POLICIES, assert_not_worse, case, filled
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.weights import weights_from_mapping
 from numaplace.managers.admission import Scope
@@ -18,7 +19,7 @@ from numaplace.prediction.forecast import Budget, Forecast
 from numaplace.prediction.predict import predict
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import StateUnknown
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from steering_machine import GIB, GPU, NIC, VF, Hardware, Machine
 
 
@@ -71,7 +72,7 @@ CONTAINERS = st.builds(
 )
 REQUESTS = st.lists(CONTAINERS, min_size=1, max_size=2).map(lambda containers: Request.of(*containers))
 STRATEGIES = st.builds(
-    lambda strategy, weights, always: SteeringSettings(
+    lambda strategy, weights, always: PlacementSettings(
         strategy=strategy, weights=weights_from_mapping(weights), always=always
     ),
     st.sampled_from([Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED]),
@@ -153,7 +154,7 @@ def test_a_device_of_two_nodes_counts_for_both(policy):
             hardware.steering_node(),
             machine.states(),
             known,
-            settings=SteeringSettings(strategy=Strategy.LEAST_ALLOCATED),
+            settings=PlacementSettings(strategy=Strategy.LEAST_ALLOCATED),
         )
         assert_not_worse(machine, known, decision.withheld)
     assert mask_of((0, 1)) == 3

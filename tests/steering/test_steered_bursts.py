@@ -8,12 +8,12 @@ import pytest
 from effort import examples, part
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.engine.weights import weights_from_mapping
 from numaplace.managers.admission import Scope
 from numaplace.model.names import CPU, MEMORY, Strategy
 from numaplace.prediction.request import Request
-from numaplace.steering.choose import SteeringSettings
 from numaplace.steering.decision import Reason
 from numaplace.steering.triggers import RequestsInForce
 from steered_machine import SteeredMachine, aligned
@@ -22,7 +22,7 @@ from steering_machine import GIB, GPU, NIC, VF, Hardware, per_node, request
 
 def wanted(strategy=Strategy.LEAST_ALLOCATED, weights=None, *, always=True):
     """Settings that follow the strategy; not only where it cannot matter for anybody."""
-    return SteeringSettings(
+    return PlacementSettings(
         strategy=strategy, weights=weights_from_mapping(weights or {CPU: 0, MEMORY: 0}), always=always
     )
 

@@ -5,17 +5,18 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.model.names import Strategy
 from numaplace.model.topology import NumaTopology
 from numaplace.prediction.harm import Harm
 from numaplace.prediction.state import StateUnknown
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason, Refusal
 from numaplace.steering.text import decision_lines, refusal_text
 from steering_machine import GPU, VF, Hardware, Machine, per_node, request
 
-SETTINGS = SteeringSettings(strategy=Strategy.LEAST_ALLOCATED)
+SETTINGS = PlacementSettings(strategy=Strategy.LEAST_ALLOCATED)
 ALWAYS = replace(SETTINGS, always=True)
 HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4), VF: per_node(4, 4)})
 ONE = request(gpu=1, cpu=2, memory=1)
@@ -57,7 +58,7 @@ def test_a_node_that_cannot_be_steered(change, reason, requests):
 
 
 def test_without_a_strategy():
-    decision = choose(HARDWARE.steering_node(), used().states(), [ONE], settings=SteeringSettings())
+    decision = choose(HARDWARE.steering_node(), used().states(), [ONE], settings=PlacementSettings())
     assert reasons(decision) == [Reason.NO_STRATEGY]
 
 

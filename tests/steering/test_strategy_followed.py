@@ -7,11 +7,12 @@ from random import Random
 
 import pytest
 from effort import part
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.weights import parse_weights
 from numaplace.managers.admission import Scope
 from numaplace.model.names import Strategy
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason
 from steering_machine import GPU, VF, Hardware, Machine, per_node, pick, request
 
@@ -20,7 +21,7 @@ ALIGNING = [PolicyName.BEST_EFFORT, PolicyName.RESTRICTED, PolicyName.SINGLE_NUM
 
 
 def decide(machine, requests, *, strategy=LEAST, weights="", **settings):
-    wanted = SteeringSettings(strategy=strategy, weights=parse_weights(weights), **settings)
+    wanted = PlacementSettings(strategy=strategy, weights=parse_weights(weights), **settings)
     return choose(machine.hardware.steering_node(), machine.states(), requests, settings=wanted)
 
 
@@ -178,7 +179,7 @@ def test_resources_that_no_request_joins_are_decided_on_apart():
         machine.hardware.steering_node(),
         machine.states(),
         [request(gpu=1), request(vf=1)],
-        settings=SteeringSettings(strategy=LEAST, strategies={VF: Strategy.NONE}),
+        settings=PlacementSettings(strategy=LEAST, strategies={VF: Strategy.NONE}),
     )
     assert decision.withheld == {GPU: 0b1}
     assert [(one.reason, one.resources) for one in decision.refusals] == [(Reason.NO_STRATEGY, {VF})]
@@ -214,7 +215,7 @@ def test_the_closest_nodes_rule_of_the_kubelet_stays_in_force():
     node = replace(node, topology=replace(node.topology, distances=distances))
     machine = Machine(hardware)
     machine.create("p", request(gpu=1))
-    settings = SteeringSettings(strategy=LEAST, always=True)
+    settings = PlacementSettings(strategy=LEAST, always=True)
     decision = choose(node, machine.states(), [request(gpu=3)], settings=settings)
     (forecast,) = decision.requests
     assert (forecast.stock.mask, forecast.wanted.mask, forecast.steered.mask) == (0b0011, 0b1100, 0b1100)

@@ -7,14 +7,13 @@ and on each NUMA node ``shared_min`` CPUs always stay in the shared pool.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass
 
-from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName, PolicyOptions
-from numaplace.engine.pod_overrides import PodOverride, for_pod
+from numaplace.decision.settings import PlacementSettings
+from numaplace.engine.options import PLACEMENT_POLICIES
 from numaplace.engine.policy import policy_for
 from numaplace.errors import InputError
-from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.assignment import take_by_topology_packed
 from numaplace.managers.cpu.bits import cpus_of
 from numaplace.managers.cpu.options import check_cpu_options, parse_cpu_options
@@ -24,8 +23,7 @@ from numaplace.managers.memory.hints import capacity_of
 from numaplace.managers.memory.machine import MachineMemory
 from numaplace.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
 from numaplace.managers.memory.static import StaticMemoryPolicy
-from numaplace.managers.pod import Pod
-from numaplace.model.names import MEMORY, Amounts, ResourceName, Strategy
+from numaplace.model.names import MEMORY, Amounts, ResourceName
 from numaplace.model.topology import NumaTopology
 
 NO_MEMORY = MachineMemory({})
@@ -40,42 +38,11 @@ def kept_memory(sizes: Mapping[int, Amounts]) -> dict[int, dict[ResourceName, in
 
 
 @dataclass(frozen=True, slots=True)
-class AllocationSettings:
-    """What users choose. ``cpu_options`` are ``cpuManagerPolicyOptions`` by the kubelet's names.
-
-    ``options`` hold strategy, weights and ``prefer-closest-numa-nodes``; ``pod_overrides`` is what pods may
-    choose instead. ``shared_min`` is per NUMA node.
-    """
-
-    policy: PolicyName = PolicyName.BEST_EFFORT
-    scope: Scope = Scope.CONTAINER
-    options: PolicyOptions = field(default_factory=PolicyOptions)
-    pod_overrides: Collection[PodOverride] = ()
-    reserved_cpus: frozenset[int] = frozenset()
-    cpu_options: Mapping[str, str] = field(default_factory=dict)
-    shared_min: int = 1
-    strategies: Mapping[ResourceName, Strategy] = field(default_factory=dict)
-
-    def strategies_of(self, resources: Collection[ResourceName]) -> set[Strategy]:
-        return {self.strategies.get(resource, self.options.strategy) for resource in resources}
-
-    def options_for(self, pod: Pod, resources: Collection[ResourceName]) -> PolicyOptions:
-        """Return the options for a decision about these device resources.
-
-        The pod's annotation comes first, then the resources' strategy if they agree, then the top-level one.
-        """
-        options, strategies = self.options, self.strategies_of(resources)
-        if len(strategies) == 1:
-            options = replace(options, strategy=strategies.pop())
-        return for_pod(options, pod.annotations, self.pod_overrides).options
-
-
-@dataclass(frozen=True, slots=True)
 class Allocator:
     """Make it with ``allocator_for``. ``kept_bits``: CPUs of the shared pool that are never given away."""
 
     topology: NumaTopology
-    settings: AllocationSettings
+    settings: PlacementSettings
     cpu: StaticCpuPolicy
     memory: MemoryPolicy
     kept_bits: int
@@ -100,7 +67,7 @@ def allocator_for(
     cpus: CpuTopology,
     *,
     memory: MachineMemory = NO_MEMORY,
-    settings: AllocationSettings,
+    settings: PlacementSettings,
 ) -> Allocator:
     """Return the allocator of a node. Without ``memory`` no container is bound to NUMA nodes' memory.
 

@@ -14,7 +14,6 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.devices import Devices, HeldDevices
 from numaplace.allocation.ledger import Ledger
 from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
-from numaplace.engine.options import PolicyName
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import ContainerKind
@@ -33,7 +32,7 @@ def needs_plan(allocator: Allocator, pod: Pod) -> bool:
     """Return False if the pod's devices can be chosen one resource at a time, which is faster."""
     settings, containers = allocator.settings, pod.in_order
     return (
-        settings.policy is not PolicyName.BEST_EFFORT
+        settings.strict
         or (settings.scope is Scope.POD and len(containers) > 1)
         or any(is_pinned(allocator, pod, container) for container in containers)
         or any(

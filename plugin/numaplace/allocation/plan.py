@@ -89,7 +89,7 @@ def plan(
     return lenient.result(at_seconds, refusal=refusal)
 
 
-def _aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
+def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
     """Return a decision's device resources that have topology. The device manager is the first provider."""
     return [name for name, offered in hints[0].items() if offered is not None]
 
@@ -148,7 +148,7 @@ class _Admission:
 
         def merge(hints: ProvidersHints) -> PolicyResult:
             return POLICIES[policy].merge(
-                hints, topology, settings.options_for(pod, _aligned_resources(hints))
+                hints, topology, settings.options_for(pod, aligned_resources(hints))
             )
 
         self.outcome: Outcome = admit(pod, managers, merge=merge, scope=settings.scope)
@@ -172,7 +172,7 @@ class _Admission:
     def _container(self, name: str, affinity: Hint, decision: Decision) -> ContainerPlan:
         uid = self._pod.uid
         before = self._ledger.of(uid, name) or Holding()
-        resources = _aligned_resources(decision.hints)
+        resources = aligned_resources(decision.hints)
         return ContainerPlan(
             name=name,
             affinity=affinity.mask,

@@ -81,8 +81,8 @@ def main(argv: Sequence[str], console: Console) -> int:
     if arguments.runs is not None and arguments.runs < 1:
         raise InputError(f"--runs: {arguments.runs} is not allowed: allowed is a number of runs, from 1")
     scenario = load_scenario(arguments.file)
-    if scenario.kubelet.note:
-        console.warn(f"note: {scenario.kubelet.note}")
+    for note in scenario.notes:
+        console.warn(f"note: {note}")
     if arguments.compare:
         return _compare(scenario, arguments, console)
     if arguments.runs:

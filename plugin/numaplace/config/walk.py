@@ -5,6 +5,7 @@ Every leaf is read on its own, so one run tells the user everything that is wron
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, TypeVar
 
 import msgspec
@@ -33,8 +34,19 @@ def build(record: type[R], keys: Keys) -> R | None:
     A leaf or section with nothing after its key counts as not given.
     """
     before = keys.problems.total
+    values = read_fields(fields_of(record), keys)
+    for name in keys.section.entries:
+        if text := REMOVED.get(keys.path(name)):
+            keys.done.add(name)
+            keys.problem(text, name=name)
+    keys.refuse_rest()
+    return record(**values) if keys.problems.total == before else None
+
+
+def read_fields(fields: Iterable[Field], keys: Keys) -> dict[str, Any]:
+    """Return the given values by attribute name. They are unusable if problems were added."""
     values: dict[str, Any] = {}
-    for field in fields_of(record):
+    for field in fields:
         if field.reader is not None:
             node = keys.take(field.key, required=field.reader.allowed if field.required else "")
             if node is not None:
@@ -43,12 +55,7 @@ def build(record: type[R], keys: Keys) -> R | None:
             values[field.name] = _section(field, field.section, keys)
         else:
             keys.known.append(field.key)
-    for name in keys.section.entries:
-        if text := REMOVED.get(keys.path(name)):
-            keys.done.add(name)
-            keys.problem(text, name=name)
-    keys.refuse_rest()
-    return record(**values) if keys.problems.total == before else None
+    return values
 
 
 def _section(field: Field, record: type[R], keys: Keys) -> object:

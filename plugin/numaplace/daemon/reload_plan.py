@@ -7,11 +7,10 @@ from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
+from numaplace.config.placement import placement_settings
 from numaplace.config.schema import ClusterMode, Config, NriMode, RelayConfig, ResourceConfig
 from numaplace.daemon.relay.rules import RelayRules
 from numaplace.daemon.resources.context import ResourceSettings
-from numaplace.decision.settings import DecisionSettings
-from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.model.names import Chooser, ResourceName
 
 
@@ -49,13 +48,8 @@ def _allocation_parts(config: Config) -> tuple[object, ...]:
     """Return what exclusive CPUs are placed by."""
     if config.nri.mode is not NriMode.EXCLUSIVE:
         return ()
-    return (
-        config.placement,
-        config.strategy,
-        config.weights,
-        config.prefer_closest,
-        config.max_allowable_numa_nodes,
-    )
+    settings = placement_settings(config)
+    return config.placement, settings.options, settings.strategies
 
 
 def relay_rules_of(config: Config) -> RelayRules:
@@ -89,21 +83,11 @@ def _source_of(resource: ResourceConfig) -> ResourceConfig:
 
 
 def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettings]:
+    settings = placement_settings(config)
     return {
         resource.name: ResourceSettings(
-            DecisionSettings(
-                options=PolicyOptions(
-                    prefer_closest=config.prefer_closest,
-                    max_allowable_numa_nodes=config.max_allowable_numa_nodes,
-                    strategy=config.strategy if resource.strategy is None else resource.strategy,
-                    weights=config.weights,
-                ),
-                deadline_seconds=config.deadline_seconds,
-                follow_cpus=config.follow_cpus,
-                pod_overrides=config.placement.pod_overrides,
-                closeness=config.closeness,
-                chooser=Chooser.NUMAPLACE if resource.relay is None else resource.relay.chooser,
-                strict=config.placement.policy is not PolicyName.BEST_EFFORT,
+            settings.for_resource(
+                resource.name, resource.relay.chooser if resource.relay else Chooser.NUMAPLACE
             ),
             config.rescan_interval_seconds,
         )

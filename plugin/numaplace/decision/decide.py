@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
 
-from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.settings import PlacementSettings
 from numaplace.decision.vendor import Response, Steps, numaplace_first, vendor_first
 from numaplace.managers.devices import PreferredCall
 from numaplace.managers.pod import Pod
@@ -30,7 +30,7 @@ class Resource:
     """One served resource. ``has_preference``: a vendor's plugin answers GetPreferredAllocation for it."""
 
     index: DeviceIndex
-    settings: DecisionSettings
+    settings: PlacementSettings
     has_preference: bool = False
 
     @property

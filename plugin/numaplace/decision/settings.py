@@ -1,34 +1,88 @@
-"""The settings by which the devices of one resource are chosen."""
+"""The settings that decide where a pod is placed. The daemon, NRI, steering and the simulator share them."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 
-from numaplace.engine.options import PolicyOptions
+from numaplace.engine.options import DEFAULT_MAX_ALLOWABLE_NUMA_NODES, PolicyName, PolicyOptions
 from numaplace.engine.pod_overrides import PodOverride, for_pod
+from numaplace.engine.weights import Weights
+from numaplace.managers.admission import Scope
 from numaplace.managers.pod import Pod
-from numaplace.model.names import Chooser
+from numaplace.model.names import Chooser, ResourceName, Strategy
 from numaplace.model.pairs import CLOSENESS_AUTO, Closeness
+from numaplace.prediction.request import Request
+
+MAX_PREDICTIONS = 2500
+"""Enough to steer 50 requests of 6 resources on 8 NUMA nodes; about 50 ms of work at most."""
 
 
 @dataclass(frozen=True, slots=True)
-class DecisionSettings:
-    """A reload may change these between two decisions.
+class Headroom:
+    """Whole CPUs and bytes of memory that have to stay free on a NUMA node that pods are steered to."""
 
-    ``strict``: numaplace plans the CPUs under a policy that rejects pods it cannot align.
+    cpus: int = 0
+    memory_bytes: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlacementSettings:
+    """The configuration's placement keys as values; ``config.placement`` builds them.
+
+    ``strategies`` overrides ``strategy`` per resource. ``chooser`` is set for a relayed resource only.
     """
 
-    options: PolicyOptions
-    deadline_seconds: float
-    follow_cpus: bool
+    strategy: Strategy = Strategy.NONE
+    strategies: Mapping[ResourceName, Strategy] = field(default_factory=dict)
+    weights: Weights = field(default_factory=Weights)
     pod_overrides: Collection[PodOverride] = ()
+    prefer_closest: bool = False
+    max_numa_nodes: int = DEFAULT_MAX_ALLOWABLE_NUMA_NODES
+    follow_cpus: bool = True
     closeness: Closeness = CLOSENESS_AUTO
     chooser: Chooser = Chooser.NUMAPLACE
-    strict: bool = False
+    deadline_seconds: float = 0.2
 
-    def options_for(self, pod: Pod | None) -> PolicyOptions:
-        """Return the options with the pod's overrides, if the pod is known."""
-        if pod is None:
-            return self.options
-        return for_pod(self.options, pod.annotations, self.pod_overrides).options
+    # NRI's exclusive mode. ``cpu_options`` are the kubelet's; ``shared_min`` is per NUMA node.
+    policy: PolicyName = PolicyName.BEST_EFFORT
+    scope: Scope = Scope.CONTAINER
+    pin_memory: bool = False
+    reserved_cpus: frozenset[int] = frozenset()
+    cpu_options: Mapping[str, str] = field(default_factory=dict)
+    shared_min: int = 1
+
+    # Steering. ``trusted``: only the declared ``requests`` arrive. ``always``: also steer requests that are
+    # not interchangeable. A decision that needs more than ``max_predictions`` withholds nothing.
+    requests: tuple[Request, ...] = ()
+    trusted: bool = False
+    headroom: Headroom = field(default_factory=Headroom)
+    always: bool = False
+    max_predictions: int = MAX_PREDICTIONS
+
+    options: PolicyOptions = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        options = PolicyOptions(self.prefer_closest, self.max_numa_nodes, self.strategy, self.weights)
+        object.__setattr__(self, "options", options)
+
+    @property
+    def strict(self) -> bool:
+        """Whether ``policy`` rejects pods that cannot be aligned."""
+        return self.policy is not PolicyName.BEST_EFFORT
+
+    def for_resource(self, resource: ResourceName, chooser: Chooser = Chooser.NUMAPLACE) -> PlacementSettings:
+        return replace(self, strategy=self.strategies.get(resource, self.strategy), chooser=chooser)
+
+    def strategies_of(self, resources: Collection[ResourceName]) -> set[Strategy]:
+        return {self.strategies.get(resource, self.strategy) for resource in resources}
+
+    def options_for(self, pod: Pod | None, resources: Collection[ResourceName] = ()) -> PolicyOptions:
+        """Return the options for a decision about these device resources.
+
+        The pod's annotation comes first, then the resources' strategy if they agree, then ``strategy``.
+        """
+        options = self.options
+        if self.strategies and len(strategies := self.strategies_of(resources)) == 1:
+            options = replace(options, strategy=strategies.pop())
+        return options if pod is None else for_pod(options, pod.annotations, self.pod_overrides).options

@@ -35,7 +35,7 @@ class Kind(Generic[T]):
     quoted: bool = False
 
 
-_HIGHEST_CPU = 65535
+HIGHEST_CPU = 65535
 _TRUTH = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
@@ -66,7 +66,7 @@ def integer(lowest: int, highest: int) -> Kind[int]:
 
 
 def _parse_cpu_list(text: str) -> str:
-    if text and not all(parse_range(part, highest=_HIGHEST_CPU) for part in text.split(",")):
+    if text and not all(parse_range(part, highest=HIGHEST_CPU) for part in text.split(",")):
         raise ValueError(f"not CPUs: {text!r}")
     return text
 

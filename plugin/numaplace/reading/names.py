@@ -94,10 +94,10 @@ PCI_NAME = matching(
 MAX_CPU = 4095
 
 
-def parse_cpu_list(text: str) -> frozenset[int]:
+def parse_cpu_list(text: str, *, highest: int = MAX_CPU) -> frozenset[int]:
     """Return the CPUs of ``0-3, 8``; none for an empty text; ``ValueError`` otherwise."""
     parts = filter(None, map(str.strip, text.split(",")))
-    return frozenset().union(*(parse_range(part, highest=MAX_CPU) for part in parts))
+    return frozenset().union(*(parse_range(part, highest=highest) for part in parts))
 
 
 CPU_LIST = Kind(f"a list of CPUs from 0 to {MAX_CPU}, such as 0-15,64-79, or empty", parse_cpu_list)

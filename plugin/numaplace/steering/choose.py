@@ -16,12 +16,12 @@ the same, at the price that KEP-6007 has too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
-from numaplace.engine.weights import Weights
 from numaplace.model.names import ResourceName, Strategy
 from numaplace.prediction.demand import Demand, demand_of
 from numaplace.prediction.forecast import Budget, Forecast, OutOfBudgetError
@@ -32,31 +32,7 @@ from numaplace.prediction.state import StateUnknown, SteeringState
 from numaplace.steering.decision import Reason, Refusal, RequestForecast, SteeringDecision
 from numaplace.steering.rules.dominance import right_for_any
 from numaplace.steering.rules.interchangeable import InterchangeableRequests
-from numaplace.steering.search import NO_HEADROOM, Headroom, Search
-
-MAX_PREDICTIONS = 2500
-"""Enough for 50 requests of 6 resources on 8 NUMA nodes; some 50 ms of work at most."""
-
-
-@dataclass(frozen=True, slots=True)
-class SteeringSettings:
-    """What to aim for.
-
-    ``strategies`` overrides ``strategy`` for single resources. ``headroom`` has to stay free on a wanted
-    node. ``always`` follows the strategy also with requests that are not interchangeable; each decision by
-    itself is then still harmless, but not all of them together. More than ``max_predictions`` of work, and
-    nothing is withheld.
-    """
-
-    strategy: Strategy = Strategy.NONE
-    weights: Weights = field(default_factory=Weights)
-    strategies: Mapping[ResourceName, Strategy] = field(default_factory=dict)
-    headroom: Headroom = NO_HEADROOM
-    always: bool = False
-    max_predictions: int = MAX_PREDICTIONS
-
-    def strategies_of(self, resources: AbstractSet[ResourceName]) -> set[Strategy]:
-        return {self.strategies.get(resource, self.strategy) for resource in resources}
+from numaplace.steering.search import Search
 
 
 def choose(
@@ -64,7 +40,7 @@ def choose(
     states: Sequence[SteeringState] | StateUnknown,
     requests: Sequence[Request],
     *,
-    settings: SteeringSettings,
+    settings: PlacementSettings,
     kept: Withheld = NOTHING_WITHHELD,
     certain: bool = True,
     preferring: Withheld = NOTHING_WITHHELD,
@@ -93,7 +69,7 @@ def _off(
     node: KubeletModel,
     states: Sequence[SteeringState] | StateUnknown,
     requests: Sequence[Request],
-    settings: SteeringSettings,
+    settings: PlacementSettings,
 ) -> Refusal | None:
     if settings.strategies_of(node.steerable) <= {Strategy.NONE}:
         return Refusal(Reason.NO_STRATEGY)
@@ -132,7 +108,7 @@ class _Steering:
         self,
         node: KubeletModel,
         states: Sequence[SteeringState],
-        settings: SteeringSettings,
+        settings: PlacementSettings,
         *,
         kept: Withheld,
         preferring: Withheld,

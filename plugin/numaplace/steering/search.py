@@ -19,8 +19,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
+from numaplace.decision.settings import Headroom
 from numaplace.managers.cpu.static import StaticCpuPolicy
 from numaplace.managers.memory.static import StaticMemoryPolicy
 from numaplace.model.mask import nodes_of
@@ -33,17 +33,6 @@ from numaplace.steering.decision import Reason, Refusal
 
 Pair = tuple[ResourceName, int]
 """A resource and the bit of a NUMA node."""
-
-
-@dataclass(frozen=True, slots=True)
-class Headroom:
-    """What has to stay free on a wanted NUMA node beside the request: whole CPUs, bytes of ``memory``."""
-
-    cpus: int = 0
-    memory_bytes: int = 0
-
-
-NO_HEADROOM = Headroom()
 
 
 class Search:

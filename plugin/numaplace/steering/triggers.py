@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.model.mask import union_of
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.prediction.model import KubeletModel
@@ -20,7 +21,7 @@ from numaplace.steering.admission.holdings import (
     possible_holdings,
     states_to_come,
 )
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason, Refusal, SteeringDecision
 
 NOT_KNOWN = StateUnknown("the kubelet's managers are not known")
@@ -64,7 +65,7 @@ def decision_at_rest(
     snapshot: Snapshot,
     *,
     requests: RequestsInForce,
-    settings: SteeringSettings,
+    settings: PlacementSettings,
     unknown: StateUnknown | None = None,
 ) -> Decided:
     """Decide what the next admission finds. ``unknown``: why the snapshot is not all that pods hold."""
@@ -80,7 +81,7 @@ def decision_on_allocate(
     grant: GrantSeen,
     *,
     requests: RequestsInForce,
-    settings: SteeringSettings,
+    settings: PlacementSettings,
     withheld: Withheld,
     unknown: StateUnknown | None = None,
 ) -> Decided:

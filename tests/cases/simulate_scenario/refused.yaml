@@ -19,7 +19,7 @@
   problems:
     - 's.yaml:3: unknown key "kublet": allowed are node, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
     - 's.yaml:5: steps[0].create.containers[0]: unknown key "nvidia.com/gpu/x": allowed are name, resources, requests, limits, cpu, memory, hugepages-<size>, or domain/name'
-    - 's.yaml:5: steps[0].create: unknown key "containres": allowed are metadata, spec, name, namespace, initContainers, containers, resources, overhead (did you mean "containers"?)'
+    - 's.yaml:5: steps[0].create: unknown key "containres": allowed are metadata, spec, name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
 - id: NUMA nodes
   text: |
     node:
@@ -172,15 +172,13 @@
       steering:
         requests: [{example.com/gpu: many}, 1]
         headroom: {cpu: -1, disk: 1}
-        mode: off
-        backoff: 5m
+        backof: 5m
   problems:
     - 's.yaml:5: placement.steering.requests[0].example.com/gpu: "many" is not allowed'
     - 's.yaml:5: placement.steering.requests[1]'
     - 's.yaml:6: placement.steering.headroom.cpu: "-1" is not allowed'
     - 's.yaml:6: placement.steering.headroom: unknown key "disk": allowed are cpu, memory'
-    - 's.yaml:7: placement.steering.mode: for a plugin that does not steer write enforcement: preferred'
-    - 's.yaml:8: placement.steering: unknown key "backoff": allowed are requests, trustRequests, headroom, mode'
+    - 's.yaml:7: placement.steering: unknown key "backof"'
 
 # From here on the file can be read, but no kubelet would start with it.
 - id: "kubernetes#109766 what reservedMemory adds up to"
@@ -300,4 +298,4 @@
           kind: Deployment
           metadata: {name: a}
           spec: {replicas: 2, template: {spec: {containers: [{name: c}]}}}
-  problems: ["s.yaml:4: steps[0].create.kind: Deployment is no pod: write the pod of its template, a step for each replica"]
+  problems: ['s.yaml:4: steps[0].create.kind: unsupported kind "Deployment": expected Pod']

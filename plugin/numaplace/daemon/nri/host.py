@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from numaplace.allocation.allocator import (
     NO_MEMORY,
-    AllocationSettings,
     Allocator,
     allocator_for,
     kept_memory,
 )
 from numaplace.allocation.follow import Host
+from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.cpuset import Cpuset, pods_group, read_cpuset
 from numaplace.devices.host import parse_cpulist
 from numaplace.devices.memory import read_memory
-from numaplace.engine.options import PolicyOptions
 from numaplace.errors import InputError
 from numaplace.managers.memory.machine import machine_memory
 from numaplace.model.names import MEMORY
@@ -41,22 +41,8 @@ async def read_allocator(config: Config, topology: NumaTopology, *, reserved_cpu
     if cpus is None:
         raise InputError(f"nri.mode exclusive: the cores of the CPUs cannot be read in {host.sysfs}")
     sizes = await in_thread(partial(read_memory, host.sysfs, topology.nodes), name="memory of NUMA nodes")
-    settings = AllocationSettings(
-        policy=config.placement.policy,
-        scope=config.placement.scope,
-        options=PolicyOptions(
-            prefer_closest=config.prefer_closest,
-            max_allowable_numa_nodes=config.max_allowable_numa_nodes,
-            strategy=config.strategy,
-            weights=config.weights,
-        ),
-        pod_overrides=config.placement.pod_overrides,
-        reserved_cpus=parse_cpulist(reserved_cpus),
-        cpu_options=config.nri.policy_options,
-        shared_min=config.nri.shared_min,
-        strategies={each.name: each.strategy for each in config.resources if each.strategy is not None},
-    )
-    memory = machine_memory(sizes, kept_memory(sizes)) if config.nri.memory else NO_MEMORY
+    settings = replace(placement_settings(config), reserved_cpus=parse_cpulist(reserved_cpus))
+    memory = machine_memory(sizes, kept_memory(sizes)) if settings.pin_memory else NO_MEMORY
     return allocator_for(topology, cpus, memory=memory, settings=settings)
 
 

@@ -22,7 +22,7 @@ from numaplace.daemon.preference.decision_line import decision_line
 from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, decide
-from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.settings import PlacementSettings
 from numaplace.decision.vendor import Response
 from numaplace.errors import PeerError, PodRefusedError
 from numaplace.kubelet.plugin.preference import complaint_about_answer, fallback
@@ -232,7 +232,7 @@ class Decider:
     def _request(
         self,
         ask: PreferredRequest,
-        settings: DecisionSettings,
+        settings: PlacementSettings,
         question: Question,
         *,
         offered: Ids,

@@ -10,7 +10,7 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.daemon.runtime.logs import EventLog
-from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.checkpoint import Checkpoint
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.metrics.metrics import Metrics
@@ -64,5 +64,5 @@ class ResourceContext:
 class ResourceSettings:
     """What a reload may change while a resource is served."""
 
-    decision: DecisionSettings
+    decision: PlacementSettings
     rescan_interval_seconds: float

@@ -12,7 +12,7 @@ from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.supply import UNKNOWN_DEVICE, Supply, allocated_ids
 from numaplace.decision.decide import Resource
-from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.settings import PlacementSettings
 from numaplace.errors import PeerError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.plugin.devicelist import DeviceListBroadcaster, StreamCursor
@@ -33,7 +33,7 @@ class ResourceService:
         self.topology = PublishedTopology(resource, clock=context.clock)
         self._supply = supply
         self._former: Supply | None = None
-        self._settings: DecisionSettings = settings.decision
+        self._settings: PlacementSettings = settings.decision
         self._index = index_devices(())
         self.attach(context)
 
@@ -44,7 +44,7 @@ class ResourceService:
         self._steering = context.steering
 
     @property
-    def settings(self) -> DecisionSettings:
+    def settings(self) -> PlacementSettings:
         return self._settings
 
     @property

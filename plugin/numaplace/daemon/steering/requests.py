@@ -45,8 +45,8 @@ class PossibleRequests:
         self._context.lists.follow_allocatable(on=False)
 
     def _in_force(self, model: KubeletModel, settings: Settings) -> RequestsInForce:
-        if settings.declared:
-            return RequestsInForce(settings.declared, "declared", certain=settings.trusted)
+        if settings.choice.requests:
+            return RequestsInForce(settings.choice.requests, "declared", certain=settings.choice.trusted)
         self._learn(model)
         pods = self._context.pods
         relied_upon = model.policy == PolicyName.BEST_EFFORT or (pods is not None and pods.watching)

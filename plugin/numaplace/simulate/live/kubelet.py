@@ -77,8 +77,6 @@ def _without_managers(node: LiveNode) -> dict[str, Any]:
     """Return the section of a kubelet that pins nothing, with what numaplace keeps free in its place."""
     known, config = node.kubelet.document, node.config
     document = _of(known, ("maxPods", "podsPerCore", *RESERVATIONS))
-    if config is not None and config.nri.reserved_cpus:
-        document["reservedSystemCPUs"] = config.nri.reserved_cpus
     if config is not None and config.nri.memory:
         document["reservedMemory"] = [
             {"numaNode": id_, "limits": {str(name): size for name, size in sizes.items()}}

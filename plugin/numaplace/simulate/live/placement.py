@@ -5,52 +5,40 @@ from __future__ import annotations
 from typing import Any
 
 from numaplace.config.dump import as_document
-from numaplace.config.schema import Config, SteeringMode
+from numaplace.config.schema import Config, NriMode, SteeringMode
 from numaplace.simulate.live.facts import Section
+from numaplace.simulate.scenario.placement import TOP_LEVEL_KEYS
 from numaplace.simulate.scenario.records import Enforcement
 
-SAME_KEYS = ("weights", "preferClosestNUMANodes", "followCPUs", "closeness")
 UNKNOWN = "numaplace's settings are not known: this is the kubelet alone. --config FILE names them."
+OMITTED = {"nri": ("mode", "socket"), "steering": ("backoff",)}
+RESOURCE_KEYS = ("name", "strategy")
 
 
 def placement_section(config: Config | None, *, pins: bool) -> Section:
     """Return the section. ``pins``: numaplace is the node's CPU manager."""
     if config is None:
         return {"enforcement": str(Enforcement.OFF)}, (UNKNOWN,)
+    steers = config.steering.mode is not SteeringMode.OFF
+    enforcement = Enforcement.NRI if pins else Enforcement.STEERING if steers else Enforcement.PREFERRED
     given = as_document(config, defaults=False)
-    document: dict[str, Any] = {
-        "strategy": str(config.strategy),
-        "enforcement": str(_enforcement(config, pins=pins)),
-    }
-    document.update({key: given[key] for key in SAME_KEYS if key in given})
-    if pins:
-        document.update(
-            {
-                key: given.get("placement", {})[key]
-                for key in ("policy", "scope")
-                if key in given.get("placement", {})
-            }
-        )
-        nri = {
-            key: value
-            for key, value in given["nri"].items()
-            if key in ("memory", "policyOptions", "sharedMin")
-        }
-        if nri:
-            document["nri"] = nri
-    elif config.steering.mode is not SteeringMode.OFF:
-        steering = {key: value for key, value in given.get("steering", {}).items() if key != "backoff"}
-        if steering:
-            document["steering"] = steering
+    for section, keys in OMITTED.items():
+        given[section] = {key: value for key, value in given.get(section, {}).items() if key not in keys}
+    if not steers:
+        del given["steering"]["mode"]
+    given["resources"] = [
+        {key: resource[key] for key in RESOURCE_KEYS}
+        for resource in given.get("resources", ())
+        if "strategy" in resource
+    ]
+    document: dict[str, Any] = {"strategy": str(config.strategy), "enforcement": str(enforcement)}
+    document |= {key: given[key] for key in TOP_LEVEL_KEYS if given.get(key) not in (None, {}, [])}
+    document |= given.get("placement", {})
     notes = ["numaplace's settings. It is simulated for all resources, whoever supplies them."]
-    own = {one.name: one.strategy for one in config.resources if one.strategy not in (None, config.strategy)}
-    if own:
-        texts = ", ".join(f"{name}: {strategy}" for name, strategy in own.items())
-        notes.append(f"One strategy is simulated; these resources have their own: {texts}.")
+    if config.relays:
+        notes.append("Vendors' plugins behind the relay are not simulated: they may choose other devices.")
+    if config.nri.mode is not NriMode.OFF and not pins:
+        notes.append(
+            f"nri.mode {config.nri.mode} is not simulated: it assigns no exclusive CPUs on this node."
+        )
     return document, tuple(notes)
-
-
-def _enforcement(config: Config, *, pins: bool) -> Enforcement:
-    if pins:
-        return Enforcement.NRI
-    return Enforcement.PREFERRED if config.steering.mode is SteeringMode.OFF else Enforcement.STEERING

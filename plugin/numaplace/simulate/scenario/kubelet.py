@@ -136,4 +136,7 @@ def _gates(keys: Keys) -> tuple[dict[str, bool], str]:
             others.append(name)
     opened.pass_over(KNOWN_GATES)
     opened.refuse_rest(also="the kubelet's feature gates")
-    return gates, f"{opened.where}: {opened.key}: no part in this: {', '.join(others)}" if others else ""
+    return (
+        gates,
+        f"{opened.where}: {opened.key}: no effect on placement: {', '.join(others)}" if others else "",
+    )

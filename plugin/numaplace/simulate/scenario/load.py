@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
+from numaplace.engine.pod_overrides import for_pod
 from numaplace.errors import ConfigError, ScenarioError
 from numaplace.reading.document import parse_document, read_text
 from numaplace.reading.keys import Keys
 from numaplace.simulate.scenario.kubelet import read_kubelet
 from numaplace.simulate.scenario.node import read_machine
-from numaplace.simulate.scenario.placement import read_placement, read_shares
-from numaplace.simulate.scenario.records import KubeletSettings, Machine, PlacementSettings, Scenario
+from numaplace.simulate.scenario.placement import read_shares, with_placement
+from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, Scenario
 from numaplace.simulate.scenario.running import read_running
 from numaplace.simulate.scenario.steps import read_steps
 
@@ -39,18 +41,27 @@ def parse_scenario(text: str, *, source: str) -> Scenario:
 
 
 def _read(keys: Keys) -> Scenario:
-    machine, settings, placement = Machine(()), KubeletSettings(), PlacementSettings()
+    machine, settings = Machine(()), KubeletSettings()
     node = keys.mapping("node", required="a mapping that describes the hardware")
     if node is not None:
         machine = read_machine(node)
     kubelet = keys.mapping("kubelet")
     if kubelet is not None:
         settings = read_kubelet(kubelet)
+    scenario = Scenario(machine, settings)
     section = keys.mapping("placement")
     if section is not None:
-        placement = read_placement(section)
+        scenario = with_placement(scenario, section)
     running = tuple(read_running(keys, machine))
     shares = tuple(read_shares(keys, machine.ids))
     steps = read_steps(keys, machine.devices, running=running)
     keys.refuse_rest()
-    return Scenario(machine, settings, placement, running, shares, steps)
+    placement = scenario.placement
+    ignored = dict.fromkeys(
+        f"ignoring annotation {reason}"
+        for step in steps
+        if isinstance(step, Create)
+        for reason in for_pod(placement.options, step.pod.annotations, placement.pod_overrides).ignored
+    )
+    notes = (*filter(None, [settings.note]), *scenario.notes, *ignored)
+    return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)

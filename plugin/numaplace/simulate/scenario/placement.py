@@ -1,111 +1,89 @@
-"""The ``placement`` and ``allocated`` sections."""
+"""The ``placement`` and ``allocated`` sections.
+
+``placement`` has the configuration's own fields: its top-level keys that affect placement, and those of its
+``placement`` section beside them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from numaplace.config.pairs import ClosenessReader
-from numaplace.config.readers import RequestsReader, WeightsReader
-from numaplace.config.schema import SteeringMode
-from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName
-from numaplace.engine.weights import Weights
-from numaplace.managers.admission import Scope
-from numaplace.model.names import ResourceName, Strategy
-from numaplace.model.pairs import CLOSENESS_AUTO
-from numaplace.prediction.request import Request
+from numaplace.config.fields import fields_of
+from numaplace.config.placement import placement_settings
+from numaplace.config.schema import Config, NriMode, PlacementConfig, SteeringMode
+from numaplace.config.walk import read_fields
+from numaplace.model.names import Strategy
 from numaplace.reading.keys import Keys
-from numaplace.reading.kinds import BOOL, TEXT, choice, integer
+from numaplace.reading.kinds import choice
 from numaplace.reading.names import NUMA_NODE
-from numaplace.reading.quantities import QUANTITY
 from numaplace.simulate.scenario.amounts import read_amounts
-from numaplace.simulate.scenario.records import Enforcement, PinningSettings, PlacementSettings, Share
-from numaplace.steering.search import NO_HEADROOM, Headroom
+from numaplace.simulate.scenario.records import Enforcement, Scenario, Share
 
-_STRATEGY = choice(Strategy, also={"": Strategy.NONE})
-_STEERING_MODE = choice(SteeringMode, also={"false": SteeringMode.OFF})
+TOP_LEVEL_KEYS = (
+    "strategy",
+    "weights",
+    "preferClosestNUMANodes",
+    "followCPUs",
+    "closeness",
+    "maxAllowableNUMANodes",
+    "resources",
+    "nri",
+    "steering",
+)
 _ENFORCEMENT = choice(Enforcement, also={"false": Enforcement.OFF})
 
 
-def read_placement(keys: Keys) -> PlacementSettings:
-    """Return the strategy and who applies it. A strategy that nothing applies is refused."""
-    strategy = keys.value("strategy", _STRATEGY, Strategy.NONE)
-    node = keys.take("weights")
-    weights = (
-        Weights() if node is None else keys.read(WeightsReader(""), node, name="weights", default=Weights())
-    )
+def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
+    """Return the scenario with the settings of its ``placement`` section."""
+    before = keys.problems.total
+    top_level = read_fields((field for field in fields_of(Config) if field.key in TOP_LEVEL_KEYS), keys)
+    nested = read_fields(fields_of(PlacementConfig), keys)
+    valid = keys.problems.total == before
     given = keys.take("enforcement") is not None
     enforcement = keys.value("enforcement", _ENFORCEMENT, Enforcement.OFF)
-    if strategy is not Strategy.NONE and not given:
+    keys.refuse_rest()
+    if not valid:
+        return scenario
+    config = Config(**top_level, placement=PlacementConfig(**nested))
+    settings = placement_settings(config)
+    if not given and {settings.strategy, *settings.strategies.values()} != {Strategy.NONE}:
         keys.problem(
             '"enforcement" is missing: it says who applies the strategy: kubelet (KEP-6007 inside the '
             "kubelet), preferred (a stock kubelet, the plugin chooses the devices), steering (a stock "
-            "kubelet, the plugin requests the topology that it sees, too), nri (a stock kubelet, numaplace "
-            "gives CPUs and memory, too) or off (nobody)"
+            "kubelet, the plugin also withholds device topology), nri (a stock kubelet, numaplace "
+            "also assigns CPUs and memory) or off (nobody)"
         )
-    closest = keys.value("preferClosestNUMANodes", BOOL, default=False)
-    follow_cpus = keys.value("followCPUs", BOOL, default=True)
-    node = keys.take("closeness")
-    closeness = CLOSENESS_AUTO
-    if node is not None:
-        closeness = keys.read(ClosenessReader(""), node, name="closeness", default=closeness)
-    section = keys.mapping("steering")
-    steering = PlacementSettings() if section is None else _read_steering(section)
-    pinning = _read_pinning(keys)
-    keys.refuse_rest()
+    _check(config, enforcement, keys)
+    devices = dict(scenario.machine.devices)
+    for resource in config.resources:
+        if resource.exclude_topology and resource.name in devices:
+            devices[resource.name] = tuple(replace(device, nodes=()) for device in devices[resource.name])
     return replace(
-        steering,
-        pinning=pinning,
-        strategy=strategy,
-        weights=weights,
+        scenario,
+        machine=replace(scenario.machine, devices=devices),
+        placement=settings,
         enforcement=enforcement,
-        prefer_closest=closest,
-        follow_cpus=follow_cpus,
-        closeness=closeness,
-        where=keys.place("enforcement"),
+        enforcement_place=keys.place("enforcement"),
+        notes=tuple(
+            f"placement.resources: the node has no {resource.name}"
+            for resource in config.resources
+            if resource.name not in devices
+        ),
     )
 
 
-def _read_pinning(keys: Keys) -> PinningSettings:
-    """Return the settings with the keys of the daemon's ``placement`` and ``nri``."""
-    pinning = PinningSettings(
-        policy=keys.value("policy", choice(PLACEMENT_POLICIES), PolicyName.BEST_EFFORT),
-        scope=keys.value("scope", choice(Scope), Scope.CONTAINER),
-    )
-    section = keys.mapping("nri")
-    if section is None:
-        return pinning
-    found = replace(
-        pinning,
-        memory=section.value("memory", BOOL, default=False),
-        cpu_options=section.texts("policyOptions", TEXT),
-        shared_min=section.value("sharedMin", integer(1, 64), 1),
-    )
-    section.refuse_rest()
-    return found
-
-
-def _read_steering(keys: Keys) -> PlacementSettings:
-    """Return the settings with the keys of the daemon's ``steering``."""
-    node = keys.take("requests")
-    none: tuple[Mapping[ResourceName, int], ...] = ()
-    requests = none if node is None else keys.read(RequestsReader(""), node, name="requests", default=none)
-    trusted = keys.value("trustRequests", BOOL, default=False)
-    headroom = NO_HEADROOM
-    section = keys.mapping("headroom")
-    if section is not None:
-        headroom = Headroom(section.value("cpu", integer(0, 4096), 0), section.value("memory", QUANTITY, 0))
-        section.refuse_rest()
-    mode = keys.value("mode", _STEERING_MODE, SteeringMode.AUTO)
-    if mode is SteeringMode.OFF:
-        keys.problem("for a plugin that does not steer write enforcement: preferred", name="mode")
-    keys.refuse_rest()
-    return PlacementSettings(
-        requests=tuple(Request.of(one) for one in requests),
-        trusted=trusted,
-        headroom=headroom,
-        always=mode is SteeringMode.ALWAYS,
-    )
+def _check(config: Config, enforcement: Enforcement, keys: Keys) -> None:
+    """Reject modes that contradict ``enforcement``, and duplicate resources."""
+    steering = keys.mapping("steering")
+    if steering and config.steering.mode is SteeringMode.OFF and enforcement is Enforcement.STEERING:
+        steering.problem("for a plugin that does not steer write enforcement: preferred", name="mode")
+    nri, mode = keys.mapping("nri"), config.nri.mode
+    if nri and mode is not NriMode.OFF and (mode is NriMode.EXCLUSIVE) != (enforcement is Enforcement.NRI):
+        nri.problem(f"{mode} contradicts enforcement {enforcement}: nri means exclusive", name="mode")
+    names = [resource.name for resource in config.resources]
+    for name in sorted({name for name in names if names.count(name) > 1}):
+        keys.problem(f"{name} is listed twice", name="resources")
 
 
 def read_shares(keys: Keys, numa_nodes: Sequence[int]) -> Iterator[Share]:

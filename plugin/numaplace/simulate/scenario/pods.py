@@ -8,12 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import StrEnum
 
+from numaplace.engine.pod_overrides import PodOverride
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, ResourceName
 from numaplace.reading.document import Scalar
 from numaplace.reading.keys import Keys
-from numaplace.reading.kinds import choice, matching
+from numaplace.reading.kinds import TEXT, choice, matching
 from numaplace.reading.kubernetes_fields import CONTAINER, POD_SPEC
 from numaplace.simulate.scenario.amounts import read_amounts
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
@@ -31,13 +32,14 @@ def read_pod(keys: Keys, *, index: int) -> Pod:
     metadata, spec = keys.mapping("metadata"), keys.mapping("spec")
     named = keys if spec is None or metadata is None else metadata
     name, namespace = named.required("name", NAME, ""), named.value("namespace", NAME, DEFAULT_NAMESPACE)
+    annotations = _read_annotations(named)
     if spec is None:
         spec = keys
     else:
         kind = keys.take("kind")
         if isinstance(kind, Scalar) and kind.text != "Pod":
-            what = "is no pod: write the pod of its template, a step for each replica"
-            keys.problem(f"{kind.text} {what}", name="kind")
+            advice = "write the pod of its template, a step for each replica"
+            keys.problem(f'unsupported kind "{kind.text}": expected Pod; {advice}', name="kind")
             return Pod(uid=PodUid(f"{name}-{index}"), namespace=namespace, name=name, containers=())
         for other in ("apiVersion", "status"):
             keys.take(other)
@@ -61,7 +63,19 @@ def read_pod(keys: Keys, *, index: int) -> Pod:
         pod_level=resources is not None,
         pod_requests=requests or limits,
         overhead={} if overhead is None else read_amounts(overhead, ignored=IGNORED),
+        annotations=annotations,
     )
+
+
+def _read_annotations(keys: Keys) -> dict[str, str]:
+    """Return the annotations that affect placement; all others may hold anything."""
+    annotations = keys.mapping("annotations")
+    if annotations is None:
+        return {}
+    names = [
+        override.annotation for override in PodOverride if override.annotation in annotations.section.entries
+    ]
+    return {name: annotations.value(name, TEXT, "") for name in names}
 
 
 def _check_names(keys: Keys, names: list[str]) -> None:

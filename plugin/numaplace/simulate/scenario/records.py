@@ -9,18 +9,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
-from numaplace.engine.weights import Weights
 from numaplace.managers.admission import Scope
 from numaplace.managers.memory.reserved import MemoryReservation
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.managers.pod import Pod
 from numaplace.model.device import Device
-from numaplace.model.names import Amounts, DeviceId, ResourceName, Strategy
-from numaplace.model.pairs import CLOSENESS_AUTO, Closeness
+from numaplace.model.names import Amounts, DeviceId, ResourceName
 from numaplace.model.podresources import MemoryBlock
-from numaplace.prediction.request import Request
-from numaplace.steering.search import NO_HEADROOM, Headroom
 
 DEFAULT_NAMESPACE = "default"
 
@@ -97,40 +94,6 @@ class Enforcement(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class PinningSettings:
-    """How numaplace gives CPUs and memory itself: the daemon's keys of ``placement`` and ``nri``."""
-
-    policy: PolicyName = PolicyName.BEST_EFFORT
-    scope: Scope = Scope.CONTAINER
-    memory: bool = False
-    cpu_options: Mapping[str, str] = field(default_factory=dict)
-    shared_min: int = 1
-
-
-@dataclass(frozen=True, slots=True)
-class PlacementSettings:
-    """The strategy and who applies it.
-
-    ``prefer_closest``, ``follow_cpus`` and ``closeness`` are the plugin's, not the kubelet's. ``requests``,
-    ``trusted``, ``headroom`` and ``always`` (its mode) are those of steering; without ``requests`` it learns
-    them from the pods. ``pinning`` is for the enforcement ``nri``.
-    """
-
-    strategy: Strategy = Strategy.NONE
-    weights: Weights = field(default_factory=Weights)
-    enforcement: Enforcement = Enforcement.OFF
-    prefer_closest: bool = False
-    follow_cpus: bool = True
-    closeness: Closeness = CLOSENESS_AUTO
-    requests: tuple[Request, ...] = ()
-    trusted: bool = False
-    headroom: Headroom = NO_HEADROOM
-    always: bool = False
-    pinning: PinningSettings = field(default_factory=PinningSettings)
-    where: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class Share:
     """An anonymous allocation on one NUMA node from the start."""
 
@@ -187,7 +150,10 @@ Step = Create | Delete | Health
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A machine, a kubelet, and what happens."""
+    """A machine, a kubelet, and what happens.
+
+    ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
+    """
 
     machine: Machine
     kubelet: KubeletSettings = field(default_factory=KubeletSettings)
@@ -195,3 +161,6 @@ class Scenario:
     running: tuple[Running, ...] = ()
     allocated: tuple[Share, ...] = ()
     steps: tuple[Step, ...] = ()
+    enforcement: Enforcement = Enforcement.OFF
+    enforcement_place: str = ""
+    notes: tuple[str, ...] = ()

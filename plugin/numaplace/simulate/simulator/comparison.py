@@ -9,14 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.errors import ScenarioError
 from numaplace.model.names import CPU, Strategy, is_memory
 from numaplace.simulate.scenario.records import (
     Enforcement,
     KubeletSettings,
-    PinningSettings,
-    PlacementSettings,
     Scenario,
     Share,
 )
@@ -64,7 +63,7 @@ def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
     if wanted is Strategy.NONE:
         wanted = Strategy.LEAST_ALLOCATED
     settings = [Setting(Enforcement.OFF), *(Setting(Enforcement.PREFERRED, one) for one in Strategy)]
-    if scenario.placement.enforcement is Enforcement.KUBELET:
+    if scenario.enforcement is Enforcement.KUBELET:
         settings.append(Setting(Enforcement.KUBELET, wanted))
     if scenario.kubelet.topology_policy is not PolicyName.NONE:
         settings.append(Setting(Enforcement.STEERING, wanted))
@@ -103,10 +102,14 @@ def compare(
 
 def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     """Return the scenario under a setting. With NRI, numaplace has the kubelet's policies in its place."""
-    placement = replace(scenario.placement, enforcement=setting.enforcement, strategy=setting.strategy)
+    placement = replace(scenario.placement, strategy=setting.strategy)
+    if setting.enforcement is Enforcement.PREFERRED:
+        # These columns compare strategies, so each has one for all resources.
+        placement = replace(placement, strategies={})
     kubelet = scenario.kubelet
-    if setting.enforcement is Enforcement.NRI and scenario.placement.enforcement is not Enforcement.NRI:
-        placement = replace(placement, pinning=_pinning(kubelet, scenario.placement))
+    pins = setting.enforcement is Enforcement.NRI
+    if pins and scenario.enforcement is not Enforcement.NRI:
+        placement = _with_policies_of(kubelet, placement)
         kubelet = replace(
             kubelet,
             topology_policy=PolicyName.NONE,
@@ -115,29 +118,30 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
             cpu_options={},
             memory_policy="None",
         )
-    shares = tuple(_managed(one, kubelet, placement) for one in scenario.allocated)
-    return replace(scenario, kubelet=kubelet, placement=placement, allocated=shares)
-
-
-def _pinning(kubelet: KubeletSettings, placement: PlacementSettings) -> PinningSettings:
-    """Return numaplace's settings that stand for the kubelet's."""
-    if kubelet.topology_policy is PolicyName.NONE and kubelet.cpu_policy == "none":
-        return placement.pinning
-    aligns = kubelet.topology_policy is not PolicyName.NONE
-    return PinningSettings(
-        policy=kubelet.topology_policy if aligns else PolicyName.BEST_EFFORT,
-        scope=kubelet.scope,
-        memory=kubelet.memory_policy != "None",
-        cpu_options=kubelet.cpu_options,
-        shared_min=placement.pinning.shared_min,
+    cpus = pins or kubelet.cpu_policy == "static"
+    memory = placement.pin_memory if pins else kubelet.memory_policy != "None"
+    shares = tuple(_managed(share, cpus=cpus, memory=memory) for share in scenario.allocated)
+    return replace(
+        scenario, kubelet=kubelet, placement=placement, enforcement=setting.enforcement, allocated=shares
     )
 
 
-def _managed(share: Share, kubelet: KubeletSettings, placement: PlacementSettings) -> Share:
-    """Return the share without CPUs or memory where nobody gives them."""
-    pins = placement.enforcement is Enforcement.NRI
-    cpus = pins or kubelet.cpu_policy == "static"
-    memory = placement.pinning.memory if pins else kubelet.memory_policy != "None"
+def _with_policies_of(kubelet: KubeletSettings, placement: PlacementSettings) -> PlacementSettings:
+    """Return the settings with which numaplace replaces the kubelet's managers."""
+    aligns = kubelet.topology_policy is not PolicyName.NONE
+    if not aligns and kubelet.cpu_policy == "none":
+        return placement
+    return replace(
+        placement,
+        policy=kubelet.topology_policy if aligns else PolicyName.BEST_EFFORT,
+        scope=kubelet.scope,
+        pin_memory=kubelet.memory_policy != "None",
+        cpu_options=kubelet.cpu_options,
+    )
+
+
+def _managed(share: Share, *, cpus: bool, memory: bool) -> Share:
+    """Return the share without CPUs or memory that no manager assigns."""
     amounts = {
         name: amount
         for name, amount in share.amounts.items()

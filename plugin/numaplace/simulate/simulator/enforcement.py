@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from numaplace.engine.options import PolicyOptions
 from numaplace.errors import ScenarioError
 from numaplace.model.names import Strategy
-from numaplace.simulate.scenario.records import Enforcement, PlacementSettings
+from numaplace.simulate.scenario.records import Enforcement, Scenario
 
 
 @dataclass(frozen=True, slots=True)
-class How:
+class EnforcementFlags:
     """Who knows the strategy, and how the plugin applies it."""
 
     kubelet_scores: bool = False
@@ -21,33 +21,27 @@ class How:
     plugin_pins: bool = False
 
 
-ENFORCEMENTS: Mapping[Enforcement, How] = {
-    Enforcement.OFF: How(),
-    Enforcement.KUBELET: How(kubelet_scores=True),
-    Enforcement.PREFERRED: How(plugin_prefers=True),
-    Enforcement.STEERING: How(plugin_prefers=True, plugin_steers=True),
-    Enforcement.NRI: How(plugin_prefers=True, plugin_pins=True),
+ENFORCEMENTS: Mapping[Enforcement, EnforcementFlags] = {
+    Enforcement.OFF: EnforcementFlags(),
+    Enforcement.KUBELET: EnforcementFlags(kubelet_scores=True),
+    Enforcement.PREFERRED: EnforcementFlags(plugin_prefers=True),
+    Enforcement.STEERING: EnforcementFlags(plugin_prefers=True, plugin_steers=True),
+    Enforcement.NRI: EnforcementFlags(plugin_prefers=True, plugin_pins=True),
 }
 
 
-def kubelet_options(how: How, placement: PlacementSettings, options: PolicyOptions) -> PolicyOptions:
+def kubelet_options(scenario: Scenario, options: PolicyOptions) -> PolicyOptions:
     """Return the Topology Manager's options: its own, and the strategy where the kubelet applies it.
 
     ``ScenarioError`` if the kubelet section names another strategy.
     """
-    if not how.kubelet_scores:
+    if not ENFORCEMENTS[scenario.enforcement].kubelet_scores:
         return options
     if options.strategy is not Strategy.NONE:
         raise ScenarioError(
             (
-                f"{placement.where}: placement.enforcement: the strategy stands in the kubelet's "
+                f"{scenario.enforcement_place}: placement.enforcement: the strategy stands in the kubelet's "
                 "topologyManagerPolicyOptions already: leave it out there, or write enforcement: off",
             )
         )
-    return replace(options, strategy=placement.strategy, weights=placement.weights)
-
-
-def plugin_options(placement: PlacementSettings) -> PolicyOptions:
-    return PolicyOptions(
-        prefer_closest=placement.prefer_closest, strategy=placement.strategy, weights=placement.weights
-    )
+    return replace(options, strategy=scenario.placement.strategy, weights=scenario.placement.weights)

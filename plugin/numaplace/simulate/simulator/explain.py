@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from numaplace.allocation.plan import aligned_resources
 from numaplace.engine.compare import Criteria, Rule, compare, criteria_for
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import filter_providers_hints, max_of_min_affinity_counts
@@ -20,7 +21,6 @@ from numaplace.model.mask import nodes_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.prediction.predict import Withheld
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
-from numaplace.simulate.simulator.enforcement import plugin_options
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Created, NodeUse
 from numaplace.simulate.simulator.run import Simulator
@@ -126,19 +126,22 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     leftovers = tuple(_leftovers(simulator.node))
     created = simulator.play(create, number=last)
     assert isinstance(created, Created)  # noqa: S101 - it was a create step
+    requested = create.pod.effective_limits.keys() & scenario.machine.devices.keys()
+    plugin = scenario.placement.options_for(create.pod, requested)
     settings, options = scenario.kubelet, simulator.managers.options
     policy, scope = settings.topology_policy, settings.scope
     if simulator.managers.allocator is not None:
-        policy, scope = scenario.placement.pinning.policy, scenario.placement.pinning.scope
-    criteria = _CriteriaOf(simulator, policy)
+        policy, scope = scenario.placement.policy, scenario.placement.scope
+        options = plugin
+    criteria = _CriteriaOf(simulator, policy, create.pod)
     return Explanation(
         created=created,
         pod=create.pod,
         policy=policy,
         scope=scope,
-        enforcement=scenario.placement.enforcement,
+        enforcement=scenario.enforcement,
         options=options,
-        plugin=plugin_options(scenario.placement) if simulator.managers.how.plugin_prefers else None,
+        plugin=plugin if simulator.managers.how.plugin_prefers else None,
         decisions=tuple(
             _decision(create.pod, decision, use, criteria, withheld=_withheld(created, decision.container))
             for decision, use in zip(created.decisions, uses, strict=True)
@@ -161,9 +164,10 @@ def _leftovers(node: SimulatedNode) -> Iterator[Leftover]:
 class _CriteriaOf:
     """The criteria of a decision."""
 
-    def __init__(self, simulator: Simulator, policy: PolicyName) -> None:
+    def __init__(self, simulator: Simulator, policy: PolicyName, pod: Pod) -> None:
         self._topology = simulator.node.topology
-        self._options = simulator.managers.options
+        self._managers = simulator.managers
+        self._pod = pod
         self._policy = policy
 
     def of(self, decision: Decision) -> Criteria:
@@ -171,7 +175,10 @@ class _CriteriaOf:
         if self._policy is PolicyName.SINGLE_NUMA_NODE:
             filtered = single_node_hints(filtered)
         best = max_of_min_affinity_counts(filtered)
-        return criteria_for(self._topology, self._policy, options=self._options, best_non_preferred=best)
+        options = self._managers.options
+        if (allocator := self._managers.allocator) is not None:
+            options = allocator.settings.options_for(self._pod, aligned_resources(decision.hints))
+        return criteria_for(self._topology, self._policy, options=options, best_non_preferred=best)
 
     @property
     def nodes(self) -> Sequence[int]:

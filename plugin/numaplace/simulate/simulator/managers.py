@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from numaplace.allocation.allocator import NO_MEMORY, AllocationSettings, Allocator, allocator_for
+from numaplace.allocation.allocator import NO_MEMORY, Allocator, allocator_for
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions, parse_options
 from numaplace.engine.policy import PolicyResult, policy_for
@@ -20,7 +20,11 @@ from numaplace.managers.node_fit import NodeFit
 from numaplace.model.names import MEMORY, ResourceName
 from numaplace.model.topology import NumaTopology
 from numaplace.simulate.scenario.records import KubeletSettings, Machine, Scenario
-from numaplace.simulate.simulator.enforcement import ENFORCEMENTS, How, kubelet_options, plugin_options
+from numaplace.simulate.simulator.enforcement import (
+    ENFORCEMENTS,
+    EnforcementFlags,
+    kubelet_options,
+)
 from numaplace.simulate.simulator.machine import (
     cpu_topology,
     node_fit,
@@ -47,20 +51,20 @@ class Managers:
     cpu: CpuPolicy
     memory: MemoryPolicy
     fit: NodeFit
-    how: How
+    how: EnforcementFlags
     allocator: Allocator | None = None
 
 
 def managers_for(scenario: Scenario) -> Managers:
     """Return the policies. Raises ``ScenarioError`` where a kubelet would not start, with every reason."""
     settings, machine = scenario.kubelet, scenario.machine
-    how = ENFORCEMENTS[scenario.placement.enforcement]
+    how = ENFORCEMENTS[scenario.enforcement]
     topology = numa_topology(machine)
     if how.plugin_pins:
         return _pinning(scenario, topology, how)
     problems = _Problems(settings)
     options = problems.attempt("topologyManagerPolicyOptions", lambda: _options(settings), PolicyOptions())
-    options = kubelet_options(how, scenario.placement, options)
+    options = kubelet_options(scenario, options)
     merge = problems.attempt("topologyManagerPolicy", lambda: _merge(settings, topology, options), None)
     no_cpus: CpuPolicy = NoneCpuPolicy()
     cpu = problems.attempt("cpuManagerPolicy", lambda: _cpu(settings, machine), no_cpus)
@@ -70,10 +74,10 @@ def managers_for(scenario: Scenario) -> Managers:
     return Managers(topology, options, merge, cpu, memory, node_fit(settings, machine), how)
 
 
-def _pinning(scenario: Scenario, topology: NumaTopology, how: How) -> Managers:
+def _pinning(scenario: Scenario, topology: NumaTopology, how: EnforcementFlags) -> Managers:
     """Return numaplace's own managers; ``ScenarioError`` where the kubelet has some, too."""
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
-    place = f"{placement.where}: placement.enforcement"
+    place = f"{scenario.enforcement_place}: placement.enforcement"
     theirs = {
         "topologyManagerPolicy": settings.topology_policy is not PolicyName.NONE,
         "cpuManagerPolicy": settings.cpu_policy != "none",
@@ -82,25 +86,17 @@ def _pinning(scenario: Scenario, topology: NumaTopology, how: How) -> Managers:
     if any(theirs.values()):
         names = ", ".join(name for name, given in theirs.items() if given)
         raise ScenarioError((f"{place}: nri is for kubelets that pin and align nothing: leave out {names}",))
-    options, pinning = plugin_options(placement), placement.pinning
     try:
         allocator = allocator_for(
             topology,
             cpu_topology(machine),
-            memory=_pinned_memory(settings, machine) if pinning.memory else NO_MEMORY,
-            settings=AllocationSettings(
-                policy=pinning.policy,
-                scope=pinning.scope,
-                options=options,
-                reserved_cpus=settings.reserved_cpus,
-                cpu_options=pinning.cpu_options,
-                shared_min=pinning.shared_min,
-            ),
+            memory=_pinned_memory(settings, machine) if placement.pin_memory else NO_MEMORY,
+            settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reserved_cpus),
         )
     except InputError as error:
         raise ScenarioError(tuple(f"{place}: nri: {line}" for line in str(error).splitlines())) from error
     fit = node_fit(settings, machine)
-    return Managers(topology, options, None, allocator.cpu, allocator.memory, fit, how, allocator)
+    return Managers(topology, placement.options, None, allocator.cpu, allocator.memory, fit, how, allocator)
 
 
 def _pinned_memory(settings: KubeletSettings, machine: Machine) -> MachineMemory:

@@ -13,8 +13,6 @@ from numaplace.allocation.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
-from numaplace.decision.settings import DecisionSettings
-from numaplace.engine.options import PolicyName
 from numaplace.errors import AllocationError
 from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.managers.device_manager import ContainerKind
@@ -29,9 +27,8 @@ from numaplace.simulate.simulator.results import NodeUse
 class PinningPlugin(PreferredPlugin):
     """The plugin of a node whose CPUs and memory ``allocator`` gives."""
 
-    def __init__(self, allocator: Allocator, settings: DecisionSettings, vendors: Vendors) -> None:
-        strict = allocator.settings.policy is not PolicyName.BEST_EFFORT
-        super().__init__(replace(settings, options=allocator.settings.options, strict=strict), vendors)
+    def __init__(self, allocator: Allocator, vendors: Vendors) -> None:
+        super().__init__(allocator.settings, vendors)
         self._allocator = allocator
         self._ledger = Ledger()
         # The daemon chooses devices by the kubelet's view, which has no CPUs or memory in this mode.

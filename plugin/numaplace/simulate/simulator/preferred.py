@@ -7,10 +7,9 @@ from the managers and the scenario here, complete and in time.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 
 from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, Resource, decide
-from numaplace.decision.settings import DecisionSettings
+from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.devices import PreferredCall, natural_order
 from numaplace.managers.pod import Container, Pod
@@ -39,9 +38,10 @@ class PreferredPlugin:
     ``settings.follow_cpus`` is for Topology Manager policy ``none`` only.
     """
 
-    def __init__(self, settings: DecisionSettings, vendors: Vendors) -> None:
+    def __init__(self, settings: PlacementSettings, vendors: Vendors) -> None:
         self.step = 0
         self._settings = settings
+        self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
         self._advance: Advance | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
@@ -99,10 +99,11 @@ class PreferredPlugin:
         return decided.placement.ids
 
     def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:
-        if name not in self._vendors:
-            return Resource(self.index(node, name), self._settings)
-        relayed = replace(self._settings, chooser=Chooser.VENDOR)
-        return Resource(self.index(node, name), relayed, has_preference=True)
+        relayed = name in self._vendors
+        if name not in self._by_resource:
+            chooser = Chooser.VENDOR if relayed else Chooser.NUMAPLACE
+            self._by_resource[name] = self._settings.for_resource(name, chooser)
+        return Resource(self.index(node, name), self._by_resource[name], has_preference=relayed)
 
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         return self._freed.get(resource, {})

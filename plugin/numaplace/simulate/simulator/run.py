@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from numaplace.allocation.plan import PodPlan
-from numaplace.decision.settings import DecisionSettings
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
+from numaplace.engine.options import PolicyName
 from numaplace.engine.policy import PolicyResult
 from numaplace.managers.admission import Decision, Outcome
 from numaplace.managers.devices import PreferredCall
@@ -17,7 +17,6 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId, PodKey
 from numaplace.placement.pairs import Pair, pairs_of
 from numaplace.simulate.scenario.records import Create, Delete, Health, Scenario, Step
-from numaplace.simulate.simulator.enforcement import plugin_options
 from numaplace.simulate.simulator.managers import managers_for
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.pinning import PinningPlugin, decisions_of
@@ -70,15 +69,12 @@ class Simulator:
         self._policy_merge = managers.merge
         self._pinning: PinningPlugin | None = None
         self._plugin: PreferredPlugin | None = None
-        settings = DecisionSettings(
-            plugin_options(scenario.placement),
-            deadline_seconds=0.0,
-            follow_cpus=scenario.placement.follow_cpus and managers.merge is None,
-            closeness=self._closeness,
-        )
         if managers.allocator is not None:
-            self._plugin = self._pinning = PinningPlugin(managers.allocator, settings, vendors or {})
+            self._plugin = self._pinning = PinningPlugin(managers.allocator, vendors or {})
         elif managers.how.plugin_prefers:
+            follow_cpus = scenario.placement.follow_cpus and managers.merge is None
+            # The kubelet assigns the CPUs, so numaplace's own policy does not apply.
+            settings = replace(scenario.placement, follow_cpus=follow_cpus, policy=PolicyName.BEST_EFFORT)
             self._plugin = PreferredPlugin(settings, vendors or {})
         self.node = SimulatedNode(
             managers,

@@ -8,21 +8,27 @@ before each pod. Requests are those that the scenario declares, or else those of
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 
+from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.admission import Scope
+from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.mask import mask_of
 from numaplace.model.names import ResourceName
+from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.pod_request import amounts_of, request_of
 from numaplace.prediction.predict import predict
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import DeviceGroup, DeviceGroups, SteeringState
-from numaplace.simulate.scenario.records import KubeletSettings, PlacementSettings
+from numaplace.simulate.scenario.records import KubeletSettings
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Steered
-from numaplace.steering.choose import SteeringSettings, choose
+from numaplace.simulate.simulator.shares import CONTAINER
+from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
+from numaplace.steering.choose import choose
 from numaplace.steering.learned_requests import REMEMBERED_REQUESTS
 
 
@@ -43,15 +49,11 @@ class Steering:
             managers.memory,
             frozenset(node.devices.resources),
         )
-        self._settings = SteeringSettings(
-            strategy=placement.strategy,
-            weights=placement.weights,
-            headroom=placement.headroom,
-            always=placement.always,
-        )
-        self._declared = placement.requests
-        self._certain = bool(placement.requests) and placement.trusted
+        self._settings = placement
         self._seen: tuple[Request, ...] = ()
+        self._listed: dict[PodUid, PodUse] = {}
+        self._allocatable = Allocatable(cpus=managers.cpu.allocatable, memory=managers.memory.allocatable())
+        self._cache = ContributionCache()
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
@@ -72,12 +74,14 @@ class Steering:
 
     def _publish(self, pod: Pod, container: Container | None) -> None:
         state = state_of_node(self._node)
+        if not self._settings.always:
+            state = replace(state, snapshot=self._snapshot(pod))
         decision = choose(
             self._known,
             [state],
-            self._declared or self._seen,
+            self._settings.requests or self._seen,
             settings=self._settings,
-            certain=self._certain,
+            certain=bool(self._settings.requests) and self._settings.trusted,
         )
         self._node.publish(decision.withheld)
         unit = request_of(pod, Scope.POD) if container is None else Request.of(amounts_of(pod, container))
@@ -87,6 +91,43 @@ class Steering:
             stock = next(known, None) or predict(self._known, state, unit)
         name = "" if container is None else container.name
         self.steered = (*self.steered, Steered(name, decision, tuple(unit.total), stock))
+
+    def _snapshot(self, admitting: Pod) -> Snapshot:
+        """Return the state by container: steering counts the holdings of pods that match no known request."""
+        node = self._node
+        self._listed = {
+            uid: self._listed.get(uid) or _listed(node, uid, node.kubelet.pods.get(uid))
+            for uid in node.kubelet.devices.active - {admitting.uid}
+        }
+        return build_snapshot(
+            topology=node.topology,
+            allocatable=self._allocatable,
+            pods=(*self._listed.values(), _listed(node, admitting.uid, admitting)),
+            devices={resource: node.hardware(resource) for resource in node.devices.resources},
+            taken_at_seconds=0.0,
+            cache=self._cache,
+        )
+
+
+def _listed(node: SimulatedNode, uid: PodUid, pod: Pod | None) -> PodUse:
+    """Return a pod as PodResources lists it, without init containers. None is an entry of ``allocated``."""
+    names = (
+        [CONTAINER]
+        if pod is None
+        else [each.name for each in pod.in_order if each.kind is not ContainerKind.INIT]
+    )
+    containers = (
+        ContainerUse(
+            name,
+            tuple(
+                DeviceBlock(resource, tuple(ids)) for resource, ids in node.devices.held(uid, name).items()
+            ),
+            node.held_cpus(uid, name),
+            node.held_memory(uid, name),
+        )
+        for name in names
+    )
+    return PodUse("", uid, tuple(containers))
 
 
 def state_of_node(node: SimulatedNode) -> SteeringState:

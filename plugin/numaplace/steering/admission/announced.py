@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from collections.abc import Set as AbstractSet
 
+from numaplace.decision.settings import MAX_PREDICTIONS
 from numaplace.managers.pod import Pod
 from numaplace.model.names import ResourceName
 from numaplace.prediction.demand import demand_of
@@ -15,7 +16,6 @@ from numaplace.prediction.predict import Withheld
 from numaplace.prediction.request import Request, is_compute
 from numaplace.prediction.state import SteeringState
 from numaplace.steering.admission.init_containers import tied_in
-from numaplace.steering.choose import MAX_PREDICTIONS
 
 
 def invalidates(

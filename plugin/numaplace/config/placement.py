@@ -1,0 +1,36 @@
+"""Build the placement settings from a configuration, which may be the daemon's or a scenario's."""
+
+from __future__ import annotations
+
+from numaplace.config.schema import Config, SteeringMode
+from numaplace.decision.settings import Headroom, PlacementSettings
+from numaplace.prediction.request import Request
+from numaplace.reading.kinds import HIGHEST_CPU
+from numaplace.reading.names import parse_cpu_list
+
+
+def placement_settings(config: Config) -> PlacementSettings:
+    nri, steering = config.nri, config.steering
+    return PlacementSettings(
+        strategy=config.strategy,
+        strategies={
+            resource.name: resource.strategy for resource in config.resources if resource.strategy is not None
+        },
+        weights=config.weights,
+        pod_overrides=config.placement.pod_overrides,
+        prefer_closest=config.prefer_closest,
+        max_numa_nodes=config.max_allowable_numa_nodes,
+        follow_cpus=config.follow_cpus,
+        closeness=config.closeness,
+        deadline_seconds=config.deadline_seconds,
+        policy=config.placement.policy,
+        scope=config.placement.scope,
+        pin_memory=nri.memory,
+        reserved_cpus=parse_cpu_list(nri.reserved_cpus, highest=HIGHEST_CPU),
+        cpu_options=nri.policy_options,
+        shared_min=nri.shared_min,
+        requests=tuple(dict.fromkeys(Request.of(request) for request in steering.requests if request)),
+        trusted=steering.trust_requests,
+        headroom=Headroom(steering.headroom.cpu, steering.headroom.memory_bytes),
+        always=steering.mode is SteeringMode.ALWAYS,
+    )
