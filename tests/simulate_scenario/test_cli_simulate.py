@@ -291,6 +291,36 @@ kubelet: {featureGates: {TopologyManagerPolicyOptions: true, CPUManagerPolicyAlp
     )
 
 
+@pytest.mark.parametrize(
+    ("nic", "kind", "closeness", "paired", "noted"),
+    [
+        ("vpc.amazonaws.com/efa", "", "auto", True, False),
+        ("example.com/port", "", "auto", False, True),
+        ("example.com/port", "nic", "auto", True, False),
+        ("example.com/port", "other", "auto", False, False),
+        ("example.com/port", "", "[[nvidia.com/gpu, example.com/port]]", True, False),
+    ],
+)
+def test_a_device_with_a_pci_path_is_paired_or_its_kind_is_requested(
+    tmp_path, nic, kind, closeness, paired, noted
+):
+    file = tmp_path / "s.yaml"
+    file.write_text(f"""
+node:
+  numaNodes: [{{id: 0, cpus: "0-7", memory: 8Gi}}]
+  devices:
+    - {{resource: nvidia.com/gpu, numa: 0, ids: [gpu-b], pciPath: [b, port, switch, p0, gpu]}}
+    - &nic {{resource: {nic}, numa: 0, kind: {kind or "null"},
+            ids: [nic-a], pciPath: [a, port, switch, p1, nic]}}
+    - {{<<: *nic, ids: [nic-b], pciPath: [b, port, switch, p1, nic]}}
+placement: {{enforcement: preferred, closeness: {closeness}}}
+steps:
+  - create: {{name: train, containers: [{{name: main, nvidia.com/gpu: 1, {nic}: 1}}]}}
+""")
+    code, out, err = call("simulate", str(file))
+    assert (code, "gpu-b with nic-b" in out, nic in err and "kind" in err) == (0, paired, noted)
+
+
 def test_a_container_is_where_its_cpus_and_devices_are(tmp_path):
     """kubernetes/kubernetes#138495: best-effort aligns it to one NUMA node, which has half of its GPUs."""
     file = tmp_path / "split.yaml"

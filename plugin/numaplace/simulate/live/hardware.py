@@ -11,6 +11,7 @@ from numaplace.model.device import natural_key
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import DeviceId
 from numaplace.model.pairs import usual_kind
+from numaplace.model.pci import DeviceKind
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
@@ -89,7 +90,7 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
                 if path[-1] not in ids:
                     entry["group"] = path[-1]
                 entry["pciPath"] = list(path)
-                if kind is not usual_kind(resource):
+                if kind is DeviceKind.OTHER or kind is not usual_kind(resource):
                     entry["kind"] = str(kind)
             if not is_healthy:
                 entry["healthy"] = False

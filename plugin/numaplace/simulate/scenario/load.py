@@ -42,9 +42,10 @@ def parse_scenario(text: str, *, source: str) -> Scenario:
 
 def _read(keys: Keys) -> Scenario:
     machine, settings = Machine(()), KubeletSettings()
+    kind_notes: tuple[str, ...] = ()
     node = keys.mapping("node", required="a mapping that describes the hardware")
     if node is not None:
-        machine = read_machine(node)
+        machine, kind_notes = read_machine(node)
     kubelet = keys.mapping("kubelet")
     if kubelet is not None:
         settings = read_kubelet(kubelet)
@@ -64,4 +65,6 @@ def _read(keys: Keys) -> Scenario:
         for reason in for_pod(placement.options, step.pod.annotations, placement.pod_overrides).ignored
     )
     notes = (*filter(None, [settings.note]), *scenario.notes, *ignored)
+    if placement.closeness.stated is None:  # Stated pairs need no kind.
+        notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)

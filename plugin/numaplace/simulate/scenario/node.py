@@ -27,16 +27,17 @@ _KIND = choice(DeviceKind)
 NO_CPUS: frozenset[int] = frozenset()
 
 
-def read_machine(keys: Keys) -> Machine:
+def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
+    """Return the machine, and a note for each resource that has a ``pciPath`` but no known ``kind``."""
     nodes = _read_numa_nodes(keys)
     distances = _read_distances(keys, len(nodes))
     groups = CpuGroups()
     topology = keys.mapping("cpuTopology")
     if topology is not None:
         groups = _read_cpu_groups(topology, nodes)
-    devices = _read_devices(keys, [node.id for node in nodes])
+    devices, notes = _read_devices(keys, [node.id for node in nodes])
     keys.refuse_rest()
-    return Machine(nodes, distances, groups, devices)
+    return Machine(nodes, distances, groups, devices), notes
 
 
 def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
@@ -139,14 +140,22 @@ def _check_once(
             keys.problem(f"CPU {cpu} is on no NUMA node", name=name)
 
 
-def _read_devices(keys: Keys, known: list[int]) -> dict[ResourceName, tuple[Device, ...]]:
+def _read_devices(
+    keys: Keys, known: list[int]
+) -> tuple[dict[ResourceName, tuple[Device, ...]], tuple[str, ...]]:
     found: dict[ResourceName, dict[DeviceId, Device]] = {}
+    with_kind: set[ResourceName] = set()
+    with_path: dict[ResourceName, Keys] = {}
     for one in keys.mappings("devices"):
         resource = one.required("resource", RESOURCE_NAME, ResourceName(""))
         nodes = read_nodes(one, known)
         group = one.value("group", TEXT, "")
         path = one.values("pciPath", PCI_NAME)
         kind = one.value("kind", _KIND, usual_kind(resource))
+        if kind is not DeviceKind.OTHER or not _is_null(one, "kind"):
+            with_kind.add(resource)
+        if path:
+            with_path.setdefault(resource, one)
         healthy = one.value("healthy", BOOL, default=True)
         of_resource = found.setdefault(resource, {})
         for id_ in _read_ids(one, resource, nodes, taken=of_resource):
@@ -154,7 +163,13 @@ def _read_devices(keys: Keys, known: list[int]) -> dict[ResourceName, tuple[Devi
                 one.problem(f'{resource} has the device "{id_}" twice', name="ids")
             of_resource[id_] = Device(id_, nodes, group, healthy, pci_path=path, kind=kind)
         one.refuse_rest()
-    return {resource: tuple(devices.values()) for resource, devices in found.items() if resource}
+    notes = tuple(
+        f"{entry.where}: {entry.key}: {resource} has a pciPath but forms no pairs: "
+        "add kind: gpu, nic or other"
+        for resource, entry in with_path.items()
+        if resource not in with_kind
+    )
+    return {resource: tuple(devices.values()) for resource, devices in found.items() if resource}, notes
 
 
 def read_nodes(keys: Keys, known: list[int]) -> tuple[int, ...]:
