@@ -29,7 +29,6 @@ from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.sources import roots_of
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.supervise import end_tasks, supervise
-from numaplace.daemon.state_page import node_view
 from numaplace.daemon.steering.build import make_steering
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
@@ -39,6 +38,7 @@ from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
+from numaplace.daemon.view import node_view
 from numaplace.devices.host import read_topology
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.podresources.poller import Poller

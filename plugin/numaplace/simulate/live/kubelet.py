@@ -32,6 +32,7 @@ RESERVATIONS = (
 )
 
 MANAGED = "The kubelet pins and aligns nothing; numaplace is the node's CPU manager."
+MEMORY_UNKNOWN = "nri.memory is set, but the daemon reports no pinned memory; it may be an older version."
 SHOWN = (
     "The rest follows from what the kubelet's PodResources API shows. Options of its policies are missing."
 )
@@ -42,7 +43,8 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     facts = node.kubelet
     known = facts.document
     if node.view.nri:
-        yield _without_managers(node), (MANAGED,)
+        unknown = node.config is not None and node.config.nri.memory and not node.view.allocatable.memory
+        yield _without_managers(node), (MANAGED, MEMORY_UNKNOWN) if unknown else (MANAGED,)
         return
     shown = _shown(node)
     if not known:
