@@ -1,10 +1,12 @@
-"""Property tests that repeat themselves, and folders with short paths."""
+"""Repeatable property tests, directories with short paths, and a cheap collection."""
 
 from __future__ import annotations
 
+import fcntl
 import gc
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from effort import examples
@@ -30,6 +32,16 @@ def root() -> Iterator[Path]:
     """An empty folder, short enough for socket paths."""
     with short_folder() as folder:
         yield folder
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Any, Any]:
+    """Let one xdist worker compile each test module; the others wait for its cached bytecode."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open() as module:
+        fcntl.flock(module, fcntl.LOCK_EX)
+        return (yield)
 
 
 def pytest_collection_finish() -> None:

@@ -1,53 +1,112 @@
-"""A fake host that is made once, and written again for each test in a fraction of the time."""
+"""A fake host that is built once. Tests reuse its files: writing and removing them takes 13 ms each time."""
 
 from __future__ import annotations
 
+import atexit
 import os
-from collections.abc import Mapping
+import shutil
+import stat
+import tempfile
+import time
+from collections.abc import Iterator
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
+from in_memory import PLACE
 from numaplace.devices.fake import FakeHost
 
+_Entry = dict[str, "_Entry"] | bytes | str
+"""A directory's entries, a file's content, or a link's target."""
 
-@dataclass(frozen=True)
+_WRITTEN_NS = time.time_ns() - 60 * 10**9
+"""The modification time of all restored entries. Any change by a test sets a later one."""
+
+
+@dataclass
 class HostModel:
-    """The host, and what lies below its root: folders from the top down, files, and links."""
+    """The host and its files. ``copies`` maps each directory with a copy to the link of its last user."""
 
     host: FakeHost
-    folders: tuple[str, ...]
-    files: Mapping[str, bytes]
-    links: Mapping[str, str]
+    entries: _Entry
+    copies: dict[str, Path] = field(default_factory=dict)
 
     @classmethod
     def of(cls, host: FakeHost) -> HostModel:
-        root = host.tree.root
-        folders, files, links = [], {}, {}
-        for path, below, names in os.walk(root):
-            for name in (*below, *names):
-                one = Path(path, name)
-                key = str(one.relative_to(root))
-                if one.is_symlink():
-                    links[key] = os.readlink(one)
-                elif one.is_dir():
-                    folders.append(key)
-                else:
-                    files[key] = one.read_bytes()
-        return cls(host, tuple(folders), files, links)
+        return cls(host, _read(host.tree.root))
 
-    def written_to(self, root: Path) -> FakeHost:
-        """Make the same host below another root."""
-        empty = FakeHost(root)
-        for name in self.folders:
-            if not os.path.isdir(path := f"{root}/{name}"):
-                os.mkdir(path)
-        for name, content in self.files.items():
-            file = os.open(f"{root}/{name}", os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644)
-            os.write(file, content)
-            os.close(file)
-        for name, target in self.links.items():
-            os.symlink(target, f"{root}/{name}")
+    def paths(self) -> Iterator[str]:
+        """Yield all directories, files and links, relative to the root."""
+        return _paths(self.entries, "")
+
+    def written_to(self, link: Path) -> FakeHost:
+        """Link an unchanged copy of the host here. The copy is the caller's own while the link exists."""
+        directory = next(self._unused_copies())
+        self.copies[directory] = link
+        _restore(directory, self.entries)
+        empty = FakeHost(Path(directory))
+        link.symlink_to(directory)
         made = deepcopy(self.host)
         made.tree, made.roots = empty.tree, empty.roots
         return made
+
+    def _unused_copies(self) -> Iterator[str]:
+        yield from (directory for directory, link in self.copies.items() if not link.is_symlink())
+        directory = tempfile.mkdtemp(prefix="np-host-", dir=PLACE)
+        atexit.register(shutil.rmtree, directory, ignore_errors=True)
+        yield directory
+
+
+def _read(path: Path) -> _Entry:
+    if path.is_symlink():
+        return os.readlink(path)
+    return {child.name: _read(child) for child in path.iterdir()} if path.is_dir() else path.read_bytes()
+
+
+def _paths(entry: _Entry, prefix: str) -> Iterator[str]:
+    for name, child in entry.items() if isinstance(entry, dict) else ():
+        yield prefix + name
+        yield from _paths(child, f"{prefix}{name}/")
+
+
+def _restore(path: str, entry: _Entry) -> None:
+    """Undo all changes at and below the path. A replaced entry shows in its directory's modification time."""
+    if isinstance(entry, str):
+        return
+    found = os.lstat(path)
+    if (found.st_mode, found.st_mtime_ns) != (_mode(entry), _WRITTEN_NS):
+        _clear(path)
+        _write(path, entry)
+    elif isinstance(entry, dict):
+        for name, child in entry.items():
+            _restore(f"{path}/{name}", child)
+
+
+def _clear(path: str) -> None:
+    """Make a file writable, or a directory empty. The entry stays, so its parent remains unchanged."""
+    os.chmod(path, 0o700)
+    if os.path.isdir(path):
+        for child in list(os.scandir(path)):
+            if child.is_dir(follow_symlinks=False):
+                _clear(child.path)
+                os.rmdir(child)
+            else:
+                os.unlink(child)
+
+
+def _write(path: str, entry: _Entry) -> None:
+    if isinstance(entry, str):
+        os.symlink(entry, path)
+        return
+    if isinstance(entry, dict):
+        os.makedirs(path, exist_ok=True)
+        for name, child in entry.items():
+            _write(f"{path}/{name}", child)
+    else:
+        Path(path).write_bytes(entry)
+    os.chmod(path, stat.S_IMODE(_mode(entry)))
+    os.utime(path, ns=(_WRITTEN_NS, _WRITTEN_NS))
+
+
+def _mode(entry: _Entry) -> int:
+    return stat.S_IFDIR | 0o755 if isinstance(entry, dict) else stat.S_IFREG | 0o644

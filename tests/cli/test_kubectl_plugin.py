@@ -105,7 +105,9 @@ class Plugin:
 @pytest.fixture
 def plugin(tmp_path: Path) -> Plugin:
     kubectl = tmp_path / "kubectl"
-    kubectl.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(FAKE), str(tmp_path)])} "$@"\n')
+    kubectl.write_text(
+        f'#!/bin/sh\nexec {shlex.join([sys.executable, "-IS", str(FAKE), str(tmp_path)])} "$@"\n'
+    )
     kubectl.chmod(0o755)
     return Plugin(tmp_path)
 

@@ -86,6 +86,7 @@ async def test_a_device_in_use_outlives_a_rescan_that_cannot_see_it(site: Site) 
 
 @pytest.mark.parametrize("lost", ["device", "driver", "network device of its PF"])
 async def test_a_device_in_use_outlives_a_restart_that_cannot_see_it(site: Site, lost: str) -> None:
+    site.poll_seconds = 0.2
     resources = [{"name": VF, "sriov": {"pfNames": ["ens0", "ens1"]}}, {"name": GPU, **SOURCES[GPU]}]
     async with site.serving(resources=resources):
         [held] = (await site.admit("user", {VF: 1})).containers["main"][VF]

@@ -51,7 +51,7 @@ def usual() -> HostModel:
 
 
 HOST = usual()
-PATHS = sorted({*HOST.files, *HOST.links, *HOST.folders})
+PATHS = sorted(HOST.paths())
 
 
 def write(text: str | bytes) -> Callable[[Path], None]:

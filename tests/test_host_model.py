@@ -1,0 +1,40 @@
+"""Tests share the files of a fake host, so no change may reach the next test."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from host_model import HostModel
+from numaplace.devices.fake import FakeHost
+
+GPU = "0000:17:00.0"
+CHANGES = {
+    "rewritten": lambda device: (device / "numa_node").write_text("1\n"),
+    "unreadable file": lambda device: (device / "numa_node").chmod(0),
+    "unreadable directory": lambda device: device.chmod(0),
+    "added": lambda device: os.mkfifo(device / "pipe"),
+    "relinked": lambda device: ((device / "driver").unlink(), (device / "driver").symlink_to("other")),
+    "removed": lambda device: shutil.rmtree(device.resolve()),
+}
+
+
+def listing(host: FakeHost) -> dict[Path, int]:
+    return {path: path.lstat().st_mode for path in host.tree.root.rglob("*")}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_changes_are_undone(change: str, root: Path) -> None:
+    original = FakeHost(root / "original")
+    original.gpu("nvidia", GPU, numa=0)
+    model = HostModel.of(original)
+    first = model.written_to(root / "first")
+    before = listing(first)
+    CHANGES[change](first.roots.sysfs / "bus/pci/devices" / GPU)
+    assert model.written_to(root / "meanwhile").tree.root != first.tree.root
+    (root / "first").unlink()
+    second = model.written_to(root / "second")
+    assert listing(second) == before
+    assert HostModel.of(second).entries == model.entries
