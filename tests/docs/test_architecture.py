@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pkgutil
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
+
+from numaplace.config.settings import settings
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "plugin" / "numaplace"
@@ -29,20 +33,27 @@ def test_the_tree_is_the_tree() -> None:
     assert set(folders(tree)) == packages
 
 
-def test_modules_that_the_page_names_exist() -> None:
-    """``room.module`` in prose: the module is there, in that room of that name."""
+def test_names_on_the_page_exist() -> None:
+    """A dotted name that begins with a package is a configuration key, a module or a module's attribute."""
     modules = {
-        ".".join(path.relative_to(PACKAGE).with_suffix("").parts) for path in PACKAGE.rglob("*.py")
-    } | {".".join(path.parent.relative_to(PACKAGE).parts) for path in PACKAGE.rglob("__init__.py")}
-    rooms = {name.split(".")[0] for name in modules}
-    named = {one for one in re.findall(r"`([a-z_]+(?:\.[a-z_]+)+)`", PAGE) if one.split(".")[0] in rooms}
-    missing = {
-        one
-        for one in named
-        if one not in modules and one.rpartition(".")[0] not in modules and not _is_abbreviated(one, modules)
+        ".".join(path.relative_to(PACKAGE).with_suffix("").parts).removesuffix(".__init__")
+        for path in PACKAGE.rglob("*.py")
     }
-    assert missing == set()
+    packages = {name.partition(".")[0] for name in modules}
+    names = set(re.findall(r"`([a-z_]+(?:\.\w+)+)`", PAGE))
+    names -= {"kubelet.sock", *(setting.key for setting in settings())}
+    checked = [name for name in sorted(names) if name.partition(".")[0] in packages]
+    assert checked
+    assert [name for name in checked if not _exists(name, modules)] == []
 
 
-def _is_abbreviated(name: str, modules: set[str]) -> bool:
-    return any(module.endswith(f".{name}") for module in modules)
+def _exists(name: str, modules: set[str]) -> bool:
+    """The page may omit leading packages: ``steering.publisher`` is in ``daemon``."""
+    for module in modules:
+        parts = module.split(".")
+        for first in range(len(parts)):
+            if f"{name}.".startswith(".".join(parts[first:]) + "."):
+                with suppress(AttributeError, ImportError):
+                    pkgutil.resolve_name(".".join(("numaplace", *parts[:first], name)))
+                    return True
+    return False

@@ -6,6 +6,7 @@ no document has any more does, too.
 
 from __future__ import annotations
 
+import importlib
 import io
 import re
 import shlex
@@ -24,6 +25,7 @@ DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 TABLE: list[dict[str, Any]] = read_yaml((ROOT / "tests/cases/docs/commands.yaml").read_text())
 KNOWN = {row["command"]: row for row in TABLE}
 SHOWN = {command: document for document in DOCUMENTS for command in commands(document)}
+_NUMAPLACE_CALL = re.compile(r"(?:^|\| |\$\(|-- |/bin/)numaplace ([a-z][^|>)]*)")
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
@@ -53,8 +55,9 @@ def test_words_of_the_text_that_are_commands_exist(document: Path) -> None:
 
 def by_test(value: str) -> None:
     path, _, name = value.partition("::")
+    assert re.search(r"/test_\w+\.py$", path), f"{value} is not a test: use `not run`"
     text = (ROOT / path).read_text()
-    assert not name or re.search(rf"^(async )?def {name}\(|^{name}\(\)", text, re.MULTILINE), value
+    assert not name or re.search(rf"^(async )?def {name}\(", text, re.MULTILINE), value
 
 
 def by_target(value: str) -> None:
@@ -87,6 +90,18 @@ def test_how_a_command_is_known_to_work(row: dict[str, Any]) -> None:
     assert len(proofs) == 1
     (proof,) = proofs
     PROOFS[proof](row[proof])
+
+
+def test_numaplace_accepts_the_arguments_of_every_command() -> None:
+    """Also of commands that are not run here, and inside pipelines."""
+    calls = [call for command in SHOWN for call in _NUMAPLACE_CALL.findall(command)]
+    assert calls
+    for call in calls:
+        command, *arguments = shlex.split(call)
+        try:
+            importlib.import_module(COMMANDS[command].module).parser().parse_args(arguments)
+        except SystemExit as stop:
+            assert not stop.code, call  # noqa: PT017 - help exits with 0
 
 
 @pytest.mark.parametrize("row", [row for row in TABLE if "run" in row], ids=lambda row: row["command"])

@@ -8,7 +8,7 @@
 
 - {command: make demo, target: test}
 - {command: make test, target: test}
-- {command: 'export PATH="$PWD/.venv/bin:$PATH"', test: Makefile}
+- {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
 - {command: make study, test: "tests/study/test_study.py"}
 - {command: .venv/bin/python -m study --quick, test: "tests/study/test_study.py"}
 - {command: .venv/bin/python -m study --world vf-4x8 --seeds 40, test: "tests/study/test_study.py"}
@@ -58,12 +58,12 @@
   test: tests/doctor/test_doctor_healthy.py
 
 - {command: git clone <this repository> numaplace && cd numaplace, not run: The address of the repository is the reader's own.}
-- {command: "docker build -t registry.example.com/numaplace:0.1.0 .", test: e2e/cluster/image.sh}
+- {command: "docker build -t registry.example.com/numaplace:0.1.0 .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
 - {command: "docker push registry.example.com/numaplace:0.1.0", not run: The registry is the reader's own.}
-- {command: apt-get install -y python3 python3-venv git, test: .ci/run}
-- {command: python3 -m venv /opt/numaplace, test: Dockerfile}
-- {command: /opt/numaplace/bin/pip install --require-hashes -r requirements/run.lock, test: Dockerfile}
-- {command: /opt/numaplace/bin/pip install --no-deps ., test: Dockerfile}
+- {command: apt-get install -y python3 python3-venv git, not run: It changes the machine; .ci/run installs the same packages.}
+- {command: python3 -m venv /opt/numaplace, not run: It changes the machine; the Dockerfile has an equivalent step.}
+- {command: /opt/numaplace/bin/pip install --require-hashes -r requirements/run.lock, not run: It changes the machine; the Dockerfile has an equivalent step.}
+- {command: /opt/numaplace/bin/pip install --no-deps ., not run: It changes the machine; the Dockerfile has an equivalent step.}
 - {command: cp docs/examples/numaplace.service /etc/systemd/system/, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
 - {command: systemctl daemon-reload, not run: It is systemd's own command and knows nothing of numaplace.}
 - {command: systemctl enable --now numaplace, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
@@ -75,7 +75,7 @@
 - {command: "cat /sys/bus/pci/devices/0000:3b:00.0/numa_node", not run: The address of the device is the reader's own.}
 
 - {command: kubectl create namespace numaplace, test: e2e/cluster/test_install.py}
-- {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: "e2e/cluster/testsite.py"}
+- {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_install.py}
 - {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: "e2e/cluster/test_install.py::test_install"}
 - {command: install -m 0755 kubectl-plugin/kubectl-numaplace kubectl-plugin/kubectl_complete-numaplace /usr/local/bin/, test: "e2e/cluster/test_kubectl.py::test_kubectl_knows_the_plugin"}
 - {command: kubectl label node worker-1 numaplace.io/enabled=true, cluster: literally}
@@ -135,7 +135,7 @@
 - {command: helm uninstall numaplace --namespace numaplace, test: "e2e/cluster/test_uninstall.py::test_uninstall_leaves_nothing"}
 
 - {command: kind create cluster --config docs/examples/kind/cluster.yaml, test: "e2e/cluster/test_offline.py::test_kind_mounts_the_numa_nodes_of_the_quickstart"}
-- {command: "docker build -t numaplace:try .", test: e2e/cluster/image.sh}
+- {command: "docker build -t numaplace:try .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
 - {command: "kind load docker-image numaplace:try --name numaplace", not run: It needs docker; the name is that of cluster.yaml.}
 - {command: helm install numaplace charts/numaplace --namespace numaplace --values docs/examples/kind/values.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: kubectl apply -f docs/examples/kind/pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
