@@ -13,7 +13,7 @@ from bench.parts import Child, Daemon, PodResources, channel, rss_mib
 from bench.size import LISTED, RESOURCES, SETTLE_SECONDS, host_of
 from bench.stats import Row
 
-MAX_RSS_MIB = 75.0
+MAX_RSS_MIB = 90.0
 NODE_NAME = "worker-1"
 WATCH_SECONDS = 20.0
 # Fields of a pod that are not read: volumes, conditions, managed fields.
@@ -21,7 +21,7 @@ _OTHER_BYTES = 7 * 1024
 
 
 def measure_clustered(folder: Path) -> list[Row]:
-    """Return the row of a daemon that finds its API server by a kubeconfig, which costs the most memory."""
+    """Return the row of a daemon that finds its API server by a kubeconfig."""
     folder.mkdir()
     config = host_of(folder)
     api = FakeApiServer()

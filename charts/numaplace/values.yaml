@@ -145,12 +145,12 @@ readinessProbe: {periodSeconds: 5, timeoutSeconds: 3}
 # Added to the pod's security context. The daemon stays user 0: the kubelet's sockets are root's.
 podSecurityContext: {}
 
-# Measured: 54 MiB resident and less than 0.5 % of a CPU when idle, with 128 devices and 110 pods watched. No CPU
+# Measured: 87 MiB resident and less than 0.5 % of a CPU when idle, with 128 devices and 110 pods watched. No CPU
 # limit: being throttled while the kubelet waits for an answer delays every pod of the node.
 resources:
   requests:
     cpu: 20m
-    memory: 64Mi
+    memory: 96Mi
   limits:
     memory: 256Mi
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
@@ -56,17 +55,3 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     future.add_done_callback(done)
     thread.start()
     return future
-
-
-def within(function: Callable[[], _T], *, name: str, timeout_seconds: float) -> _T:
-    """Return what the function returns, or raise what it raises; a ``TimeoutError`` leaves it behind."""
-    future: Future[_T] = Future()
-
-    def run() -> None:
-        try:
-            future.set_result(function())
-        except BaseException as exc:  # noqa: BLE001 - it is the caller's
-            future.set_exception(exc)
-
-    threading.Thread(target=run, name=name, daemon=True).start()
-    return future.result(timeout_seconds)

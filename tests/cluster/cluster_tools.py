@@ -6,10 +6,10 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any
-from urllib.parse import urlsplit
 
+from numaplace.cluster import library
 from numaplace.cluster.client import ApiClient, Limits
-from numaplace.cluster.credentials import Server
+from numaplace.cluster.credentials import Credentials
 
 NODE = "worker-1"
 
@@ -37,18 +37,16 @@ def pod_json(
     }
 
 
-class FakeCredentials:
+class FakeCredentials(Credentials):
     """Plain HTTP, with a token."""
 
+    source = "test"
+
     def __init__(self, url: str) -> None:
-        parts = urlsplit(url)
-        self.server = Server(parts.hostname or "", parts.port or 0)
+        self.server = url
 
-    def authorization(self) -> str:
-        return "Bearer secret"
-
-    def tls(self) -> None:
-        return None
+    def _load(self) -> Any:
+        return library.Configuration(self.server, api_key={library.TOKEN: "Bearer secret"})
 
 
 Connected = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from cluster_tools import client_of, raw_server, read_request
-from numaplace.cluster.client import CONFLICT, ApiClient, Limits
+from numaplace.cluster.client import CONFLICT, JSON_PATCH, MERGE_PATCH, ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.errors import PeerError
 from waiting import until
@@ -93,7 +94,7 @@ async def test_a_request_that_meets_a_closing_connection_is_only_repeated_if_tha
     assert seen == ["GET"] + [method] * made
 
 
-async def test_a_new_connection_that_closes_is_not_tried_again() -> None:
+async def test_a_server_that_closes_every_connection_gets_one_repetition() -> None:
     seen: list[str] = []
 
     async def closed(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
@@ -102,7 +103,7 @@ async def test_a_new_connection_that_closes_is_not_tried_again() -> None:
     async with raw_server(closed) as url:
         with client_of(url) as client, pytest.raises(PeerError):
             await client.request("GET", "/x")
-    assert seen == ["GET"]
+    assert seen == ["GET", "GET"]
 
 
 @pytest.mark.parametrize(
@@ -190,7 +191,7 @@ async def test_an_idle_connection_is_closed(api: FakeApiServer) -> None:
         await client.request("GET", f"{THINGS}/a")
 
 
-async def test_a_patch_says_its_type() -> None:
+async def sent_head(method: str, path: str, **request: Any) -> bytes:
     seen: list[bytes] = []
 
     async def answered(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -200,8 +201,45 @@ async def test_a_patch_says_its_type() -> None:
 
     async with raw_server(answered) as url:
         with client_of(url) as client:
-            await client.request("PATCH", "/x", body={}, content_type="application/merge-patch+json")
-    assert b"content-type: application/merge-patch+json\r\ncontent-length: 2\r\n" in seen[0].lower()
+            await client.request(method, path, **request)
+    return seen[0]
+
+
+@pytest.mark.parametrize(("content_type", "body"), [(MERGE_PATCH, {}), (JSON_PATCH, [])])
+async def test_a_patch_says_its_type(content_type: str, body: object) -> None:
+    head = (await sent_head("PATCH", "/x", body=body, content_type=content_type)).decode()
+    assert {f"Content-Type: {content_type}", "Content-Length: 2"} <= set(head.splitlines())
+
+
+async def test_path_and_query_are_sent_as_given() -> None:
+    head = await sent_head("GET", "/pods/../a%2Fb", query={"continue": "a+b/c=&d e"})
+    target = urlsplit(head.split()[1].decode())
+    assert (target.path, parse_qs(target.query)) == ("/pods/../a%2Fb", {"continue": ["a+b/c=&d e"]})
+    assert b"accept-encoding" not in head.lower()
+
+
+async def test_proxy_variables_are_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def proxy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await read_request(reader)
+        writer.write(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n")
+
+    async with raw_server(proxy) as url:
+        for name in ("http_proxy", "HTTP_PROXY"):
+            monkeypatch.setenv(name, url)
+        for name in ("no_proxy", "NO_PROXY"):
+            monkeypatch.setenv(name, "127.0.0.0/8")
+        assert (await sent_head("GET", "/x")).startswith(b"GET /x ")
+
+
+async def test_a_watch_outlives_the_renewal_of_credentials(api: FakeApiServer) -> None:
+    query = {"watch": "1", "resourceVersion": "1"}
+    with client_of(api.url, Limits(renew_seconds=0.0)) as client:
+        async with client.lines("/api/v1/pods", query, silence_seconds=10.0) as lines:
+            await client.request("POST", THINGS, body=thing("a"))
+            api.bookmark()
+            assert b"BOOKMARK" in await anext(lines)
+    # The fake notices that a watch is closed when it writes to it.
+    await until(lambda: api.bookmark() or not api.connections)
 
 
 @pytest.mark.parametrize("ours", [ValueError, TimeoutError, OSError, EOFError])

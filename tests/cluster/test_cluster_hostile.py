@@ -12,6 +12,7 @@ from cluster_tools import client_of, raw_server, read_request
 from numaplace.cluster.client import MAX_REASON_LENGTH, Limits
 from numaplace.cluster.objects import read_change, read_page
 from numaplace.errors import PeerError
+from waiting import until
 
 HEAD = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
@@ -39,9 +40,10 @@ class Outcome:
 async def asked(pieces: Iterator[bytes], limits: Limits, *, hang: bool = False) -> Outcome:
     """Send ``pieces`` for as long as somebody reads them, then close, or say no more."""
     outcome = Outcome()
-    over = asyncio.Event()
+    answering: set[object] = set()
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        answering.add(writer)
         try:
             await read_request(reader)
             for piece in pieces:
@@ -53,7 +55,7 @@ async def asked(pieces: Iterator[bytes], limits: Limits, *, hang: bool = False) 
             if hang:
                 await reader.read()
         finally:
-            over.set()
+            answering.remove(writer)
 
     async with raw_server(answer) as url:
         with client_of(url, limits) as client:
@@ -61,7 +63,7 @@ async def asked(pieces: Iterator[bytes], limits: Limits, *, hang: bool = False) 
                 outcome.body = bytes(await client.request("GET", "/x"))
             except PeerError as error:
                 outcome.error = error
-        await over.wait()
+        await until(lambda: not answering)
     return outcome
 
 
@@ -112,7 +114,6 @@ async def test_what_has_no_end_is_not_read_to_it(pieces: Iterator[bytes]) -> Non
         (HEAD + b"Content-Length: -1\r\n\r\n", "the answer cannot be read: "),
         (HEAD + b"Content-Length: " + b"9" * 5000 + b"\r\n\r\n", "the answer cannot be read: "),
         (HEAD + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\n{}", "the answer cannot be read: "),
-        (HEAD + b"Transfer-Encoding: gzip\r\n\r\n", "the answer cannot be read: "),
         (HEAD + b"X" * 65536 + b": y\r\n\r\n", "the answer cannot be read: "),
         (CHUNKED + b"nonsense\r\n", "the answer cannot be read: "),
         (CHUNKED + b"-5\r\nhello\r\n", "the answer cannot be read: "),

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 from numaplace.cluster.client import ApiClient
-from numaplace.cluster.credentials import Server
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.peers import KNOWN_SECONDS, Peers, account_of
 
@@ -22,8 +21,6 @@ def token(subject: str) -> str:
 
 class Account:
     """Credentials of the service account numaplace in the namespace infra."""
-
-    server = Server("localhost", 1)
 
     def authorization(self) -> str:
         return token("system:serviceaccount:infra:numaplace")

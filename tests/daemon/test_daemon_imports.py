@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import re
 
 import pytest
-from daemon_site import VF, Site, fetch, free_port
+from cluster_site import env_of
+from daemon_site import VF, Site, fetch, free_port, until
+from numaplace.cluster.fake import FakeApiServer
 from numaplace.simulate.process import running_daemon
 
 OFF = (
+    "aiohttp",
     "kubernetes",
     "numaplace.allocation",
     "numaplace.cluster.client",
@@ -21,6 +25,7 @@ OFF = (
     "numaplace.nri",
 )
 NEVER = (
+    "cryptography",
     "difflib",
     "google.protobuf.json_format",
     "numaplace.cli.demo",
@@ -50,3 +55,36 @@ async def test_a_daemon_imports_what_its_configuration_needs(
     imported = set(_IMPORTED.findall("\n".join([*daemon.noise, *map(str, daemon.lines)])))
     assert "numaplace.daemon.preference.decider" in imported
     assert not {one for one in imported for off in (*OFF, *NEVER) if f"{one}.".startswith(f"{off}.")}
+
+
+async def test_the_api_client_is_imported_without_models(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
+    api = FakeApiServer()
+    with api.serving():
+        for name, value in env_of(site, api).items():
+            monkeypatch.setenv(name, value)
+        async with running_daemon(site.write(site.document())) as daemon:
+            await until(lambda: any(query.get("watch") for _, _, query in list(api.requests)))
+    imported = _IMPORTED.findall("\n".join([*daemon.noise, *map(str, daemon.lines)]))
+    assert "numaplace.cluster.connection" in imported
+    assert [one for one in imported if ".models." in one or one.startswith("cryptography")] == []
+
+
+async def test_registration_does_not_wait_for_the_api_client(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Here the import never ends."""
+    importing = site.root / "importing"
+    (site.root / "kubernetes.py").write_text(
+        f"import threading\nopen({str(importing)!r}, 'w').close()\nthreading.Event().wait()\n"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(site.root), prepend=os.pathsep)
+    api = FakeApiServer()
+    with api.serving():
+        for name, value in env_of(site, api).items():
+            monkeypatch.setenv(name, value)
+        async with running_daemon(site.write(site.document())) as daemon:
+            await until(importing.exists)
+            await site.registered()
+            await site.admit("meanwhile", {VF: 1})
+            assert await daemon.stop() == 0

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from daemon_site import until
-from numaplace.threads import MAX_LEFT_BEHIND, in_thread, within
+from numaplace.threads import MAX_LEFT_BEHIND, in_thread
 
 
 async def test_calls_that_hang_are_bounded() -> None:
@@ -47,12 +47,3 @@ async def test_a_failure_is_not_reported_when_whoever_waits_was_cancelled_in_the
     del call, waiting
     await until(lambda: gc.collect() >= 0 and gone() is None)
     assert not reported
-
-
-def test_a_call_with_a_limit() -> None:
-    release = threading.Event()
-    with pytest.raises(TimeoutError):
-        within(release.wait, name="hangs", timeout_seconds=0.01)
-    release.set()
-    with pytest.raises(ZeroDivisionError):
-        within(lambda: 1 // 0, name="fails", timeout_seconds=10)

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
-import ssl
+import re
 from typing import TypeVar
 from urllib.parse import quote, urlsplit
 
-import h11
-
 from numaplace.api.codec import Endpoint, decode
-from numaplace.cluster.client import failures
-from numaplace.cluster.connection import connect
-from numaplace.cluster.credentials import Server, Tls
 from numaplace.errors import InputError, PeerError
 
 MAX_BYTES = 8 << 20
 TIMEOUT_SECONDS = 3.0
-_PORTS = {"http": 80, "https": 443}
+_HOST = re.compile(r"[\w.:%\[\]-]+", re.ASCII)
 
 _E = TypeVar("_E", bound=Endpoint)
 
@@ -30,12 +24,13 @@ class DaemonClient:
         self._timeout_seconds = timeout_seconds
         try:
             parts = urlsplit(self.url)
-            port = parts.port or _PORTS[parts.scheme]
-            self._server = Server(parts.hostname or "", port, quote(parts.path, safe="/:%"))
-            self._headers = h11.Request(method="GET", target="/", headers=[("Host", parts.netloc)]).headers
-        except (ValueError, KeyError, h11.LocalProtocolError):
-            raise InputError(f'invalid URL "{url}": expected http://HOST:PORT') from None
-        self._tls = Tls(ssl.create_default_context()) if parts.scheme == "https" else None
+            _ = parts.port  # raises ValueError
+            valid = parts.scheme in ("http", "https") and parts.hostname and _HOST.fullmatch(parts.netloc)
+        except ValueError:
+            valid = False
+        if not valid:
+            raise InputError(f'invalid URL "{url}": expected http://HOST:PORT')
+        self._base = f"{parts.scheme}://{parts.netloc}{quote(parts.path, safe='/:%')}"
 
     @classmethod
     def local(cls, listen: tuple[str, int], *, timeout_seconds: float = TIMEOUT_SECONDS) -> DaemonClient:
@@ -46,15 +41,9 @@ class DaemonClient:
 
     async def request(self, path: str) -> tuple[int, bytes]:
         """Return the status and the body. Raises ``PeerError`` without a complete response."""
-        request = h11.Request(method="GET", target=self._server.base_path + path, headers=self._headers)
-        with failures():
-            async with asyncio.timeout(self._timeout_seconds):
-                connection = await connect(self._server, self._tls)
-                try:
-                    await connection.send(request, b"")
-                    return await connection.status(), bytes(await connection.body(limit_bytes=MAX_BYTES))
-                finally:
-                    connection.abort()
+        from numaplace.cluster.connection import fetch
+
+        return await fetch(self._base + path, limit_bytes=MAX_BYTES, timeout_seconds=self._timeout_seconds)
 
     async def get(self, path: str) -> bytes:
         """Return the body. For a status other than 200, raises ``PeerError`` with the status as its code."""

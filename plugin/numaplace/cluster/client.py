@@ -1,30 +1,34 @@
-"""Requests to the API server, on the event loop.
+"""Requests to the API server: ``request`` for get, list, create, update and patch, ``lines`` for a watch.
 
-Short requests share a few kept connections. The server may have closed a kept one just as we send:
-then a request that may be made twice is made once more on a new connection, a POST or PATCH is not. A watch
-has a connection of its own.
+The asyncio client of the ``kubernetes`` package sends them (``cluster.library``). It is imported in a thread
+at the first request, so this module is cheap to import. If the server closes a connection without a response,
+a request that is safe to repeat is sent once more; a POST or PATCH is not.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass, replace
-from typing import Final
-from urllib.parse import urlencode
+import importlib
+import sys
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
 
-import h11
-import msgspec
-
-from numaplace.cluster.connection import LEAST_PIECE_BYTES, Connection, TooLargeError, connect
-from numaplace.cluster.credentials import Credentials, Server
-from numaplace.cluster.decode import decode
+from numaplace.cluster.credentials import CREDENTIALS, Credentials
 from numaplace.errors import PeerError
 from numaplace.threads import in_thread
 
+if TYPE_CHECKING:
+    from aiohttp import ClientResponse
+
+    from numaplace.cluster.library import Session
+
+JSON: Final = "application/json"
+MERGE_PATCH: Final = "application/merge-patch+json"
+JSON_PATCH: Final = "application/json-patch+json"
+
 MAX_REASON_LENGTH: Final = 500
-MAX_KEPT: Final = 2
 
 UNAVAILABLE: Final = "UNAVAILABLE"
 """``PeerError.code`` when there is no answer in HTTP; otherwise it is the status, such as ``403``."""
@@ -37,18 +41,16 @@ CONFLICT: Final = "409"
 
 MAX_RETRY_AFTER_SECONDS: Final = 600
 
-_REPEATABLE = frozenset({"GET", "PUT", "DELETE"})
-_AWAY = (OSError, EOFError, h11.RemoteProtocolError)
-"""``OSError`` is TLS and time limits, too."""
+_LIBRARY = "numaplace.cluster.library"
 
 
 class StatusError(PeerError):
     """A response with an error status. ``retry_after_seconds`` is its ``Retry-After``, or 0."""
 
-    def __init__(self, message: str, *, status: int, retry_after: bytes) -> None:
+    def __init__(self, message: str, *, status: int, retry_after: str) -> None:
         super().__init__(message, code=str(status))
         # Like client-go, ignore the header's other form, a date.
-        seconds = float(retry_after) if retry_after.isdigit() else 0.0
+        seconds = float(retry_after) if retry_after.isdecimal() else 0.0
         self.retry_after_seconds = min(seconds, MAX_RETRY_AFTER_SECONDS)
 
 
@@ -63,49 +65,42 @@ class Limits:
 
     etcd takes objects of up to 1.5 MiB, and their JSON is longer. ``idle_seconds``: how long a connection is
     kept without a request; a burst shares one, but thousands of nodes must not hold an idle one each.
+    ``renew_seconds``: after this time, as in client-go, token and certificates are read again.
     """
 
     request_seconds: float = 30.0
     refusal_seconds: float = 5.0
     idle_seconds: float = 5.0
+    renew_seconds: float = 60.0
+    credentials_seconds: float = 10.0
     body_bytes: int = 64 * 1024 * 1024
     line_bytes: int = 8 * 1024 * 1024
     refusal_bytes: int = 64 * 1024
 
 
-@dataclass(frozen=True, slots=True)
-class _Message:
-    method: str
-    path: str
-    query: Mapping[str, str]
-    body: bytes = b""
-    content_type: str = ""
-
-    def head(self, server: Server, user_agent: str, *, authorization: str | None) -> h11.Request:
-        host = f"[{server.host}]" if ":" in server.host else server.host
-        headers = [
-            ("Host", f"{host}:{server.port}"),
-            ("User-Agent", user_agent),
-            ("Accept", "application/json"),
-        ]
-        if authorization:
-            headers.append(("Authorization", authorization))
-        if self.content_type:
-            headers += [("Content-Type", self.content_type), ("Content-Length", str(len(self.body)))]
-        query = f"?{urlencode(self.query)}" if self.query else ""
-        return h11.Request(
-            method=self.method, target=f"{server.base_path}{self.path}{query}", headers=headers
-        )
-
-
 class ApiClient:
-    """Calls one API server. Every failure is a ``PeerError`` with a code as in ``UNAVAILABLE``."""
+    """Calls one API server. Every failure is a ``PeerError`` with a code as in ``UNAVAILABLE``.
 
-    def __init__(self, credentials: Credentials, *, user_agent: str, limits: Limits | None = None) -> None:
+    The package is imported inside the context that ``importing`` returns.
+    """
+
+    def __init__(
+        self,
+        credentials: Credentials,
+        *,
+        user_agent: str,
+        limits: Limits | None = None,
+        importing: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
+    ) -> None:
         self._credentials = credentials
         self._user_agent = user_agent
         self._limits = limits or Limits()
-        self._kept: dict[Connection, asyncio.TimerHandle] = {}
+        self._importing = importing
+        self._imported = False
+        self._opening = asyncio.Lock()
+        self._session: Session | None = None
+        self._renew_at = 0.0
+        self._closed = False
 
     async def request(
         self,
@@ -114,20 +109,25 @@ class ApiClient:
         *,
         query: Mapping[str, str] | None = None,
         body: object = None,
-        content_type: str = "application/json",
+        content_type: str = JSON,
         limit_bytes: int | None = None,
     ) -> bytearray:
-        """Return the body of the answer; ``body`` is sent as JSON of type ``content_type``.
+        """Return the body of the response; ``body`` is sent as JSON of type ``content_type``.
 
-        ``limit_bytes`` is for this answer, in place of ``Limits.body_bytes``.
+        ``path`` is already percent-encoded. ``limit_bytes`` replaces ``Limits.body_bytes`` for this response.
         """
-        limit_bytes = limit_bytes or self._limits.body_bytes
-        message = _Message(method, path, query or {})
-        if body is not None:
-            message = replace(message, body=msgspec.json.encode(body), content_type=content_type)
+        await self._import()
+        from numaplace.cluster.connection import failures, read_body
+
         with failures():
             async with asyncio.timeout(self._limits.request_seconds):
-                return await self._exchanged(message, limit_bytes)
+                session, response = await self._send(
+                    method, path, query or {}, body=body, content_type=content_type
+                )
+                try:
+                    return await read_body(response, limit_bytes=limit_bytes or self._limits.body_bytes)
+                finally:
+                    session.release(response)
 
     @asynccontextmanager
     async def lines(
@@ -137,144 +137,74 @@ class ApiClient:
 
         A server that completes no line for ``silence_seconds`` is treated as gone.
         """
-        message = _Message("GET", path, query)
-        connection: Connection | None = None
+        await self._import()
+        from numaplace.cluster.connection import Lines, failures
+
+        with failures():
+            async with asyncio.timeout(self._limits.request_seconds):
+                session, response = await self._send("GET", path, query)
         try:
-            with failures():
-                async with asyncio.timeout(self._limits.request_seconds):
-                    head = await self._head(message)
-                    connection = await self._connect()
-                    await self._ask(connection, message, head)
-            yield _Lines(connection, silence_seconds, limit_bytes=self._limits.line_bytes)
+            yield Lines(response, silence_seconds, limit_bytes=self._limits.line_bytes)
         finally:
-            if connection is not None:
-                connection.abort()
+            session.release(response)
 
     def close(self) -> None:
-        while self._kept:
-            connection, timer = self._kept.popitem()
-            timer.cancel()
-            connection.abort()
+        """Close the connections, once the requests in flight have ended."""
+        self._closed = True
+        self._retire()
 
-    async def _exchanged(self, message: _Message, limit_bytes: int) -> bytearray:
-        head = await self._head(message)
-        kept = await self._take_kept()
-        if kept is not None:
-            try:
-                return await self._answer(kept, message, head, limit_bytes=limit_bytes)
-            except (OSError, EOFError):
-                if kept.answering or message.method not in _REPEATABLE:
-                    raise
-        return await self._answer(await self._connect(), message, head, limit_bytes=limit_bytes)
+    def _retire(self) -> None:
+        if self._session is not None:
+            self._session.retire()
+            self._session = None
 
-    async def _answer(
-        self, connection: Connection, message: _Message, head: h11.Request, *, limit_bytes: int
-    ) -> bytearray:
-        try:
-            await self._ask(connection, message, head)
-            return await connection.body(limit_bytes=limit_bytes)
-        finally:
-            if len(self._kept) < MAX_KEPT and connection.reuse():
-                later = asyncio.get_running_loop().call_later
-                self._kept[connection] = later(self._limits.idle_seconds, self._drop, connection)
-            else:
-                connection.abort()
-
-    async def _ask(self, connection: Connection, message: _Message, head: h11.Request) -> None:
-        """Send a request; ``PeerError`` if it is refused. The answer's body is to be read then."""
-        await connection.send(head, message.body)
-        status = await connection.status()
-        if status < 300:
+    async def _import(self) -> None:
+        if self._imported:
             return
-        body = bytearray()
-        # The status is reported even if the body fails.
-        with suppress(*_AWAY):
-            async with asyncio.timeout(self._limits.refusal_seconds):
-                body = await connection.body(limit_bytes=self._limits.refusal_bytes)
-        text = f"{message.method} {message.path}: {status} {_reason(body)}"
-        raise StatusError(text, status=status, retry_after=connection.retry_after)
+        async with self._opening:
+            if not self._imported:
+                # A module is in ``sys.modules`` while another thread still imports it.
+                async with nullcontext() if _LIBRARY in sys.modules else self._importing():
+                    await in_thread(lambda: importlib.import_module(_LIBRARY), name="imports")
+                self._imported = True
 
-    async def _take_kept(self) -> Connection | None:
-        while self._kept:
-            connection, timer = self._kept.popitem()
-            timer.cancel()
-            if await connection.still_open():
-                return connection
-        return None
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str],
+        *,
+        body: object = None,
+        content_type: str = JSON,
+    ) -> tuple[Session, ClientResponse]:
+        session = await self._current_session()
+        try:
+            return session, await session.send(method, path, query, body=body, content_type=content_type)
+        except StatusError as error:
+            if error.code == "401" and session is self._session:
+                self._retire()
+            raise
+        finally:
+            if self._closed:
+                self._retire()
 
-    def _drop(self, connection: Connection) -> None:
-        del self._kept[connection]
-        connection.abort()
+    async def _current_session(self) -> Session:
+        clock, seconds = asyncio.get_running_loop().time, self._limits.credentials_seconds
+        async with self._opening:
+            if self._session is None or clock() >= self._renew_at:
+                self._retire()
+                try:
+                    async with asyncio.timeout(seconds):
+                        self._session = await in_thread(self._new_session, name="API credentials")
+                except TimeoutError as exc:
+                    problem = f"not read within {seconds:.0f} s: a program that it names may hang"
+                    raise PeerError(f"{self._credentials.source}: {problem}", code=CREDENTIALS) from exc
+                self._renew_at = clock() + self._limits.renew_seconds
+            return self._session
 
-    async def _head(self, message: _Message) -> h11.Request:
-        authorization = await in_thread(self._credentials.authorization, name="API credentials")
-        return message.head(self._credentials.server, self._user_agent, authorization=authorization)
+    def _new_session(self) -> Session:
+        from numaplace.cluster.library import Session
 
-    async def _connect(self) -> Connection:
-        tls = await in_thread(self._credentials.tls, name="API credentials")
-        return await connect(self._credentials.server, tls)
-
-
-class _Lines:
-    """The lines of an answer that are not empty."""
-
-    def __init__(self, connection: Connection, silence_seconds: float, *, limit_bytes: int) -> None:
-        self._connection = connection
-        self._limit_bytes = limit_bytes
-        self._silence_seconds = silence_seconds
-        self._text = bytearray()
-
-    def __aiter__(self) -> AsyncIterator[bytes]:
-        return self
-
-    async def __anext__(self) -> bytes:
-        with failures():
-            async with asyncio.timeout(self._silence_seconds):
-                while (line := await self._line()) is not None:
-                    if line.strip():
-                        return line
-        raise StopAsyncIteration
-
-    async def _line(self) -> bytes | None:
-        """Return a line, or ``None`` at the end. No byte is searched twice, however slowly a line arrives."""
-        searched = cost = 0
-        while (end := self._text.find(b"\n", searched)) < 0:
-            searched = len(self._text)
-            piece = await self._connection.piece()
-            if not piece:
-                return None
-            self._text += piece
-            cost += max(len(piece), LEAST_PIECE_BYTES)
-            if cost > self._limit_bytes:
-                raise h11.RemoteProtocolError(f"a line of more than {self._limit_bytes} bytes")
-        line = bytes(self._text[:end])
-        del self._text[: end + 1]
-        return line
-
-
-@contextmanager
-def failures() -> Iterator[None]:
-    """Turn the server's failures into ``PeerError``. Never wrap the caller's code in it."""
-    try:
-        yield
-    except TooLargeError as exc:
-        raise PeerError(f"the answer is too large: {exc}", code=TOO_LARGE) from exc
-    except h11.RemoteProtocolError as exc:
-        raise PeerError(f"the answer cannot be read: {str(exc)[:100]}", code=UNAVAILABLE) from exc
-    except EOFError as exc:
-        raise PeerError("the server closed the connection in mid-response", code=UNAVAILABLE) from exc
-    except OSError as exc:
-        # The TimeoutError of a time limit has no text.
-        raise PeerError(str(exc) or "the server did not answer in time", code=UNAVAILABLE) from exc
-
-
-class _Status(msgspec.Struct):
-    message: str = ""
-
-
-def _reason(body: bytearray) -> str:
-    try:
-        reason = decode(body, _Status).message
-    except ValueError:
-        reason = body[:MAX_REASON_LENGTH].decode(errors="replace")
-    return reason[:MAX_REASON_LENGTH]
+        configuration = self._credentials.configuration()
+        with self._credentials.failures():
+            return Session(configuration, user_agent=self._user_agent, limits=self._limits)

@@ -1,151 +1,208 @@
-"""One HTTP/1.1 connection to the API server: h11 knows the protocol, asyncio's streams do the reading.
+"""aiohttp's client with limits, for the API server and for daemons.
 
-A hostile server or proxy must cost neither memory nor the event loop's time. Here are the limits in bytes of
-heads, chunk headers, trailers and bodies, and the loop may do other work before each read; the limits in time
-are the caller's.
+A broken server or proxy must cost neither memory nor the event loop's time. The limits in bytes are here; the
+limits in seconds are the caller's. Importing aiohttp takes 8 MiB, so import this module where it is used.
 """
 
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
+import ssl
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
 
-import h11
+import aiohttp
+from aiohttp.client_proto import ResponseHandler
+from aiohttp.http_exceptions import HttpProcessingError
+from yarl import URL
 
-from numaplace.cluster.credentials import Server, Tls
+from numaplace.cluster.client import TOO_LARGE, UNAVAILABLE
+from numaplace.errors import PeerError
 
-CONNECT_SECONDS = 10.0
-MAX_HEAD_BYTES = 32 * 1024
-MAX_INTERIM_ANSWERS = 8
-MAX_AGE_SECONDS = 600.0
-"""An older connection is replaced: certificates are rotated."""
+TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
+
+MAX_FRAMING_BYTES = 32 * 1024
+"""Bytes in a row that are not body: headers, interim responses, chunk extensions, trailers."""
 
 LEAST_PIECE_BYTES = 256
 """A shorter piece of a body counts as this long: many small chunks cost time, not memory."""
 
-_READ_BYTES = 8 * 1024
-"""Small, since chunks of one byte make 1,400 events of it: 20 ms of the loop's time."""
-
 _KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
 """A server that vanished is noticed after a minute, on a silent watch too."""
 
-
-class TooLargeError(h11.RemoteProtocolError):
-    """The body of an answer is longer than we take."""
+_CUT_OFF = "the server closed the connection in mid-response"
 
 
-async def connect(server: Server, tls: Tls | None) -> Connection:
-    """Open a connection; without ``tls`` it is plain HTTP."""
-    try:
-        async with asyncio.timeout(CONNECT_SECONDS):
-            reader, writer = await asyncio.open_connection(
-                server.host,
-                server.port,
-                limit=_READ_BYTES,
-                ssl=tls.context if tls else None,
-                server_hostname=(tls.server_name or server.host) if tls else None,
-            )
-    except UnicodeError as exc:
-        raise OSError(f"{server.host!r} is not a valid host name") from exc
-    _keep_alive(writer.get_extra_info("socket"))
-    return Connection(reader, writer)
+class _Handler(ResponseHandler):
+    """One connection. aiohttp alone reads interim responses and chunk extensions without end."""
 
+    _framing_bytes = 0
 
-class Connection:
-    """Sends one request after another; before the next one the answer has to be read to its end.
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        connection = transport.get_extra_info("socket")
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in _KEEPALIVE.items():
+            if hasattr(socket, name):
+                connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
-    Methods raise ``OSError``, ``EOFError`` (the server hung up) and ``h11.RemoteProtocolError``.
-    """
+    def set_response_params(self, **params: Any) -> None:
+        self._framing_bytes, self._payload = 0, None
+        super().set_response_params(**params)
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader = reader
-        self._writer = writer
-        self._http = h11.Connection(h11.CLIENT, max_incomplete_event_size=MAX_HEAD_BYTES)
-        self._opened_at = asyncio.get_running_loop().time()
-        self.answering = False
-        """Whether anything of the last request's response has arrived."""
-        self.retry_after = b""
-        """The ``Retry-After`` header of the last response."""
+    def data_received(self, data: bytes) -> None:
+        before = self._body_bytes()
+        super().data_received(data)
+        self._framing_bytes = 0 if self._body_bytes() > before else self._framing_bytes + len(data)
+        if isinstance(error := self.exception(), HttpProcessingError):
+            self._fail(error.message)
+        elif self._framing_bytes > MAX_FRAMING_BYTES and not self._reading_paused:
+            self._fail(f"more than {MAX_FRAMING_BYTES} bytes of headers")
 
-    async def send(self, request: h11.Request, body: bytes) -> None:
-        """Send a request; its headers say how long the body is."""
-        self.answering = False
-        events = (request, h11.Data(body), h11.EndOfMessage())
-        self._writer.write(b"".join(self._http.send(event) or b"" for event in events))
-        await self._writer.drain()
+    def _body_bytes(self) -> int:
+        return getattr(self._payload, "total_bytes", 0)
 
-    async def status(self) -> int:
-        for _ in range(MAX_INTERIM_ANSWERS):
-            event = await self._event()
-            if isinstance(event, h11.Response):
-                self.retry_after = dict(event.headers).get(b"retry-after", b"")
-                return event.status_code
-        raise h11.RemoteProtocolError("too many interim responses")
+    def _fail(self, reason: str) -> None:
+        error = _unreadable(reason)
+        if self._payload is not None and not self._payload.is_eof():
+            self._payload.set_exception(error)
+        self.abort()
+        self.set_exception(error)
 
-    async def piece(self) -> bytes:
-        """Return the next piece of the response's body, empty at its end."""
-        event = await self._event()
-        return event.data if isinstance(event, h11.Data) else b""
-
-    async def body(self, *, limit_bytes: int) -> bytearray:
-        body, cost = bytearray(), 0
-        while piece := await self.piece():
-            body += piece
-            cost += max(len(piece), LEAST_PIECE_BYTES)
-            if cost > limit_bytes:
-                raise TooLargeError(f"a body of more than {limit_bytes} bytes")
-        return body
-
-    async def _event(self) -> object:
-        while (event := self._http.next_event()) is h11.NEED_DATA:
-            await asyncio.sleep(0)
-            data = await self._reader.read(_READ_BYTES)
-            self._http.receive_data(data)
-            self.answering = self.answering or bool(data)
-            if not data:
-                return self._end()
-        return event
-
-    def _end(self) -> object:
-        try:
-            return self._http.next_event()
-        except h11.RemoteProtocolError as exc:
-            raise EOFError from exc
-
-    def reuse(self) -> bool:
-        """Prepare for another request; false if the connection must not be reused."""
-        age_seconds = asyncio.get_running_loop().time() - self._opened_at
-        done = self._http.our_state is self._http.their_state is h11.DONE
-        if not done or self._http.trailing_data != (b"", False) or age_seconds > MAX_AGE_SECONDS:
+    def is_connected(self) -> bool:
+        """Unrequested data is not the response to the next request: proxies send 408 before they close."""
+        if self.transport is None or not super().is_connected() or self.should_close:
             return False
-        self._http.start_next_cycle()
-        return True
+        unread = select.poll()
+        unread.register(self.transport.get_extra_info("socket"), select.POLLIN)
+        return not unread.poll(0)
 
-    async def still_open(self) -> bool:
-        """Return whether an idle connection can take a request; one that cannot is closed.
+    def close(self) -> None:
+        """Close without the TLS shutdown, for which a dead server would have to answer."""
+        self.abort()
 
-        Unrequested data is not the response to the next request: proxies send 408 before they close.
-        """
-        usable = False
-        try:
-            async with asyncio.timeout(0):
-                await self._reader.read(1)
-        except TimeoutError:
-            usable = not self._reader.at_eof() and self._reader.exception() is None
-        except OSError:
-            pass
-        finally:
-            if not usable:
-                self.abort()
-        return usable
+
+class Connector(aiohttp.TCPConnector):
+    """A pool of at most 100 connections, which are closed after ``idle_seconds`` without a request."""
+
+    def __init__(self, *, tls: ssl.SSLContext | bool = True, idle_seconds: float = 5.0) -> None:
+        super().__init__(ssl=tls, keepalive_timeout=idle_seconds)
+        self._factory = partial[ResponseHandler](_Handler, loop=asyncio.get_running_loop())
 
     def abort(self) -> None:
-        """Close without the TLS shutdown, for which a dead server would have to answer."""
-        self._writer.transport.abort()
+        """Close all connections now. This also closes the sessions that use the connector."""
+        self._close(abort_ssl=True)
 
 
-def _keep_alive(connection: socket.socket) -> None:
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in _KEEPALIVE.items():
-        if hasattr(socket, name):
-            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+def session_options(connector: Connector) -> dict[str, Any]:
+    """Return the arguments of a ``ClientSession`` without compression, cookies or proxy variables."""
+    return {
+        "connector": connector,
+        "timeout": TIMEOUT,
+        # aiohttp does not match the CIDRs of NO_PROXY, so it would send a pod's token to HTTPS_PROXY.
+        "trust_env": False,
+        "auto_decompress": False,
+        "skip_auto_headers": ("Accept-Encoding",),
+        "cookie_jar": aiohttp.DummyCookieJar(),
+        "read_bufsize": 64 * 1024,
+    }
+
+
+async def fetch(url: str, *, limit_bytes: int, timeout_seconds: float) -> tuple[int, bytes]:
+    """Return status and body of a GET, on a connection of its own. ``url`` is already percent-encoded."""
+    with failures():
+        async with (
+            asyncio.timeout(timeout_seconds),
+            aiohttp.ClientSession(**session_options(Connector())) as session,
+            session.get(URL(url, encoded=True), allow_redirects=False) as response,
+        ):
+            return response.status, bytes(await read_body(response, limit_bytes=limit_bytes))
+
+
+async def _piece(response: aiohttp.ClientResponse) -> bytes:
+    """Return the next piece of the body, empty at its end."""
+    while not response.content.at_eof():
+        # Buffered chunks are returned without a turn of the event loop.
+        await asyncio.sleep(0)
+        piece, _ = await response.content.readchunk()
+        if piece:
+            return piece
+    return b""
+
+
+async def read_body(response: aiohttp.ClientResponse, *, limit_bytes: int) -> bytearray:
+    body, cost = bytearray(), 0
+    while piece := await _piece(response):
+        body += piece
+        cost += max(len(piece), LEAST_PIECE_BYTES)
+        if cost > limit_bytes:
+            raise PeerError(
+                f"the answer is too large: a body of more than {limit_bytes} bytes", code=TOO_LARGE
+            )
+    return body
+
+
+class Lines:
+    """The lines of a response that are not empty."""
+
+    def __init__(self, response: aiohttp.ClientResponse, silence_seconds: float, *, limit_bytes: int) -> None:
+        self._response = response
+        self._limit_bytes = limit_bytes
+        self._silence_seconds = silence_seconds
+        self._text = bytearray()
+
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return self
+
+    async def __anext__(self) -> bytes:
+        with failures():
+            async with asyncio.timeout(self._silence_seconds):
+                while (line := await self._line()) is not None:
+                    if line.strip():
+                        return line
+                    await asyncio.sleep(0)
+        raise StopAsyncIteration
+
+    async def _line(self) -> bytes | None:
+        """Return a line, or ``None`` at the end. No byte is searched twice, however slowly a line arrives."""
+        searched = cost = 0
+        while (end := self._text.find(b"\n", searched)) < 0:
+            searched = len(self._text)
+            piece = await _piece(self._response)
+            if not piece:
+                return None
+            self._text += piece
+            cost += max(len(piece), LEAST_PIECE_BYTES)
+            if cost > self._limit_bytes:
+                raise _unreadable(f"a line of more than {self._limit_bytes} bytes")
+        line = bytes(self._text[:end])
+        del self._text[: end + 1]
+        return line
+
+
+def _unreadable(reason: object) -> PeerError:
+    return PeerError(f"the answer cannot be read: {' '.join(str(reason).split())[:100]}", code=UNAVAILABLE)
+
+
+@contextmanager
+def failures() -> Iterator[None]:
+    """Turn the server's failures into ``PeerError``. Never wrap the caller's code in it."""
+    try:
+        yield
+    except TimeoutError as exc:
+        raise PeerError("the server did not answer in time", code=UNAVAILABLE) from exc
+    except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError) as exc:
+        raise PeerError(_CUT_OFF, code=UNAVAILABLE) from exc
+    except aiohttp.ClientConnectorError as exc:
+        # aiohttp's own text has the address of the SSLContext, which differs from one log line to the next.
+        raise PeerError(str(exc.__cause__ or exc), code=UNAVAILABLE) from exc
+    except (aiohttp.ClientResponseError, HttpProcessingError) as exc:
+        raise _unreadable(exc.message) from exc
+    except UnicodeError as exc:
+        raise PeerError("the host name is not valid", code=UNAVAILABLE) from exc
+    except (aiohttp.ClientError, OSError) as exc:
+        raise PeerError(str(exc)[:200] or type(exc).__name__, code=UNAVAILABLE) from exc

@@ -102,7 +102,14 @@ class Node:
             config, self._plugins.watch, on_observation=self._observed, metrics=metrics, log=log, clock=clock
         )
         self._poller = self._kubelet.poller
-        self._cluster = cluster_part(config.cluster, env=env or {}, metrics=metrics, log=log, clock=clock)
+        self._cluster = cluster_part(
+            config.cluster,
+            env=env or {},
+            metrics=metrics,
+            log=log,
+            clock=clock,
+            registered=lambda: self._pages.ready()[0],
+        )
         self._pods = PodSpecs(
             config.kubelet.pods_socket, self._cluster, observe=metrics.podresources_call, log=log, clock=clock
         )

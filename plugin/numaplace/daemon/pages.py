@@ -84,7 +84,7 @@ class NodePages:
         pages = Pages(
             self._refresh,
             self.metrics.render,
-            self._ready,
+            self.ready,
             self._failed,
             self._documents,
             for_peers=(State.PATH,),
@@ -185,7 +185,7 @@ class NodePages:
         if self.nri is not None and (trouble := self.nri.trouble):
             yield InactiveFeature("nri", trouble)
 
-    def _ready(self) -> tuple[bool, str]:
+    def ready(self) -> tuple[bool, str]:
         """Ready means that every resource with devices is registered.
 
         A missing List does not count: pods are placed without it.

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import asyncio
+import gc
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace import __version__
@@ -15,6 +19,9 @@ from numaplace.metrics.metrics import Metrics
 if TYPE_CHECKING:
     from numaplace.daemon.cluster.part import ClusterPart
 
+REGISTRATION_SECONDS = 1.0
+"""The API client is imported after the resources have registered with the kubelet, or after this time."""
+
 
 def cluster_part(
     config: ClusterConfig,
@@ -23,6 +30,7 @@ def cluster_part(
     metrics: Metrics,
     log: EventLog,
     clock: Callable[[], float],
+    registered: Callable[[], bool] = lambda: True,
 ) -> ClusterPart | None:
     """Return the cluster part, or ``None`` if it is off; the log says why."""
     if config.enabled is ClusterMode.OFF:
@@ -38,9 +46,10 @@ def cluster_part(
     from numaplace.cluster.peers import Peers
     from numaplace.daemon.cluster.part import ClusterPart
 
-    client = ApiClient(credentials, user_agent=f"numaplace/{__version__}")
-    server = credentials.server
-    log.info("the API server is used", server=f"{server.host}:{server.port}", node=node_name)
+    client = ApiClient(
+        credentials, user_agent=f"numaplace/{__version__}", importing=partial(_importing, registered)
+    )
+    log.info("the API server is used", server=credentials.server, node=node_name)
     return ClusterPart(
         client,
         node_name,
@@ -51,6 +60,22 @@ def cluster_part(
         clock=clock,
         peers=Peers(client, credentials, clock),
     )
+
+
+@asynccontextmanager
+async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
+    """Let registration go first: a thread that imports competes with the event loop for the interpreter."""
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + REGISTRATION_SECONDS
+    while not registered() and clock() < deadline:  # noqa: ASYNC110 - once in the life of a process
+        await asyncio.sleep(0.01)
+    # As in ``cli.run``: each garbage collection that searches the modules would hold up a decision.
+    gc.disable()
+    try:
+        yield
+        gc.freeze()
+    finally:
+        gc.enable()
 
 
 def _node_name(env: Mapping[str, str]) -> str:
