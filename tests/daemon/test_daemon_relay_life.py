@@ -71,6 +71,7 @@ async def test_admissions_stop_waiting_long_before_the_grace_ends(relay):
         async with asyncio.timeout(20):
             assert not (await relay.site.kubelet.admit(pod("p", {GPU: 1}))).admitted
         assert relay.allocatable(GPU) == 8
+        assert GPU not in relay.served.node.resources.steerable, "a list might overwrite the plugin's own"
         plugin.start()
         await soon(lambda: relay.served.node.relay.resources[GPU].state == "serving")
         await relay.site.admit("q", {GPU: 1})
@@ -230,6 +231,31 @@ async def test_reloads_switch_the_relay_on_and_off(relay):
         daemon.send(signal.SIGHUP)
         await soon(lambda: endpoints(relay) == before and not plugin.service.streams)
         await soon(lambda: not (relay.directory / "kubelet.sock").exists())
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_resource_that_a_reload_removes_returns_with_the_next(relay, restarts):
+    http = http_anywhere()
+
+    async def accept(pattern):
+        settings = {"directory": str(relay.directory), "accept": [pattern]}
+        assert await relay.served.node.apply(relay.site.config(resources=[], relay=settings, http=http))
+
+    async with relay.serving(accept=["nvidia.com/*"], resources=[], http=http) as served:
+        plugin = await relay.vendor(NVIDIA)
+        await relay.at_kubelet(GPU)
+        await accept("example.com/*")
+        await soon(lambda: not endpoints(relay))
+        if restarts:
+            await plugin.kill()
+            plugin.start()
+            await soon(lambda: plugin.registered == 2)
+        assert [entry["resource"] for entry in (await relay.page())["parked"]] == [GPU]
+        assert served.count("numaplace_vendor_outages_total") == 0
+        await accept("nvidia.com/*")
+        await relay.at_kubelet(GPU)
+        await fails_one_by_one(relay, plugin)
+        assert served.count("numaplace_vendor_connected") == 1
 
 
 def boot(relay, boot_id):

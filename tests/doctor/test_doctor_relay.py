@@ -55,6 +55,9 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         await plugin.register()
         await running.kubelet.wait_registered(ResourceName("nvidia.com/gpu"), count=1)
         report = await examined(running, None)
+        left = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "away", 12.0, 8, 0)
+        gone_back = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(left,)))
+    gone_back.warning("relay", "has left the relay, and registers with the kubelet")
     advice = report.problem("other-plugins", "seems to serve it: the NVIDIA device plugin").advice
     assert advice.index("numaplace.io/relay-nvidia=true") < advice.index("KUBELET_SOCKET")
     assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice

@@ -34,6 +34,9 @@ class ParkedRegistrations:
     def __iter__(self) -> Iterator[Parked]:
         return iter(tuple(self._parked.values()))
 
+    def has(self, resource: ResourceName) -> bool:
+        return any(name == resource for name, _ in self._parked)
+
     def add(self, one: Parked) -> bool:
         """Return whether it, or its reason, is new."""
         key = one.resource, one.socket

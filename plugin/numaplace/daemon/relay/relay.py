@@ -63,6 +63,11 @@ class Relay:
         self._on_names = on_names
         self._report = RelayReport(context.log, context.metrics, clock=context.clock)
         self._resources: dict[ResourceName, RelayedResource] = {}
+        self._disallowed: dict[ResourceName, RelayedResource] = {}
+        """Taken out of the configuration, and still connected.
+
+        Their plugins would not register again if a reload allowed them, and AMD's exits with its stream.
+        """
         self._parked = ParkedRegistrations()
         self._memory_due = asyncio.Event()
         self._unwritten = TroubleLog(
@@ -103,7 +108,13 @@ class Relay:
             for name, resource in self._resources.items()
             for one in resource.standby
         )
-        return (*waiting, *self._parked)
+        now = self._context.clock()
+        disallowed = (
+            Parked(name, Path(resource.endpoint), resource.options, self._rules.refusal(name), now)
+            for name, resource in self._disallowed.items()
+            if resource.connected and not self._parked.has(name)
+        )
+        return (*waiting, *disallowed, *self._parked)
 
     @property
     def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
@@ -115,15 +126,19 @@ class Relay:
         return RelaySupply(self._add(name), numa, self._context.metrics, self._report)
 
     async def change(self, rules: RelayRules) -> None:
-        """Follow another configuration: drop what is no longer allowed, use what was parked for it.
+        """Follow another configuration: park what is no longer allowed, use what was parked for it.
 
         Connections stay, also those in a directory where the relay no longer listens.
         """
         former, self._rules = self._rules, rules
         for name in [name for name in self._resources if rules.refusal(name)]:
-            self._drop(name)
-        for name in rules.named:
+            self._disallowed[name] = self._resources.pop(name)
+            self._disallowed[name].allow(allowed=False)
+            self._report.forget(name)
+            self._memory_due.set()
+        for name in (*rules.named, *(name for name in self._disallowed if not rules.refusal(name))):
             self._add(name)
+        self._on_names()
         for one in self._parked.take_all():
             self._consider(one.resource, one.socket, one.options)
         if (former.directory, former.kubelet_directory) != (rules.directory, rules.kubelet_directory):
@@ -132,10 +147,14 @@ class Relay:
             self._memory_due.set()
 
     def drop_expired(self) -> bool:
-        """Drop the resources of ``relay.accept`` that have expired; return whether there were any."""
+        """Drop the resources of plugins that have gone for good; return whether ``names`` has changed."""
+        for name in [name for name, resource in self._disallowed.items() if not resource.connected]:
+            del self._disallowed[name]
+            self._drop(name)
         accepted = self._resources.keys() - self._rules.named
         expired = [name for name in accepted if self._resources[name].expired]
         for name in expired:
+            del self._resources[name]
             self._drop(name)
             self._report.expired(name)
         return bool(expired)
@@ -207,9 +226,7 @@ class Relay:
         return socket.parent == self._rules.kubelet_directory
 
     def _drop(self, name: ResourceName) -> None:
-        del self._resources[name]
         self._report.forget(name)
-        self._memory_due.set()
         if self._tasks is not None:
             task = self._tasks.pop(name)
             task.cancel()
@@ -287,6 +304,11 @@ class Relay:
         if name in self._resources:
             return self._resources[name]
         context, report = self._context, self._report
+        if resource := self._disallowed.pop(name, None):
+            self._resources[name] = resource
+            resource.allow(allowed=True)
+            self._memory_due.set()
+            return resource
         vendors = VendorContext(
             context.known_nodes,
             lambda reason: report.list_refused(name, reason),

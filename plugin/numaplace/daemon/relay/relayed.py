@@ -70,6 +70,7 @@ class RelayedResource:
         self._refusal = ""
         self._sought = asyncio.Event()
         self._connecting = False
+        self._allowed = True
         self._registered_at = context.clock()
 
     @property
@@ -104,6 +105,10 @@ class RelayedResource:
         return tuple(replace(device, healthy=False) for device in self._known)
 
     @property
+    def connected(self) -> bool:
+        return self._current is not None and not self.away
+
+    @property
     def away(self) -> bool:
         """Whether the plugin has gone, and no other is connected yet."""
         return self._away_at is not None
@@ -116,7 +121,7 @@ class RelayedResource:
     @property
     def expired(self) -> bool:
         """Whether no plugin has been connected, or has registered, for a long time, and none is listening."""
-        if self._current is not None and not self.away:
+        if self.connected:
             return False
         since = max(self._registered_at, self._away_at or -math.inf)
         if self._clock() - since < self._times.expiry:
@@ -184,6 +189,13 @@ class RelayedResource:
         if current is None:
             return self._before
         return Remembered(self.name, current.socket, current.options, self._known or (), current.identity)
+
+    def allow(self, *, allowed: bool) -> None:
+        """Follow the configuration. A resource that is not allowed only keeps its present connection."""
+        self._allowed = allowed
+        if allowed and self._current is not None and self.connected:
+            self._report.connected(self.name, self._current, away_seconds=None)
+        self._sought.set()
 
     def look_again(self) -> None:
         """Note that something has changed in the directory of the sockets."""
@@ -313,6 +325,8 @@ class RelayedResource:
     def _wanted(self) -> Sequence[Candidate]:
         """Return which sockets to try, in this order."""
         current = self._current
+        if not self._allowed:
+            return ()
         if self._serves and current is not None:
             same = self._candidates.at(current.socket)
             return (same,) if same is not None and same.identity not in (None, current.identity) else ()
@@ -360,8 +374,10 @@ class RelayedResource:
             self._on_memorable()
         if vendor.ended and self._away_at is None:
             self._begin_outage(was_there_seconds=self._clock() - vendor.connected_at)
-            self._report.away(self.name, vendor.socket.name, reason=vendor.ended)
-        self._report.answering(self.name, vendor)
+            if self._allowed:
+                self._report.away(self.name, vendor.socket.name, reason=vendor.ended)
+        if self._allowed:
+            self._report.answering(self.name, vendor)
         if vendor.trouble:
             self._sought.set()
         self.changed.notify()
@@ -376,7 +392,7 @@ class RelayedResource:
         self._grace_over = asyncio.get_running_loop().call_later(left_seconds, self._end_grace)
 
     def _end_grace(self) -> None:
-        if self._away_at is not None and not self._in_grace:
+        if self.withdrawn and self._allowed:
             self._report.gave_up(self.name, self._times.grace)
             self._on_memorable()
         self.changed.notify()

@@ -79,6 +79,13 @@ def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
                 f"{one.resource}: {owner} supplies {one.devices} devices, {one.healthy} healthy",
                 f"{one.endpoint}, for {one.for_seconds:.0f} s",
             )
+        case "away" if not one.healthy and one.resource in _kubelets_resources(facts):
+            return Finding(
+                Level.WARNING,
+                f"{one.resource}: {owner} has left the relay, and registers with the kubelet",
+                f"{one.endpoint}, for {one.for_seconds:.0f} s",
+                "if that is intended, remove the resource from numaplace's configuration",
+            )
         case _:
             return Finding(
                 Level.PROBLEM,
@@ -90,10 +97,8 @@ def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
 
 def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
     """Find what `relay.accept` would take, and what registers with the kubelet instead."""
-    capacity = facts.pod_resources.capacity
     known = {one.name for one in facts.config.resources} | {one.resource for one in page.resources}
-    at_kubelet = ids_by_resource(() if capacity is None else capacity.devices).keys()
-    for resource in sorted(at_kubelet - known):
+    for resource in sorted(_kubelets_resources(facts) - known):
         if accepted(facts.config.relay.accept, resource):
             owner = _likely_owner(facts, resource)
             yield Finding(
@@ -102,6 +107,12 @@ def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
                 "the kubelet has its devices, and relay.accept names the resource",
                 change_for(owner, facts.config),
             )
+
+
+def _kubelets_resources(facts: Facts) -> set[ResourceName]:
+    """Return the resources of which the kubelet has healthy devices."""
+    capacity = facts.pod_resources.capacity
+    return set(ids_by_resource(() if capacity is None else capacity.devices))
 
 
 def _likely_owner(facts: Facts, resource: str) -> str:
