@@ -178,7 +178,7 @@ class RelayedResource:
         self._candidates.add(known)
         self._before = before
         if before.devices:
-            self._known = before.devices
+            self._known, self._refusal = before.devices, "not connected since numaplace started"
             self._begin_outage(was_there_seconds=math.inf)
 
     def to_remember(self) -> Remembered | None:
