@@ -91,7 +91,8 @@ class Connector(aiohttp.TCPConnector):
 
     def __init__(self, *, tls: ssl.SSLContext | bool = True, idle_seconds: float = 5.0) -> None:
         super().__init__(ssl=tls, keepalive_timeout=idle_seconds)
-        self._factory = partial[ResponseHandler](_Handler, loop=asyncio.get_running_loop())
+        handler: type[ResponseHandler] = _Handler
+        self._factory = partial(handler, loop=asyncio.get_running_loop())
 
     def abort(self) -> None:
         """Close all connections now. This also closes the sessions that use the connector."""
