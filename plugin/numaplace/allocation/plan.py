@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.devices import Devices, HeldDevices, PlannedDevices
 from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
-from numaplace.allocation.refusal import refusal_text
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions
@@ -25,6 +24,7 @@ from numaplace.managers.kubelet import StatefulProvider
 from numaplace.managers.memory.static import MemoryState
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import IdsByResource, ResourceName
+from numaplace.prediction.rejection import rejection_text
 
 NO_DEVICES: Devices = {}
 NOTHING_HELD: HeldDevices = {}
@@ -84,7 +84,7 @@ def plan(
         strict = _Admission(allocator, ledger, pod, devices=devices, held=held, policy=policy)
         if strict.outcome.admitted:
             return strict.result(at_seconds)
-        refusal = refusal_text(strict.outcome)
+        refusal = rejection_text(strict.outcome, pod)
     lenient = _Admission(allocator, ledger, pod, devices=devices, held=held, policy=PolicyName.BEST_EFFORT)
     return lenient.result(at_seconds, refusal=refusal)
 

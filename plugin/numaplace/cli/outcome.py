@@ -9,7 +9,7 @@ from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, si
 from numaplace.engine.compare import Rule
 from numaplace.engine.score import utilization_score
 from numaplace.model.mask import nodes_of, union_of
-from numaplace.model.names import CPU, ResourceName
+from numaplace.model.names import CPU, MARKER, ResourceName
 from numaplace.model.ranges import ranges
 from numaplace.placement.text import pairs_text, why
 from numaplace.simulate.simulator.chance import Spread
@@ -116,7 +116,7 @@ def _decided_by(step: Created, container: ContainerResult) -> str:
 
 def _steered(steered: Steered, container: ContainerResult) -> str:
     decision = steered.decision
-    ours = [resource for resource in container.devices if resource in decision.withheld]
+    ours = [resource for resource in (*container.devices, MARKER) if resource in decision.withheld]
     if ours:
         hidden = nodes_of(union_of(decision.withheld[resource] for resource in ours))
         stock = steered.stock

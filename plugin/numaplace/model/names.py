@@ -25,6 +25,9 @@ PodKey = tuple[str, str]
 
 CPU = ResourceName("cpu")
 MEMORY = ResourceName("memory")
+MARKER = ResourceName("numaplace.io/numa")
+"""A resource whose devices give a container nothing. During a turn, their topology steers the container."""
+
 HUGEPAGES_PREFIX = "hugepages-"
 MAX_DEVICE_ID_LENGTH = 63
 

@@ -35,11 +35,16 @@ HOLDER = PodUid("numaplace.holder")
 """Stands for all pods that have devices."""
 
 
-class _Managers:
-    """A kubelet's managers, loaded with a state."""
+class LoadedKubelet:
+    """A kubelet's managers, loaded with a state. ``merge`` replaces the Topology Manager's policy."""
 
     def __init__(
-        self, node: KubeletModel, state: SteeringState, *, options: PolicyOptions, withheld: Withheld
+        self,
+        node: KubeletModel,
+        state: SteeringState,
+        *,
+        withheld: Withheld = NOTHING_WITHHELD,
+        merge: Merge | None = None,
     ) -> None:
         assert node.cpu is not None  # noqa: S101 - no predictions for a node that is not known
         assert node.memory is not None  # noqa: S101
@@ -49,7 +54,7 @@ class _Managers:
         self.devices = DeviceManager()
         self.kubelet = Kubelet(
             node.topology,
-            topology_manager=TopologyManager(_merge_of(node, options), node.scope),
+            topology_manager=TopologyManager(merge or _merge_of(node, node.options), node.scope),
             cpu=self.cpu,
             memory=self.memory,
             devices=self.devices,
@@ -103,7 +108,7 @@ def predict(
     known: its policies are not ``None``.
     """
     pod = request.pod()
-    managers = _Managers(node, state, options=options or node.options, withheld=withheld)
+    managers = LoadedKubelet(node, state, withheld=withheld, merge=_merge_of(node, options or node.options))
     outcome = managers.kubelet.admit(pod)
     if not outcome.admitted:
         return Prediction(admitted=False, reason=outcome.reason)
@@ -116,7 +121,7 @@ def predict(
     )
 
 
-def _aligned(managers: _Managers, node: KubeletModel, pod: Pod, *, mask: int) -> dict[ResourceName, int]:
+def _aligned(managers: LoadedKubelet, node: KubeletModel, pod: Pod, *, mask: int) -> dict[ResourceName, int]:
     aligned: Counter[ResourceName] = Counter()
     local = frozenset[int]().union(*(node.topology.cpus.get(one, frozenset()) for one in nodes_of(mask)))
     for container in pod.containers:

@@ -73,16 +73,8 @@ def _off(
 ) -> Refusal | None:
     if settings.strategies_of(node.steerable) <= {Strategy.NONE}:
         return Refusal(Reason.NO_STRATEGY)
-    if len(node.topology.nodes) < 2:
-        return Refusal(Reason.ONE_NODE)
-    if node.policy == PolicyName.NONE:
-        return Refusal(Reason.POLICY_NONE)
-    if node.policy is None or node.cpu is None or node.memory is None:
-        unknown = {"Topology Manager": node.policy, "CPU Manager": node.cpu, "Memory Manager": node.memory}
-        names = ", ".join(name for name, known in unknown.items() if known is None)
-        return Refusal(Reason.POLICY_UNKNOWN, what=node.problem or f"the policy of the {names} is not known")
-    if node.options.strategy is not Strategy.NONE:
-        return Refusal(Reason.KUBELET_STRATEGY)
+    if (refusal := node_refusal(node)) is not None:
+        return refusal
     if isinstance(states, StateUnknown):
         return Refusal(Reason.STATE_UNKNOWN, what=states.what)
     if not states:
@@ -95,6 +87,21 @@ def _off(
     if not node.steerable & states[0].devices.keys():
         return Refusal(Reason.NOTHING_STEERABLE)
     return None if requests else Refusal(Reason.REQUESTS_UNKNOWN)
+
+
+def node_refusal(node: KubeletModel) -> Refusal | None:
+    """Return why this kubelet cannot be steered, whatever its state and the requests are."""
+    if len(node.topology.nodes) < 2:
+        return Refusal(Reason.ONE_NODE)
+    if node.policy == PolicyName.NONE:
+        return Refusal(Reason.POLICY_NONE)
+    if node.policy is None or node.cpu is None or node.memory is None:
+        unknown = {"Topology Manager": node.policy, "CPU Manager": node.cpu, "Memory Manager": node.memory}
+        names = ", ".join(name for name, known in unknown.items() if known is None)
+        return Refusal(Reason.POLICY_UNKNOWN, what=node.problem or f"the policy of the {names} is not known")
+    if node.options.strategy is not Strategy.NONE:
+        return Refusal(Reason.KUBELET_STRATEGY)
+    return None
 
 
 def _has_memory_group(state: SteeringState) -> bool:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 
+from numaplace.engine.hint import Hint
+from numaplace.engine.merge import ProvidersHints
 from numaplace.model.device import Device
-from numaplace.model.mask import mask_of
-from numaplace.model.names import DeviceId, Ids, ResourceName
+from numaplace.model.mask import mask_of, nodes_of
+from numaplace.model.names import MARKER, DeviceId, Ids, ResourceName
 from numaplace.model.podresources import Allocatable
+from numaplace.model.topology import NumaTopology
 from numaplace.prediction.predict import Withheld
 
 HiddenNodes = Mapping[DeviceId, tuple[int, ...]]
@@ -24,6 +28,30 @@ def published_nodes(device: Device, *, in_use: bool, withheld: int) -> tuple[int
     if in_use or not device.healthy or not withheld & device.mask:
         return device.nodes
     return ()
+
+
+def published_devices(
+    devices: Iterable[Device], *, in_use: Collection[DeviceId], withheld: int
+) -> tuple[Device, ...]:
+    """Return the devices as ``published_nodes`` shows them."""
+    shown = ((one, published_nodes(one, in_use=one.id in in_use, withheld=withheld)) for one in devices)
+    return tuple(device if nodes == device.nodes else replace(device, nodes=nodes) for device, nodes in shown)
+
+
+def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
+    """Return the NUMA nodes of every marker, held or free: none at rest, else all but the withheld ones."""
+    return nodes_of(topology.mask & ~withheld) if withheld else ()
+
+
+def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:
+    """Return the hints of a container that requests the marker, which the managers' models do not hold.
+
+    Hints that are not preferred are omitted: a marker has topology only if a preferred hint wins.
+    """
+    nodes = marker_nodes(withheld.get(MARKER, 0), topology)
+    if not nodes:
+        return hints
+    return ({**hints[0], MARKER: [Hint(1 << node, preferred=True) for node in nodes]}, *hints[1:])
 
 
 def is_mixed(available: Ids, must_include: Collection[DeviceId], *, hidden: HiddenNodes) -> bool:

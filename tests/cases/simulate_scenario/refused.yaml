@@ -116,7 +116,7 @@
   problems:
     - 's.yaml:2: placement.strategy: "packed" is not allowed: allowed is none, most-allocated, least-allocated'
     - 's.yaml:2: placement.weights: "cpu=101" is not allowed'
-    - 's.yaml:2: placement.enforcement: "nobody" is not allowed: allowed is off, kubelet, preferred, steering, nri'
+    - 's.yaml:2: placement.enforcement: "nobody" is not allowed: allowed is off, kubelet, preferred, steering, gate, nri'
 - id: a strategy that nobody applies
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

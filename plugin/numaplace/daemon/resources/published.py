@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 
 from numaplace.kubelet.plugin.devicelist import DeviceList, DeviceListBroadcaster
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable
 from numaplace.steering.hidden_devices import HiddenDevices
-from numaplace.steering.published_topology import is_reported, published_nodes
+from numaplace.steering.published_topology import is_reported, published_devices
 
 
 class PublishedTopology:
@@ -40,10 +39,7 @@ class PublishedTopology:
         before = self.board.current
         devices = self.real_devices
         if withheld:
-            devices = tuple(
-                _shown(device, published_nodes(device, in_use=device.id in in_use, withheld=withheld))
-                for device in devices
-            )
+            devices = published_devices(devices, in_use=in_use, withheld=withheld)
         self.board.publish(before.replaced_by(devices))
         self.hidden.published(self.real_devices, devices, withheld=withheld, now_seconds=self._clock())
         return self.board.current is not before
@@ -57,7 +53,3 @@ class PublishedTopology:
 
     def withheld_per_node(self) -> Mapping[int, int]:
         return Counter(node for nodes in self.hidden.now.values() for node in nodes)
-
-
-def _shown(device: Device, nodes: tuple[int, ...]) -> Device:
-    return device if nodes == device.nodes else replace(device, nodes=nodes)

@@ -51,8 +51,8 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         keys.problem(
             '"enforcement" is missing: it says who applies the strategy: kubelet (KEP-6007 inside the '
             "kubelet), preferred (a stock kubelet, the plugin chooses the devices), steering (a stock "
-            "kubelet, the plugin also withholds device topology), nri (a stock kubelet, numaplace "
-            "also assigns CPUs and memory) or off (nobody)"
+            "kubelet, the plugin also withholds device topology), gate (the same for each known pod), nri "
+            "(a stock kubelet, numaplace also assigns CPUs and memory) or off (nobody)"
         )
     _check(config, enforcement, keys)
     devices = dict(scenario.machine.devices)
@@ -76,7 +76,11 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
 def _check(config: Config, enforcement: Enforcement, keys: Keys) -> None:
     """Reject modes that contradict ``enforcement``, and duplicate resources."""
     steering = keys.mapping("steering")
-    if steering and config.steering.mode is SteeringMode.OFF and enforcement is Enforcement.STEERING:
+    if (
+        steering
+        and config.steering.mode is SteeringMode.OFF
+        and enforcement in (Enforcement.STEERING, Enforcement.GATE)
+    ):
         steering.problem("for a plugin that does not steer write enforcement: preferred", name="mode")
     nri, mode = keys.mapping("nri"), config.nri.mode
     if nri and mode is not NriMode.OFF and (mode is NriMode.EXCLUSIVE) != (enforcement is Enforcement.NRI):

@@ -90,6 +90,7 @@ class Enforcement(StrEnum):
     KUBELET = "kubelet"
     PREFERRED = "preferred"
     STEERING = "steering"
+    GATE = "gate"
     NRI = "nri"
 
 

@@ -67,6 +67,8 @@ def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
         settings.append(Setting(Enforcement.KUBELET, wanted))
     if scenario.kubelet.topology_policy is not PolicyName.NONE:
         settings.append(Setting(Enforcement.STEERING, wanted))
+    if scenario.enforcement is Enforcement.GATE:
+        settings.append(Setting(Enforcement.GATE, wanted))
     return (*settings, Setting(Enforcement.NRI, wanted))
 
 

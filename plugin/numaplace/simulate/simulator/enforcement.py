@@ -19,6 +19,7 @@ class EnforcementFlags:
     plugin_prefers: bool = False
     plugin_steers: bool = False
     plugin_pins: bool = False
+    gate: bool = False
 
 
 ENFORCEMENTS: Mapping[Enforcement, EnforcementFlags] = {
@@ -26,6 +27,7 @@ ENFORCEMENTS: Mapping[Enforcement, EnforcementFlags] = {
     Enforcement.KUBELET: EnforcementFlags(kubelet_scores=True),
     Enforcement.PREFERRED: EnforcementFlags(plugin_prefers=True),
     Enforcement.STEERING: EnforcementFlags(plugin_prefers=True, plugin_steers=True),
+    Enforcement.GATE: EnforcementFlags(plugin_prefers=True, gate=True),
     Enforcement.NRI: EnforcementFlags(plugin_prefers=True, plugin_pins=True),
 }
 

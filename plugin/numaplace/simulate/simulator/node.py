@@ -19,13 +19,13 @@ from numaplace.managers.memory.static import MemoryState
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.located import LocatedResources, locate
-from numaplace.model.names import CPU, DeviceId, ResourceName
+from numaplace.model.names import CPU, MARKER, DeviceId, ResourceName
 from numaplace.model.podresources import MemoryBlock
 from numaplace.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.simulate.scenario.records import Health
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.results import HeldDevices, NodeUse
-from numaplace.steering.published_topology import published
+from numaplace.steering.published_topology import published_devices
 
 Allocated = Callable[[Pod, Container], None]
 
@@ -53,7 +53,7 @@ class SimulatedNode:
         self.cpu_policy, self.memory_policy = managers.cpu, managers.memory
         self._kept = frozenset[int]() if managers.allocator is None else managers.allocator.kept_cpus
         self._hardware: dict[ResourceName, dict[DeviceId, Device]] = {}
-        self._withheld = NOTHING_WITHHELD
+        self.withheld = NOTHING_WITHHELD
         self.located: LocatedResources = {name: locate(found) for name, found in devices.items()}
         for resource in sorted(devices):
             self._hardware[resource] = {device.id: device for device in devices[resource]}
@@ -85,25 +85,15 @@ class SimulatedNode:
 
     def publish(self, withheld: Withheld) -> None:
         """Publish the free devices on these NUMA nodes without topology, all others with theirs."""
-        concerned = self._withheld.keys() | withheld.keys()
-        self._withheld = withheld
-        for resource in concerned:
+        concerned = self.withheld.keys() | withheld.keys()
+        self.withheld = withheld
+        for resource in concerned - {MARKER}:
             self._publish(resource)
 
     def _publish(self, resource: ResourceName) -> None:
-        devices = self._hardware[resource]
-        nodes = published(
-            devices,
-            in_use=self.devices.in_use(resource),
-            withheld=self._withheld.get(resource, 0),
-        )
-        self.devices.publish(
-            resource,
-            [
-                device if device.nodes == nodes[id_] else replace(device, nodes=nodes[id_])
-                for id_, device in devices.items()
-            ],
-        )
+        devices, in_use = self._hardware[resource].values(), self.devices.in_use(resource)
+        shown = published_devices(devices, in_use=in_use, withheld=self.withheld.get(resource, 0))
+        self.devices.publish(resource, shown)
 
     def held_cpus(self, uid: PodUid, container: str) -> frozenset[int]:
         return self.cpu.state.cpus(uid, container) or frozenset()

@@ -31,7 +31,8 @@ from numaplace.simulate.simulator.results import (
 )
 from numaplace.simulate.simulator.running import adopt
 from numaplace.simulate.simulator.shares import CONTAINER, occupy
-from numaplace.simulate.simulator.steering import Steering
+from numaplace.simulate.simulator.steering import Steering, Turns
+from numaplace.steering.published_topology import with_marker
 
 Observer = Callable[[tuple[NodeUse, ...]], None]
 
@@ -84,11 +85,10 @@ class Simulator:
             answer=self._answer,
             allocated=self._allocated,
         )
-        self._steering = (
-            Steering(self.node, managers, scenario.kubelet, scenario.placement)
-            if managers.how.plugin_steers
-            else None
-        )
+        self._steering: Steering | Turns | None = None
+        if managers.how.plugin_steers or managers.how.gate:
+            steering = Turns if managers.how.gate else Steering
+            self._steering = steering(self.node, managers, scenario.kubelet, scenario.placement)
         self.managers = managers
         self._pods: dict[PodKey, Pod] = {}
         adopt(self.node, scenario.running)
@@ -172,7 +172,7 @@ class Simulator:
         assert self._policy_merge is not None  # noqa: S101 - not called under policy none
         if self._observe is not None:
             self._observe(self.node.use())
-        return self._policy_merge(hints)
+        return self._policy_merge(with_marker(hints, self.node.withheld, self.node.topology))
 
     def _answer(self, call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId] | None:
         if self._plugin is None:

@@ -15,11 +15,11 @@ from numaplace.managers.admission import Scope
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.mask import mask_of
-from numaplace.model.names import ResourceName
+from numaplace.model.names import MARKER, ResourceName
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.pod_request import amounts_of, request_of
-from numaplace.prediction.predict import predict
+from numaplace.prediction.predict import NOTHING_WITHHELD, predict
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import DeviceGroup, DeviceGroups, SteeringState
 from numaplace.simulate.scenario.records import KubeletSettings
@@ -29,7 +29,9 @@ from numaplace.simulate.simulator.results import Steered
 from numaplace.simulate.simulator.shares import CONTAINER
 from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
 from numaplace.steering.choose import choose
+from numaplace.steering.decision import Reason, Refusal, SteeringDecision
 from numaplace.steering.learned_requests import REMEMBERED_REQUESTS
+from numaplace.steering.turn import Turn, plan_turn
 
 
 class Steering:
@@ -40,15 +42,7 @@ class Steering:
     ) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
-        self._known = KubeletModel(
-            managers.topology,
-            kubelet.topology_policy,
-            kubelet.scope,
-            managers.options,
-            managers.cpu,
-            managers.memory,
-            frozenset(node.devices.resources),
-        )
+        self._known = _model_of(managers, kubelet, frozenset(node.devices.resources))
         self._settings = placement
         self._seen: tuple[Request, ...] = ()
         self._listed: dict[PodUid, PodUse] = {}
@@ -107,6 +101,55 @@ class Steering:
             taken_at_seconds=0.0,
             cache=self._cache,
         )
+
+
+class Turns:
+    """Steering behind the binding gate: each pod is known before its admission. The marker is served."""
+
+    def __init__(
+        self, node: SimulatedNode, managers: Managers, kubelet: KubeletSettings, placement: PlacementSettings
+    ) -> None:
+        self.steered: tuple[Steered, ...] = ()
+        self._node = node
+        self._known = _model_of(managers, kubelet, frozenset(node.devices.resources) | {MARKER})
+        self._settings = placement
+        self._turn = Turn()
+
+    def begin(self, pod: Pod) -> None:
+        self.steered = ()
+        self._turn = plan_turn(self._known, state_of_node(self._node), pod, settings=self._settings)
+        self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
+
+    def allocated(self, pod: Pod, container: Container) -> None:
+        following = pod.in_order[pod.in_order.index(container) + 1 :]
+        if following and self._known.scope is Scope.CONTAINER:
+            self._publish(pod, following[0])
+
+    def admitted(self, _pod: Pod) -> None:
+        self._node.publish(NOTHING_WITHHELD)
+
+    def _publish(self, pod: Pod, container: Container | None) -> None:
+        name = "" if container is None else container.name
+        decision = next((step.decision for step in self._turn.steps if step.container == name), None)
+        if decision is None:
+            decision = SteeringDecision(refusals=(self._turn.refusal or Refusal(Reason.NOTHING_STEERABLE),))
+        self._node.publish(decision.withheld)
+        stock = decision.requests[0].stock if decision.steers else None
+        self.steered = (*self.steered, Steered(name, decision, tuple(amounts_of(pod, container)), stock))
+
+
+def _model_of(
+    managers: Managers, kubelet: KubeletSettings, steerable: frozenset[ResourceName]
+) -> KubeletModel:
+    return KubeletModel(
+        managers.topology,
+        kubelet.topology_policy,
+        kubelet.scope,
+        managers.options,
+        managers.cpu,
+        managers.memory,
+        steerable,
+    )
 
 
 def _listed(node: SimulatedNode, uid: PodUid, pod: Pod | None) -> PodUse:

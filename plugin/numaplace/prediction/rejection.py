@@ -3,21 +3,30 @@
 from __future__ import annotations
 
 from numaplace.managers.admission import Decision, Outcome
+from numaplace.managers.pod import Pod
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import ResourceName
+from numaplace.model.quantity import quantity_text
 from numaplace.model.ranges import ranges
+from numaplace.prediction.pod_request import amounts_of
 
 MOST_PLACES = 4
 
 
-def refusal_text(outcome: Outcome) -> str:
+def rejection_text(outcome: Outcome, pod: Pod) -> str:
     """Return the admission's message and, if no NUMA nodes suit all resources, which suit each of them."""
     if not outcome.decisions or outcome.decisions[-1].result.admit:
-        return outcome.message
+        last = next(reversed(list(outcome.affinities)), None)
+        return outcome.message if last is None else f"container {last}: {outcome.message}"
     decision = outcome.decisions[-1]
-    who = f"container {decision.container}" if decision.container else "the pod"
-    places = ", ".join(f"{name} {_fits(masks)}" for name, masks in _preferred(decision).items())
-    return f"{outcome.message}: for {who} {places}"
+    container = next((one for one in pod.in_order if one.name == decision.container), None)
+    amounts = amounts_of(pod, container)
+    subject = "the pod" if container is None else f"container {container.name}"
+    places = ", ".join(
+        f"{name} ({quantity_text(name, amounts.get(name, 0))}) {_fits(masks)}"
+        for name, masks in _preferred(decision).items()
+    )
+    return f"{outcome.message}: for {subject} {places}"
 
 
 def _preferred(decision: Decision) -> dict[ResourceName, list[int]]:

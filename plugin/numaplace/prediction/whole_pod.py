@@ -1,0 +1,53 @@
+"""The prediction for a whole pod, with its init containers, sidecars and the resources that they reuse."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from numaplace.managers.admission import Outcome
+from numaplace.managers.pod import Pod
+from numaplace.model.mask import width
+from numaplace.prediction.harm import Prediction
+from numaplace.prediction.model import KubeletModel
+from numaplace.prediction.predict import LoadedKubelet
+from numaplace.prediction.rejection import rejection_text
+from numaplace.prediction.state import SteeringState
+
+
+@dataclass(frozen=True, slots=True)
+class PodPrediction:
+    """``units`` are the Topology Manager's decisions by container; under scope ``pod`` the key is empty.
+
+    ``reason`` is the kubelet's for a rejection; ``cause`` names the container, resources and amounts.
+    It is not ``certain`` if a decision follows a container whose devices may come from several NUMA nodes:
+    the device plugin chooses how many come from each.
+    """
+
+    admitted: bool
+    reason: str = ""
+    cause: str = ""
+    units: Mapping[str, Prediction] = field(default_factory=dict)
+    certain: bool = True
+
+
+def predict_pod(node: KubeletModel, state: SteeringState, pod: Pod) -> PodPrediction:
+    """Return what the kubelet does with the pod when it sees all topology. The node's policies are known."""
+    return prediction_of(LoadedKubelet(node, state).kubelet.admit(pod), pod)
+
+
+def prediction_of(outcome: Outcome, pod: Pod) -> PodPrediction:
+    units = {
+        one.container: Prediction(
+            one.result.admit, mask=one.result.hint.mask, preferred=one.result.hint.preferred
+        )
+        for one in outcome.decisions
+    }
+    # The device manager is the first provider.
+    spread = any(
+        any(hints is not None for hints in one.hints[0].values())
+        and not (one.result.hint.preferred and width(one.result.hint.mask or 0) <= 1)
+        for one in outcome.decisions[:-1]
+    )
+    cause = "" if outcome.admitted else rejection_text(outcome, pod)
+    return PodPrediction(outcome.admitted, outcome.reason, cause, units, certain=not spread)
