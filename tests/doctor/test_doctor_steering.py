@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from typing import Any
 
 import pytest
+import yaml
 from doctor_site import GPU_ONLY, Patient, Report
 from numaplace.api.codec import decode
 from numaplace.api.steering import Breaker, Kubelet, NotWithheld, Steering, Withheld
+from numaplace.cli.config import hints
+from numaplace.config.schema import Config
 from numaplace.doctor.checks.declared_requests import too_large
 from numaplace.doctor.checks.steering import judged, reported
 from numaplace.doctor.checks.table import examine
@@ -51,9 +55,9 @@ CHECK = steering_only()
     ("keys", "changes", "word"),
     [
         ({"topologyManagerPolicy": "none"}, {}, "not needed"),
-        ({"topologyManagerPolicy": "restricted"}, {}, "can work under policy restricted"),
+        ({"topologyManagerPolicy": "single-numa-node"}, {}, "can work under policy single-numa-node"),
         ({"topologyManagerPolicy": "best-effort"}, {"strategy": "none"}, "no strategy"),
-        ({"topologyManagerPolicy": "best-effort"}, {"steering": {"mode": "off"}}, "switched off"),
+        ({"topologyManagerPolicy": "none"}, {"steering": {"mode": "off"}}, "not needed"),
         (
             {
                 "topologyManagerPolicy": "best-effort",
@@ -64,11 +68,14 @@ CHECK = steering_only()
         ),
         (
             {"topologyManagerPolicy": "restricted"},
-            {"strategy": "most-allocated", "steering": {"requests": [{"nvidia.com/gpu": 1}]}},
+            {
+                "strategy": "most-allocated",
+                "steering": {"requests": [{"nvidia.com/gpu": 1}], "trustRequests": True},
+            },
             "can work",
         ),
         (
-            {"topologyManagerPolicy": "restricted"},
+            {"topologyManagerPolicy": "best-effort"},
             {"steering": {"requests": [{"nvidia.com/gpu": 1}, {"nvidia.com/gpu": 2}]}},
             "several sizes",
         ),
@@ -85,7 +92,7 @@ async def test_well_or_with_nothing_to_do(
 @pytest.mark.parametrize(
     ("keys", "changes", "word", "advice"),
     [
-        ({}, {"known": False}, "unless the daemon knows", "kubelet.configFile: "),
+        ({}, {"known": False}, "cannot choose the NUMA node", "kubelet: {configFile: "),
         ({"cpuManagerPolicy": "static"}, {}, "another cpuManagerPolicy than static", "restart the kubelet"),
         (
             {"featureGates": {"PodLevelResourceManagers": True}},
@@ -103,6 +110,55 @@ async def test_what_keeps_it_off(
     assert finding.level is Level.WARNING
     assert word in finding.summary
     assert advice in finding.advice
+
+
+ONE_SIZE = {"requests": [{"nvidia.com/gpu": 1}]}
+TWO_SIZES = {"requests": [{"nvidia.com/gpu": 1}, {"nvidia.com/gpu": 2}]}
+
+
+@pytest.mark.parametrize(
+    ("policy", "changes", "missing"),
+    [
+        ("restricted", {"known": False}, {"configFile", "requests", "trustRequests", "mode"}),
+        ("restricted", {"steering": ONE_SIZE}, {"trustRequests"}),
+        ("restricted", {"steering": TWO_SIZES}, {"trustRequests", "mode"}),
+        ("single-numa-node", {"strategy": "most-allocated", "steering": ONE_SIZE}, {"trustRequests"}),
+        ("single-numa-node", {"cluster": {"enabled": False}}, {"requests", "trustRequests", "mode"}),
+        ("best-effort", {"steering": {**ONE_SIZE, "mode": "off"}}, {"mode"}),
+    ],
+)
+async def test_all_missing_settings_are_listed_at_once_and_suffice(
+    running: Patient, policy: str, changes: dict[str, Any], missing: set[str]
+) -> None:
+    finding = await found(running, {"topologyManagerPolicy": policy}, **changes)
+    assert (finding.level, finding.summary) == (
+        Level.WARNING,
+        f"the strategy cannot choose the NUMA node under policy {policy}",
+    )
+    pasted = yaml.safe_load("\n".join(re.findall("`(.*?)`", finding.advice.replace("RESOURCE", GPU))))
+    assert {key for section in pasted.values() for key in section} == missing
+    fixed = {**changes, "known": True, "steering": {**changes.get("steering", {}), **pasted["steering"]}}
+    assert (await found(running, {"topologyManagerPolicy": policy}, **fixed)).level is Level.OK
+
+
+def test_a_daemon_that_does_not_know_the_policy_gets_the_later_steps_too() -> None:
+    advice = one(policy="", refusals=(("policy-unknown", "because"),)).advice
+    assert all(key in advice for key in ("kubelet.configFile", "requests", "trustRequests", "mode: always"))
+
+
+async def test_declared_requests_are_not_asked_for_again(running: Patient) -> None:
+    config = (await steered(running, steering={**TWO_SIZES, "mode": "always"})).config
+    page = response(policy="single-numa-node", refusals=(("other-requests-may-come", "because"),))
+    (finding,) = reported(page, config)
+    assert finding.advice.startswith("set `steering: {trustRequests: true}`")
+
+
+@pytest.mark.parametrize(("trusted", "hinted"), [(False, 1), (True, 0)])
+async def test_config_check_says_that_declared_requests_do_not_suffice(
+    patient: Patient, trusted: bool, hinted: int
+) -> None:
+    facts = await steered(patient, known=False, steering={**ONE_SIZE, "trustRequests": trusted})
+    assert ["trustRequests: true" in hint for hint in hints(facts.config)] == [True] * hinted
 
 
 async def test_it_needs_the_state(patient: Patient) -> None:
@@ -127,7 +183,7 @@ def response(mode="auto", policy="restricted", version=None, refusals=(), **fiel
 
 
 def one(**fields: Any) -> Finding:
-    (finding,) = reported(response(**fields))
+    (finding,) = reported(response(**fields), Config())
     return finding
 
 
@@ -165,8 +221,8 @@ def test_reasons_that_pass_are_no_trouble(code: str) -> None:
     ("code", "advice"),
     [
         ("policy-unknown", "nodes/proxy"),
-        ("several-sizes", "steering.mode: always"),
-        ("requests-unknown", "steering.requests"),
+        ("several-sizes", "mode: always"),
+        ("requests-unknown", "steering: {requests: "),
         ("nothing-steerable", "numaplace's resources"),
         ("failed", "report"),
     ],
@@ -185,7 +241,7 @@ def test_a_kubelet_that_is_known_and_not_predicted_is_not_asked_for_again() -> N
 
 async def test_what_cannot_be_predicted_is_told_once(running: Patient) -> None:
     """Doctor and the daemon come to the same conclusion."""
-    running.kubelet_file(topologyManagerPolicy="restricted", featureGates={"PodLevelResourceManagers": True})
+    running.kubelet_file(topologyManagerPolicy="best-effort", featureGates={"PodLevelResourceManagers": True})
     facts = await steered(running)
     page = response(refusals=(("policy-unknown", "because"),))
     told = replace(facts, daemon=DaemonFact("http://x", 200, steering=page))

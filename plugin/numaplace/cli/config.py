@@ -16,10 +16,12 @@ from numaplace.config.load import load_config
 from numaplace.config.schema import Config, ResourceConfig
 from numaplace.config.settings import setting_names
 from numaplace.doctor.checks.cpus import cpus_beside_devices
+from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.findings import Level
+from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.kubelet.config.read import look_at_kubelet
 from numaplace.kubelet.constants import KUBELET_SOCKET
-from numaplace.model.names import is_memory
+from numaplace.model.names import Strategy, is_memory
 from numaplace.model.quantity import binary_text
 
 _VENDORS = "what the vendor's plugin lists"
@@ -79,16 +81,18 @@ def check(arguments: Namespace, console: Console) -> int:
 
 
 def hints(config: Config) -> Iterator[str]:
-    """Yield what does not fit the kubelet, where its configuration is named and can be read from here."""
-    file = config.kubelet.config_file
-    if file is None:
-        return
-    settings = look_at_kubelet(
-        file=file,
-        folder=None,
-        procfs=config.host.procfs,
-        socket=config.kubelet.device_plugin_directory / KUBELET_SOCKET,
-    ).settings
+    """Yield the settings that do not fit the kubelet, as far as its configuration is known here."""
+    file, settings = config.kubelet.config_file, None
+    if file is not None:
+        socket = config.kubelet.device_plugin_directory / KUBELET_SOCKET
+        settings = look_at_kubelet(file=file, folder=None, procfs=config.host.procfs, socket=socket).settings
+    # Declared requests show that an aligning policy is meant; restricted needs the most.
+    policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
+    own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
+    steers = config.strategies - {Strategy.NONE} and not own_strategy
+    if steers and policy and policy != PolicyName.NONE and (cause := obstacle(config, policy)):
+        problem = f"the strategy cannot choose the NUMA node under policy {policy}"
+        yield f"{problem}: {cause}; {advice(config, policy)}"
     for finding in cpus_beside_devices(config, settings) if settings else ():
         if finding.level is not Level.OK:
             yield f"{finding.summary}; {finding.advice}"

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from numaplace.api.steering import Steering
-from numaplace.config.schema import ClusterMode, SteeringMode
+from numaplace.config.schema import ClusterMode, Config, SteeringMode
 from numaplace.doctor.checks.declared_requests import too_large
+from numaplace.doctor.checks.steering_settings import USUAL_FILE, advice, obstacle
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
@@ -49,6 +50,8 @@ LASTING = {
 }
 """Reasons that persist until something is changed, and what to do. The others are temporary."""
 
+_OF_SETTINGS = (Reason.SEVERAL_SIZES, Reason.REQUESTS_UNKNOWN, Reason.OTHERS_MAY_COME)
+
 
 def steering(facts: Facts) -> Iterator[Finding]:
     off = _off(facts)
@@ -56,14 +59,19 @@ def steering(facts: Facts) -> Iterator[Finding]:
         yield off
         return
     found = judged(facts)
-    if found is not None:
+    blocked = _blocked(facts)
+    if found is not None and not (blocked and found.level is Level.OK):
         yield found
+    if blocked is not None:
+        yield blocked
     if facts.pod_resources.capacity is not None:
         yield from too_large(facts.config.steering.requests, facts.pod_resources.capacity)
     seen = facts.daemon.steering if facts.daemon else None
     if seen is not None:
         said = found is not None and found.level is Level.WARNING
-        yield from reported(_but(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED) if said else seen)
+        if said:
+            seen = _but(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED)
+        yield from reported(_but(seen, *_OF_SETTINGS) if blocked else seen, facts.config)
 
 
 def _but(seen: Steering, *reasons: Reason) -> Steering:
@@ -73,10 +81,39 @@ def _but(seen: Steering, *reasons: Reason) -> Steering:
     )
 
 
+def _policy(facts: Facts) -> str:
+    """Return the Topology Manager policy as doctor or the daemon knows it; empty if neither does."""
+    if facts.kubelet.settings is not None:
+        return facts.kubelet.settings.policy
+    seen = facts.daemon.steering if facts.daemon else None
+    return (seen.kubelet.policy or "") if seen else ""
+
+
+def _blocked(facts: Facts) -> Finding | None:
+    """Return a warning with all missing settings, if the strategy cannot act with the present ones."""
+    config, policy = facts.config, _policy(facts)
+    if policy in ("", PolicyName.NONE):
+        return None
+    seen = facts.daemon.steering if facts.daemon else None
+    causes, file = [obstacle(config, policy)], ""
+    if config.kubelet.config_file is None and not (seen and seen.kubelet.policy):
+        file = next(iter(facts.kubelet.sources), USUAL_FILE)
+        without = config.cluster.enabled is ClusterMode.OFF
+        causes.append(
+            f"kubelet.configFile is not set, and {'the API server is not used' if without else _CONFIGZ}"
+        )
+    if not any(causes):
+        return None
+    return Finding(
+        Level.WARNING,
+        f"the strategy cannot choose the NUMA node under policy {policy}",
+        "; ".join(filter(None, causes)),
+        advice(config, policy, file=file),
+    )
+
+
 def _off(facts: Facts) -> Finding | None:
     settings = facts.kubelet.settings
-    if facts.config.steering.mode is SteeringMode.OFF:
-        return Finding(Level.OK, "steering is switched off", "steering.mode is off")
     if facts.config.strategies <= {Strategy.NONE}:
         return Finding(Level.OK, "steering has nothing to do: no strategy is set")
     if len(facts.topology.nodes) < 2:
@@ -91,6 +128,8 @@ def _off(facts: Facts) -> Finding | None:
             Level.OK,
             f"steering is not needed: the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY})",
         )
+    if facts.config.steering.mode is SteeringMode.OFF:
+        return _blocked(facts) or Finding(Level.OK, "steering is switched off", "steering.mode is off")
     return None
 
 
@@ -101,11 +140,12 @@ def judged(facts: Facts) -> Finding | None:
     if settings is None:
         if daemon_knows:
             return None
+        missing = advice(facts.config, "", file="" if facts.config.kubelet.config_file else USUAL_FILE)
         return Finding(
             Level.UNKNOWN,
             "whether steering can work is not known: it depends on the kubelet's Topology Manager policy",
             facts.kubelet.problem,
-            "see the check kubelet-config",
+            "see the check kubelet-config" + (f". Unless the policy is none, {missing}" if missing else ""),
         )
     if facts.kubelet.changed:
         return None if daemon_knows else _changed(facts.kubelet.changed)
@@ -119,8 +159,8 @@ def judged(facts: Facts) -> Finding | None:
         )
     untested = untested_text(facts.kubelet_version, allowed=facts.config.steering.kubelet_versions)
     if untested:
-        what, advice = f"steering stays off: {untested}", LASTING[Reason.KUBELET_UNTESTED]
-        return Finding(Level.WARNING, what, "steering predicts what the kubelet does", advice)
+        what, remedy = f"steering stays off: {untested}", LASTING[Reason.KUBELET_UNTESTED]
+        return Finding(Level.WARNING, what, "steering predicts what the kubelet does", remedy)
     problem = _problem(facts, settings)
     if problem:
         return Finding(
@@ -129,7 +169,7 @@ def judged(facts: Facts) -> Finding | None:
             f"read from {', '.join(facts.kubelet.sources)}",
             _NOT_PREDICTED,
         )
-    return _can_work(facts, settings, daemon_knows=daemon_knows)
+    return _can_work(facts.config, settings)
 
 
 def _changed(file: str) -> Finding:
@@ -152,16 +192,7 @@ def _problem(facts: Facts, settings: KubeletSettings) -> str:
     return node.problem
 
 
-def _can_work(facts: Facts, settings: KubeletSettings, *, daemon_knows: bool) -> Finding:
-    config = facts.config
-    if config.kubelet.config_file is None and not daemon_knows:
-        without = config.cluster.enabled is ClusterMode.OFF
-        return Finding(
-            Level.WARNING,
-            "steering stays off unless the daemon knows the kubelet's Topology Manager policy",
-            f"kubelet.configFile is not set, and {'the API server is not used' if without else _CONFIGZ}",
-            f"set kubelet.configFile: {facts.kubelet.sources[0]} (in a container also mount it)",
-        )
+def _can_work(config: Config, settings: KubeletSettings) -> Finding:
     declared = len(config.steering.requests)
     several = declared > 1 and config.steering.mode is SteeringMode.AUTO
     return Finding(
@@ -175,7 +206,7 @@ def _can_work(facts: Facts, settings: KubeletSettings, *, daemon_knows: bool) ->
 _CONFIGZ = "the daemon can read the node's configz only with get on nodes/proxy"
 
 
-def reported(seen: Steering) -> Iterator[Finding]:
+def reported(seen: Steering, config: Config) -> Iterator[Finding]:
     if seen.mode == SteeringMode.OFF:
         yield Finding(
             Level.WARNING,
@@ -194,10 +225,10 @@ def reported(seen: Steering) -> Iterator[Finding]:
             "keep steering.headroom free",
         )
         return
-    yield from _now(seen)
+    yield from _now(seen, config)
 
 
-def _now(seen: Steering) -> Iterator[Finding]:
+def _now(seen: Steering, config: Config) -> Iterator[Finding]:
     details = [f"requests: {seen.requests_source}"] if seen.requests_source != "none" else []
     if seen.breaker.trips:
         details.append(f"the circuit breaker has opened {_times(seen.breaker.trips)}")
@@ -210,16 +241,21 @@ def _now(seen: Steering) -> Iterator[Finding]:
     for code, text in seen.reasons():
         if code in LASTING:
             why = "; ".join((code, *details))
-            yield Finding(Level.WARNING, f"{less}: {text}", why, _advice(code, seen))
+            yield Finding(Level.WARNING, f"{less}: {text}", why, _advice(code, seen, config))
         else:
             passing.append(text)
     if passing:
         yield Finding(Level.OK, f"{less} now: {'; '.join(passing)}", detail)
 
 
-def _advice(code: str, seen: Steering) -> str:
-    if code == Reason.POLICY_UNKNOWN and seen.kubelet.policy:
+def _advice(code: str, seen: Steering, config: Config) -> str:
+    policy = seen.kubelet.policy or ""
+    if code == Reason.POLICY_UNKNOWN and policy:
         return _NOT_PREDICTED
+    if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
+        return f"{LASTING[Reason.POLICY_UNKNOWN]}. Unless the policy is none, also {more}"
+    if code in _OF_SETTINGS and (missing := advice(config, policy)):
+        return missing
     return LASTING[Reason(code)]
 
 

@@ -1,0 +1,53 @@
+"""The settings that a strategy still needs under an aligning Topology Manager policy."""
+
+from __future__ import annotations
+
+from numaplace.config.schema import ClusterMode, Config, SteeringMode
+from numaplace.engine.options import PolicyName
+from numaplace.model.names import Strategy
+
+USUAL_FILE = "/var/lib/kubelet/config.yaml"
+
+
+def obstacle(config: Config, policy: str) -> str:
+    """Return why steering can never withhold topology under this aligning policy; empty if it can."""
+    steering = config.steering
+    if steering.mode is SteeringMode.OFF:
+        return "steering.mode is off"
+    if policy == PolicyName.BEST_EFFORT or (steering.requests and steering.trust_requests):
+        return ""
+    untrusted = "steering.trustRequests is false" if steering.requests else "steering.requests is empty"
+    if policy == PolicyName.RESTRICTED:
+        return untrusted
+    if Strategy.LEAST_ALLOCATED not in config.strategies:
+        return f"{untrusted}, and most-allocated needs all requests to be known"
+    if not steering.requests and config.cluster.enabled is ClusterMode.OFF:
+        return f"{untrusted}, and requests are learnt only from the API server"
+    return ""
+
+
+def advice(config: Config, policy: str, *, file: str = "") -> str:
+    """Return the missing settings as YAML to paste; empty if there are none.
+
+    An empty ``policy`` is unknown, and may be any. ``file``: the kubelet's configuration, if it is missing.
+    """
+    steering, keys, notes = config.steering, [], []
+    rejects = policy != PolicyName.BEST_EFFORT
+    if file:
+        notes.append("the chart mounts configFile, other containers need a volume")
+    if not steering.requests and rejects:
+        keys.append("requests: [{RESOURCE: 1, cpu: 4, memory: 8Gi}]")
+        notes.append("requests has one entry for each size of container with devices")
+    if not steering.trust_requests and rejects:
+        keys.append("trustRequests: true")
+        notes.append("with trustRequests, a pod of another size may be rejected")
+    if steering.mode is not SteeringMode.ALWAYS and len(steering.requests) != 1:
+        keys.append("mode: always")
+        notes.append("mode: always is for several sizes, and leaves less room for large pods")
+    elif steering.mode is SteeringMode.OFF:
+        keys.append("mode: auto")
+    sections = [f"`kubelet: {{configFile: {file}}}`"] if file else []
+    sections += [f"`steering: {{{', '.join(keys)}}}`"] if keys else []
+    if not sections:
+        return ""
+    return f"set {' and '.join(sections)} ({'; '.join([*notes, 'see docs/steering.md'])})"
