@@ -60,7 +60,7 @@ class Node:
     def sandbox(self, spec: PodSpec, admission: Admission) -> Pod:
         """Create the sandbox of an admitted pod."""
         self._admissions[spec.name] = admission
-        sandbox = Pod(f"sandbox-{spec.name}", spec.namespace, spec.name, admission.uid, {}, "/kubepods/x")
+        sandbox = Pod(f"sandbox-{spec.name}", *spec.key, admission.uid, spec.annotations, "/kubepods/x")
         self.runtime.pods[sandbox.id] = sandbox
         self._write_checkpoint()
         return sandbox

@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from daemon_site import RecordedLog
@@ -51,7 +52,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         sysfs=sysfs,
         node=node,
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
-        specs=lambda: NO_SPECS,
+        pods=SimpleNamespace(specs=NO_SPECS),
         others_pin=lambda: "",
         report=NriReport(
             log or RecordedLog(), Metrics(version="t", clock=lambda: 0.0).nri, clock=lambda: 0.0

@@ -9,6 +9,7 @@ import random
 import re
 from collections import Counter
 from dataclasses import dataclass, replace
+from functools import partial
 
 import pytest
 from cluster_site import NODE, env_of
@@ -23,8 +24,11 @@ from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config
 from numaplace.config.settings import setting_names
 from numaplace.config.walk import build
+from numaplace.daemon.cluster import topology_publisher
 from numaplace.devices.host import parse_cpulist
-from numaplace.kubelet.emulator import ContainerSpec, PodSpec
+from numaplace.engine.options import PolicyName
+from numaplace.kubelet.emulator import Admission, ContainerSpec, PodSpec
+from numaplace.managers.admission import Scope
 from numaplace.model.quantity import parse_quantity
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.values import Resources
@@ -33,6 +37,7 @@ from numaplace.reading.keys import Keys
 from numaplace.simulate.live.placement import placement_section
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.state.ledger import GRANT_GRACE_SECONDS
+from steering_site import RESERVED, kubelet_document
 
 GIB = 1 << 30
 FPGA = "example.com/fpga"
@@ -59,12 +64,14 @@ class History:
     """``config`` has top-level configuration keys, ``strategies`` those of single resources.
 
     ``numa`` has the NUMA nodes of each admitted pod's devices: daemon and simulator may share a bug.
+    ``kubelet`` has the policy and scope of a kubelet with static CPU and memory managers.
     """
 
     config: dict
     steps: list
     strategies: dict | None = None
     numa: dict | None = None
+    kubelet: dict | None = None
 
 
 def container(devices=None, cpus=0, gib=None, name="main", **more) -> ContainerSpec:
@@ -118,6 +125,17 @@ KNOWN = {
         exclusive("single-numa-node", strategy="most-allocated"),
         [pod("a", containers=(container({GPU: 1}, 5), container({GPU: 1}, 5, name="second")))],
     ),
+    "a pod without devices has its own strategy": History(
+        {
+            **exclusive(strategy="most-allocated"),
+            "placement": {"policy": "best-effort", "podOverrides": ["strategy"]},
+        },
+        [create("a", {}, 1), create("b", {}, 1, annotations={"numaplace.io/strategy": "least-allocated"})],
+    ),
+    "a pod without devices is placed as a whole": History(
+        exclusive(scope="pod"),
+        [create("a", {}, 4), pod("b", containers=(container({}, 2), container({}, 2, name="second")))],
+    ),
     "a container takes over the devices of an init container": History(
         exclusive("single-numa-node", scope="pod"),
         [
@@ -136,9 +154,15 @@ KNOWN = {
 def generated(seed: int) -> History:
     rng = random.Random(seed)
     config = {"nri": {"mode": rng.choice(("off", "follow"))}, "placement": {}}
-    if seed % 4:
+    kubelet = None
+    if seed % 6 < 2:
+        policy = rng.choice(list(PolicyName)[1:]) if seed % 6 else PolicyName.NONE
+        kubelet = {"policy": policy, "scope": rng.choice(list(Scope))}
+        # Steering acts after a delay, so a single step does not determine its state.
+        config["steering"] = {"mode": "off"}
+    elif seed % 6 > 2:
         config = exclusive(
-            ("best-effort", "restricted", "single-numa-node")[seed % 4 - 1],
+            ("best-effort", "restricted", "single-numa-node")[seed % 6 - 3],
             scope=rng.choice(("container", "container", "pod")),
             memory=rng.random() < 0.5,
         )
@@ -146,6 +170,8 @@ def generated(seed: int) -> History:
     config |= {"strategy": rng.choice(STRATEGIES), "weights": rng.choice(("", f"{GPU}=10", "cpu=0"))}
     config["placement"]["podOverrides"] = rng.choice(([], ["strategy"], ["strategy", "weights"]))
     strategies = {name: rng.choice(STRATEGIES) for name in (GPU, VF, FPGA) if rng.random() < 0.3}
+    # The emulator's static CPU manager assigns exclusive CPUs whatever the QoS class.
+    classes = ("Guaranteed",) * 3 + ("BestEffort", "BestEffort" if kubelet else "Burstable")
     steps = []
     for number in range(7):
         kind = rng.random() if number > 1 else 1
@@ -154,13 +180,11 @@ def generated(seed: int) -> History:
         elif kind < 0.3:
             steps.append(Unhealthy(tuple(rng.sample(sorted(FPGAS), rng.randrange(3)))))
         else:
-            steps.append(generated_pod(rng, f"p{number}"))
-    return History(config, steps, strategies)
+            steps.append(generated_pod(rng, f"p{number}", rng.choice(classes)))
+    return History(config, steps, strategies, kubelet=kubelet)
 
 
-def generated_pod(rng: random.Random, name: str) -> PodSpec:
-    qos = rng.choice(("Guaranteed", "Guaranteed", "Guaranteed", "Burstable", "BestEffort"))
-
+def generated_pod(rng: random.Random, name: str, qos: str) -> PodSpec:
     def generated_container(name: str, **more) -> ContainerSpec:
         sizes = {GPU: (1, 1, 2, 3, 5), VF: (1, 2, 5, 9), FPGA: (1, 1, 2)}
         devices = {
@@ -210,10 +234,19 @@ def manifest_of(spec: PodSpec) -> dict:
 class Parity:
     """Plays steps on a running daemon, and compares all accounts of the node."""
 
-    def __init__(self, node: Node, served: Served, api: FakeApiServer, config: dict) -> None:
+    def __init__(
+        self, node: Node, served: Served, api: FakeApiServer, config: dict, kubelet: dict | None
+    ) -> None:
         self.node, self.served, self.api, self.config = node, served, api, config
         self.site = node.site
         self.exclusive = config["nri"]["mode"] == "exclusive"
+        self.pinned, policy, self.reserved = [], "none", parse_cpulist(config["nri"].get("reservedCPUs", ""))
+        if self.exclusive:
+            self.pinned = ["cpu", "memory"] if config["nri"]["memory"] else ["cpu"]
+            policy = config["placement"]["policy"]
+        elif kubelet:
+            self.pinned, policy, self.reserved = ["cpu", "memory"], kubelet["policy"], RESERVED
+        self.strict = policy in ("restricted", "single-numa-node")
         self.running: dict[str, PodSpec] = {}
 
     async def command(self, *argv: str, codes=(0,)) -> dict:
@@ -238,7 +271,7 @@ class Parity:
                 await self.create(step)
             case _:
                 return
-        # The daemon forgets the grants of a rejected pod after a grace period, and paces its writes.
+        # The daemon forgets the grants of a rejected pod after a grace period.
         self.served.clock.skip(GRANT_GRACE_SECONDS + 1)
         await self.served.poller.live(timeout_seconds=LIMIT_SECONDS)
         await self.compare_free_amounts()
@@ -246,7 +279,7 @@ class Parity:
 
     def is_schedulable(self, spec: PodSpec) -> bool:
         containers = [each for other in (*self.running.values(), spec) for each in containers_of(other)]
-        reserved = {"cpus": len(parse_cpulist(self.config["nri"].get("reservedCPUs", "")))}
+        reserved = {"cpus": len(self.reserved)}
         return all(
             sum(getattr(each, name) for each in containers) <= most - reserved.get(name, 0)
             for name, most in SCHEDULABLE.items()
@@ -276,9 +309,11 @@ class Parity:
             if each in spec.init_containers and not each.restart_policy:
                 await self.node.runtime.stop_container(started.id)
         for expected in predicted["containers"]:
-            self.compare_container(spec.name, expected, admission.containers[expected["name"]])
+            self.compare_container(spec.name, expected, admission)
 
-    def compare_container(self, pod_name: str, expected: dict, devices: dict) -> None:
+    def compare_container(self, pod_name: str, expected: dict, admission: Admission) -> None:
+        devices = admission.containers[expected["name"]]
+
         def per_node(ids):
             return Counter(self.site.truth[device] for device in ids)
 
@@ -290,6 +325,8 @@ class Parity:
             holding = json.loads(created.annotations["numaplace.io/allocation"])
             assert holding["cpus"] == expected["cpus"]
             assert holding.get("memory", []) == expected["memory"]
+        else:
+            assert admission.cpus[expected["name"]] == parse_cpulist(expected["cpus"])
 
     async def simulated(self, spec: PodSpec) -> dict:
         scenario = await self.command("simulate", "--from-node")
@@ -301,20 +338,16 @@ class Parity:
     async def fits(self, spec: PodSpec) -> bool | None:
         """Return the verdict of ``fit`` where it implies the admission's, else None."""
         [first, *others] = containers_of(spec)
-        strict = self.exclusive and self.config["placement"]["policy"] != "best-effort"
         request = amounts_of(first) if first.memory_bytes else first.devices
         # A single device is aligned wherever it is.
-        if others or not first.devices or not (strict or list(request.values()) == [1]):
+        if others or not first.devices or not (self.strict or list(request.values()) == [1]):
             return None
         text = ",".join(f"{name}={amount}" for name, amount in request.items())
         [answer] = (await self.command("fit", text, codes=(0, 1)))["nodes"]
         return answer["aligns"] == "now"
 
     async def compare_free_amounts(self) -> None:
-        managed = [GPU, VF, FPGA]
-        if self.exclusive:
-            managed += ["cpu", "memory"] if self.config["nri"]["memory"] else ["cpu"]
-        keys = [(name, numa) for name in managed for numa in (0, 1)]
+        keys = [(name, numa) for name in (GPU, VF, FPGA, *self.pinned) for numa in (0, 1)]
 
         def free_in(resources) -> dict:
             found = {
@@ -370,8 +403,21 @@ HISTORIES = KNOWN | {f"seed {seed}": generated(seed) for seed in range(part(24))
 
 
 @pytest.mark.parametrize("history", HISTORIES.values(), ids=HISTORIES)
-async def test_all_accounts_of_the_node_agree(root, api: FakeApiServer, history: History) -> None:
-    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+async def test_all_accounts_of_the_node_agree(root, api, monkeypatch, history: History) -> None:
+    unpaced = partial(topology_publisher.PublisherTimes, settle=0, least=0, again=())
+    monkeypatch.setattr(topology_publisher, "PublisherTimes", unpaced)
+    machine, kubelet = replace(MACHINE, static_cpus=False, static_memory=False), {}
+    if history.kubelet:
+        policy, scope = history.kubelet["policy"], history.kubelet["scope"]
+        allocatable = dict.fromkeys((0, 1), 31 * GIB)
+        machine = replace(
+            MACHINE, memory_bytes=allocatable, reserved_cpus=RESERVED, scope=scope, topology_policy=policy
+        )
+        kubelet = kubelet_document(policy=policy, scope=scope, managers=True) | {
+            "reservedMemory": [{"numaNode": numa, "limits": {"memory": "1Gi"}} for numa in (0, 1)],
+            "systemReserved": {"memory": "1948Mi"},
+        }
+    site = build_site(root, machine=machine)
     site.pods_api = True
     site.truth |= FPGAS
     runtime = FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)
@@ -383,7 +429,7 @@ async def test_all_accounts_of_the_node_agree(root, api: FakeApiServer, history:
             {**each, "strategy": (history.strategies or {}).get(each["name"])} for each in resources
         ],
         "nri": {"mode": "off", **history.config.get("nri", {}), "socket": str(runtime.socket)},
-        "kubelet": {**base["kubelet"], "configFile": str(site.kubelet_file())},
+        "kubelet": {**base["kubelet"], "configFile": str(site.kubelet_file(**kubelet))},
         "cluster": {"nodeResourceTopology": True},
         "http": http_anywhere(),
         "deadline": "10s",
@@ -391,7 +437,7 @@ async def test_all_accounts_of_the_node_agree(root, api: FakeApiServer, history:
     async with site.kubelet, runtime.running(), site.serving(env=env_of(site, api), **config) as served:
         if config["nri"]["mode"] != "off":
             await runtime.until_connected()
-        parity = Parity(Node(site, runtime), served, api, config)
+        parity = Parity(Node(site, runtime), served, api, config, history.kubelet)
         for step in history.steps:
             print(step)  # noqa: T201 - shown if the test fails
             await parity.play(step)

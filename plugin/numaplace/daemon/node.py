@@ -194,7 +194,7 @@ class Node:
             self._poller,
             self._kubelet.checkpoint,
             lambda: self.resources.topologies.keys(),
-            lambda: self._pods.specs,
+            self._pods,
             self.probe,
             self._metrics.nri,
             self._log,

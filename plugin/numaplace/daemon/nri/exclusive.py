@@ -35,29 +35,32 @@ from numaplace.daemon.nri.running import (
 )
 from numaplace.daemon.nri.specs import spec_of, with_devices
 from numaplace.daemon.nri.starts import FailedStarts, with_their_pods
+from numaplace.daemon.preference.decider import Pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PodRefusedError
 from numaplace.managers import pod as requested
+from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.bits import bits_of, cpu_list, cpus_of
 from numaplace.managers.device_manager import PodUid
 from numaplace.model.mask import mask_of
 from numaplace.model.names import PodKey
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
-from numaplace.state.attribution import Specs
 from numaplace.state.view import NodeView
 
 BY_CPU = "as it requests whole CPUs"
 _NOT_KNOWN = "?"
-"""In place of a cpuset: whatever it is, it has to be set."""
+"""Stands for an unknown cpuset, which is always set again."""
 KEPT_SECONDS = 300.0
-"""What was planned for a pod is free again if none of its containers has come: images may take long."""
+"""A reservation expires if none of the pod's containers is created by then. Image pulls can be slow."""
+SPEC_SECONDS = 0.2
+"""How long the creation of a container waits for its pod's spec."""
 
 
 class ExclusiveCpus:
-    """The plugin. The runtime makes its calls one after the other.
+    """The NRI plugin. The runtime's calls do not overlap.
 
-    ``sysfs`` is the host's, ``specs`` returns the pods whose requests are known. While ``others_pin`` returns
-    a reason, somebody else sets cpusets, and nothing is changed.
+    ``sysfs`` is the host's. While ``others_pin`` returns a reason, the kubelet manages cpusets and this
+    plugin changes nothing.
     """
 
     def __init__(
@@ -67,7 +70,7 @@ class ExclusiveCpus:
         sysfs: Path,
         node: NodeStateHolder,
         devices: DeviceNodes,
-        specs: Callable[[], Specs],
+        pods: Pods,
         others_pin: Callable[[], str],
         report: NriReport,
         clock: Callable[[], float],
@@ -76,7 +79,7 @@ class ExclusiveCpus:
         self._sysfs = sysfs
         self._node = node
         self._devices = devices
-        self._specs = specs
+        self._pods = pods
         self._others_pin = others_pin
         self._report = report
         self._clock = clock
@@ -117,7 +120,7 @@ class ExclusiveCpus:
         """The ledger for reports; rebuilt only after the ledger has changed."""
         ledger = self._without_unused()
         if self._view is None or self._view[0] is not ledger:
-            names = {pod.uid: key for key, pod in self._specs().pods.items()}
+            names = {pod.uid: key for key, pod in self._pods.specs.pods.items()}
             names |= {uid: key for key, uid in self._awaited.items()}
             names |= {entry.key[0]: (entry.pod.namespace, entry.pod.name) for entry in self._running.values()}
             self._view = ledger, ledger_view(self._allocator, ledger, names)
@@ -139,7 +142,7 @@ class ExclusiveCpus:
             # Were they taken for ours, a kubelet that seems to pin none for a moment would lose its cpusets.
             self._ledger = Ledger({one.key: self._foreign(one) for one in self._running.values() if one.cpus})
             return ()
-        specs = self._specs()
+        specs = self._pods.specs
         known = {one.id: spec_of(pod, one, specs) for pod, one in there}
         known |= {one.id: as_given(known[one.id], one) for _, one in there if one.id not in old}
         restored = restore(
@@ -182,10 +185,18 @@ class ExclusiveCpus:
             self._take_back(container)
             self._report.left_alone(pod, container.name, LeftAlone.REFUSED)
             return Created(updates=self._changes())
-        spec = as_given(spec_of(pod, container, self._specs()), container)
+        spec = as_given(spec_of(pod, container, self._pods.specs), container)
         if self._has_exclusive(spec, container.name):
             self._told = None
-            await self._devices.refresh([(pod, container.name)])
+            # Cgroup settings show neither the pod's other containers nor hugepages.
+            settings = self._allocator.settings
+            needs_spec = (
+                settings.scope is Scope.POD or settings.pin_memory
+            ) and spec.key not in self._pods.specs.pods
+            await self._devices.refresh([(pod, container.name)], always=needs_spec)
+            if needs_spec:
+                await self._pods.arrived([spec.key], timeout_seconds=SPEC_SECONDS, server_timeout_seconds=0)
+                spec = as_given(spec_of(pod, container, self._pods.specs), container)
             self._place(running, spec)
         [pinning] = pinnings_of(self._allocator, self._ledger, [running.key])
         holding = self._ledger.holdings.get(running.key) or Holding()
@@ -208,7 +219,7 @@ class ExclusiveCpus:
             return self._changes(but=container.id)
         if self._others_pin():
             return ()
-        self._resize(running, resized_spec(spec_of(pod, container, self._specs()), container, requested))
+        self._resize(running, resized_spec(spec_of(pod, container, self._pods.specs), container, requested))
         return self._changes()
 
     def _resize(self, running: Running, spec: requested.Pod) -> None:

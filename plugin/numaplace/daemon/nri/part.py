@@ -19,7 +19,7 @@ from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.follow import FollowDevices
 from numaplace.daemon.nri.host import HostLook, read_allocator
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.preference.decider import Planner
+from numaplace.daemon.preference.decider import Planner, Pods
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError
@@ -30,7 +30,6 @@ from numaplace.model.pacing import Backoff
 from numaplace.model.ranges import ranges
 from numaplace.nri.connection import serve
 from numaplace.nri.plugin import Identity, Plugin
-from numaplace.state.attribution import Specs
 from numaplace.state.view import NodeView
 
 IDENTITY = Identity("numaplace", "95")
@@ -56,7 +55,7 @@ class Pinner(Plugin, Protocol):
 class NriContext:
     """What the plugin works on.
 
-    ``ours`` are the resources in service, ``specs`` the pods whose requests are known. ``send`` takes
+    ``ours`` are the resources in service, ``pods`` has the known pod specs. ``send`` takes
     Events, if any are sent.
     """
 
@@ -64,7 +63,7 @@ class NriContext:
     lists: Lists
     checkpoint: Checkpoint
     ours: Callable[[], Collection[ResourceName]]
-    specs: Callable[[], Specs]
+    pods: Pods
     kubelet: KubeletProbe
     metrics: NriMetrics
     log: EventLog
@@ -128,7 +127,7 @@ class NriPart:
             sysfs=sysfs,
             node=context.node,
             devices=self._devices,
-            specs=context.specs,
+            pods=context.pods,
             others_pin=self._others_pin,
             report=self._report,
             clock=context.clock,

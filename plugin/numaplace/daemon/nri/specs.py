@@ -44,6 +44,7 @@ def spec_of(pod: Pod, container: Container, specs: Specs) -> requested.Pod:
         pod.namespace,
         pod.name,
         containers=(requested.Container(container.name, amounts, amounts if is_guaranteed else {}),),
+        annotations=requested.our_annotations(pod.annotations),
     )
 
 
