@@ -11,13 +11,17 @@ from dataclasses import dataclass
 from functools import cache
 
 from numaplace.allocation.follow import LeftAlone
-from numaplace.metrics import Alignment, FallbackReason, Metrics, RegistrationResult, ReloadResult
 from numaplace.metrics.labels import (
+    Alignment,
+    FallbackReason,
+    RegistrationResult,
+    ReloadResult,
     SteeredEffect,
     SteeringFailure,
     TopologyWrite,
     VendorRegistrationResult,
 )
+from numaplace.metrics.metrics import Metrics
 from numaplace.metrics.nri import PINNED
 from numaplace.model.names import DeviceId, ResourceName, Strategy
 from numaplace.model.pci import Level

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from chart_tools import ROOT
 from dashboards import CHOSEN, DASHBOARD, TEXT, panels
-from numaplace.metrics import Metrics
+from numaplace.metrics.metrics import Metrics
 
 EVERY = list(panels())
 # Ids of @grafana/data's value formats.

@@ -51,6 +51,13 @@ def main() -> int:
                 return forbidden("pods")
             sys.stdout.writelines(f"{line}\n" for line in SITE["pods"])
             return 0
+        case ["get", "validatingwebhookconfigurations"]:
+            sys.stdout.write("validatingwebhookconfiguration/np\n" if "binding" in SITE["said"] else "")
+            return 0
+        case ["create", "--raw"] if words[2].endswith("?dryRun=All"):
+            (HERE / "stdin").write_text(sys.stdin.read())
+            sys.stderr.write(SITE["said"]["binding"][1])
+            return 1
         case ["get", "node"]:
             return 0 if words[2] in SITE["nodes"] else 1
         case ["exec" | "logs" as verb, "--namespace"]:

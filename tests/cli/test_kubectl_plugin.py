@@ -547,3 +547,20 @@ def test_package_for_krew(tmp_path: Path) -> None:
         [str(tmp_path / platform["bin"]), "--help"], check=True, capture_output=True, text=True
     )
     assert "kubectl numaplace COMMAND" in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("response", "code", "message"),
+    [
+        ("denied the request: numaplace gate: ok", 0, "the API server reaches the binding gate"),
+        ("denied the request: numaplace gate: problem: it cannot x", 1, "gate has a problem: it cannot x"),
+        ("Error from server (NotFound): pods not found", 1, "did not reach the binding gate"),
+        ("Error from server (Forbidden): no", 0, "gate was not checked: Error from server (Forbidden)"),
+    ],
+)
+def test_doctor_probes_the_binding_gate(plugin: Plugin, response: str, code: int, message: str) -> None:
+    plugin.site(TWO, said={"np-2": ("fine\n", "", 0), "binding": ("", response, 1)})
+    done = plugin("doctor", "worker-2")
+    assert (done.code, done.out) == (code, "fine\n")
+    assert message in done.err
+    assert json.loads((plugin.folder / "stdin").read_text())["target"] == {"name": "worker-2"}

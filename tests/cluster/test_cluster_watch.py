@@ -10,7 +10,7 @@ from cluster_tools import NODE, client_of, pod_json
 from numaplace.cluster.client import ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.pods import PodStore
-from numaplace.cluster.watch import PodWatch, WatchObserver, WatchTimes
+from numaplace.cluster.watch import PodWatch, Selection, WatchObserver, WatchTimes
 from numaplace.errors import PeerError
 from waiting import until
 
@@ -41,7 +41,7 @@ async def watching(client: ApiClient, times: WatchTimes | None = None) -> AsyncI
 
     watch = PodWatch(
         client,
-        NODE,
+        Selection.on_node(NODE),
         store=seen.store,
         observer=WatchObserver(
             called=lambda call, code: seen.calls.append((call, code)),

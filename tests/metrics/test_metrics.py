@@ -4,8 +4,8 @@ import re
 from pathlib import Path
 
 import pytest
-from numaplace.metrics import Alignment, FallbackReason, Metrics, RegistrationResult, ReloadResult
-from numaplace.metrics.metrics import PREFIX
+from numaplace.metrics.labels import Alignment, FallbackReason, RegistrationResult, ReloadResult
+from numaplace.metrics.metrics import PREFIX, Metrics
 from numaplace.model.names import CPU, DeviceId, ResourceName, Strategy
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.model.topology import NumaTopology
@@ -210,7 +210,7 @@ def test_a_scraper_can_tell_the_format(metrics):
 
 def test_every_metric_is_documented_and_every_documented_one_exists(metrics):
     page = (Path(__file__).parents[2] / "docs" / "metrics.md").read_text()
-    rows = dict(re.findall(r"^\| `(numaplace_\w+)` \| (\w+) \|", page, flags=re.MULTILINE))
+    rows = dict(re.findall(r"^\| `(numaplace_(?!gate_)\w+)` \| (\w+) \|", page, flags=re.MULTILINE))
     everything(metrics, VF)
     metrics.set_snapshot(snapshot())
     families = text_string_to_metric_families(metrics.render()[0].decode())

@@ -36,6 +36,8 @@ class TurnRequest(Record, frozen=True):
     """``pod`` is the v1 Pod as JSON. The daemon responds within ``wait_seconds``.
 
     With ``check``, the daemon returns the verdict at once, starts no turn and publishes nothing.
+    ``may_deny``: after ``busy`` the gate denies the binding for a retry. Otherwise the pod arrives without a
+    turn, so the daemon publishes true topology before it responds, which interrupts another pod's turn.
     """
 
     PATH: ClassVar[str] = "/turn"
@@ -43,6 +45,7 @@ class TurnRequest(Record, frozen=True):
     pod: msgspec.Raw
     wait_seconds: float = 2.0
     check: bool = False
+    may_deny: bool = False
 
 
 class TurnResponse(Record, frozen=True):

@@ -37,6 +37,7 @@ class Command:
 
 COMMANDS = {
     "run": Command("numaplace.cli.run", "run the daemon: the device plugin of this node"),
+    "gate": Command("numaplace.cli.gate", "run the binding gate: the admission webhook of the cluster"),
     "demo": Command("numaplace.cli.demo", "show the strategies on a simulated node; no cluster, no root"),
     "simulate": Command(
         "numaplace.cli.simulate", "run a scenario file: what a kubelet would do with these pods"

@@ -8,16 +8,19 @@ forgotten, 409 for an Event or object whose name is taken or that has changed, k
 from __future__ import annotations
 
 import json
+import re
 import socket
 import ssl
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from numaplace.cluster.fake_objects import FakeObjects, Object
+
+Selects = Callable[[Object], bool]
 
 
 class FakeApiServer:
@@ -114,10 +117,10 @@ class FakeApiServer:
         self.changed.notify_all()
         return item
 
-    def listed(self, node: str, *, limit: int = 0, start: str = "") -> Object:
+    def listed(self, selects: Selects, *, limit: int = 0, start: str = "") -> Object:
         """Return a list; with a ``limit`` a page, from where ``metadata.continue`` of the last one said."""
         with self.changed:
-            items = [pod for pod in self.pods.values() if _on(pod, node)]
+            items = [pod for pod in self.pods.values() if selects(pod)]
             meta = {"resourceVersion": str(self._version)}
         first = int(start or 0)
         if limit and first + limit < len(items):
@@ -125,11 +128,11 @@ class FakeApiServer:
         items = items[first : first + limit] if limit else items
         return {"kind": "PodList", "metadata": meta, "items": items}
 
-    def watched(self, node: str, version: int) -> Iterator[Object]:
-        """Give a node's changes after a version until the watch is ended, which it may be at once."""
-        return self._watched(node, version, self._era)
+    def watched(self, selects: Selects, version: int) -> Iterator[Object]:
+        """Give the changes after a version until the watch is ended, which it may be at once."""
+        return self._watched(selects, version, self._era)
 
-    def _watched(self, node: str, version: int, era: int) -> Iterator[Object]:
+    def _watched(self, selects: Selects, version: int, era: int) -> Iterator[Object]:
         if version < self._oldest:
             yield {"type": "ERROR", "object": {"kind": "Status", "code": 410, "message": "too old"}}
             return
@@ -142,7 +145,7 @@ class FakeApiServer:
                 news = [one for one in self._log if one[0] > version]
                 version = self._version
             for _, kind, item in news:
-                if kind == "BOOKMARK" or _on(item, node):
+                if kind == "BOOKMARK" or selects(item):
                     yield {"type": kind, "object": item}
 
     def _over(self, era: int) -> bool:
@@ -164,10 +167,6 @@ class FakeApiServer:
             self.events[namespace, name].update(patch)
             self.changed.notify_all()
         return 200
-
-
-def _on(pod: Object, node: str) -> bool:
-    return bool(pod.get("spec", {}).get("nodeName") == node)
 
 
 class _Server(ThreadingHTTPServer):
@@ -201,16 +200,16 @@ class _Handler(BaseHTTPRequestHandler):
         if node in self.api.kubelets:
             if not self._refused("configz"):
                 self._answer(200, {"kubeletconfig": self.api.kubelets[node]})
-        elif path != "/api/v1/pods":
+        elif not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
             if not self._refused("objects"):
                 self._answer(*self.api.objects.get(path))
         elif "watch" in query:
             if not self._refused("watch"):
-                self._stream(self.api.watched(_node(query), int(query.get("resourceVersion") or 0)))
+                self._stream(self.api.watched(_selects(query), int(query.get("resourceVersion") or 0)))
         elif not self._refused("list"):
             # As the real one: its cache knows no pages.
             limit = 0 if query.get("resourceVersion") == "0" else int(query.get("limit", 0))
-            self._answer(200, self.api.listed(_node(query), limit=limit, start=query.get("continue", "")))
+            self._answer(200, self.api.listed(_selects(query), limit=limit, start=query.get("continue", "")))
 
     def do_POST(self) -> None:
         path, _ = self._asked("POST")
@@ -231,7 +230,10 @@ class _Handler(BaseHTTPRequestHandler):
     def do_PATCH(self) -> None:
         path, _ = self._asked("PATCH")
         patch = self._body()
-        if not self._refused("events"):
+        if path.endswith("/status"):
+            if not self._refused("objects"):
+                self._answer(*self.api.objects.patch_status(path.removesuffix("/status"), patch))
+        elif not self._refused("events"):
             self._answer(self.api.patched_event(path.split("/")[4], path.split("/")[6], patch), {})
 
     def _body(self) -> Any:
@@ -282,5 +284,9 @@ def _configz_of(path: str) -> str:
     return before.removeprefix("/api/v1/nodes/") if after == "configz" else ""
 
 
-def _node(query: Mapping[str, str]) -> str:
-    return query.get("fieldSelector", "").removeprefix("spec.nodeName=")
+def _selects(query: Mapping[str, str]) -> Selects:
+    if "labelSelector" in query:
+        labels = dict(one.split("=") for one in query["labelSelector"].split(","))
+        return lambda pod: labels.items() <= pod["metadata"].get("labels", {}).items()
+    node = query.get("fieldSelector", "").removeprefix("spec.nodeName=")
+    return lambda pod: pod.get("spec", {}).get("nodeName") == node

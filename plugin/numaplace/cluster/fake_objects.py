@@ -39,6 +39,13 @@ class FakeObjects:
                 return 409, _status("the object has been modified")
             return 200, self._stored(path, item)
 
+    def patch_status(self, path: str, patch: Object) -> Answer:
+        """Merge the patch's status fields, 409 if it names another version than the present one."""
+        status, item = self.get(path)
+        if status != 200:
+            return status, item
+        return self.replace(path, {**item, **{key: {**item.get(key, {}), **patch[key]} for key in patch}})
+
     def _stored(self, path: str, item: Object) -> Object:
         self._version += 1
         metadata = {**item["metadata"], "resourceVersion": str(self._version)}

@@ -76,6 +76,7 @@ class _Status(msgspec.Struct, rename="camel"):
     phase: str | None = None
     reason: str | None = None
     qos_class: str | None = None
+    address: str | None = msgspec.field(default=None, name="podIP")
 
 
 class _Pod(msgspec.Struct):
@@ -118,6 +119,7 @@ class KnownPod:
     guaranteed: bool | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
     created: str = ""
+    address: str = ""
 
     @property
     def key(self) -> PodKey:
@@ -212,6 +214,7 @@ def _known(item: _Pod) -> KnownPod | None:
         guaranteed=status.qos_class == QosClass.GUARANTEED if status.qos_class else None,
         annotations=our_annotations(meta.annotations or {}),
         created=meta.creation_timestamp or "",
+        address=status.address or "",
     )
 
 

@@ -1,4 +1,4 @@
-"""List, then watch, the pods that are bound to one node (as client-go's Reflector does).
+"""List, then watch, a selection of pods (as client-go's Reflector does).
 
 - The first list may come from the server's cache (``resourceVersion=0``): 5,000 nodes that start at once do
   not reach etcd. After 410 Gone it is a consistent one, since the cache was what was too old.
@@ -15,12 +15,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass
+from typing import Protocol
 
 from numaplace.cluster.client import MAX_REASON_LENGTH, TOO_LARGE, UNAVAILABLE, ApiClient, retry_after_seconds
-from numaplace.cluster.objects import read_change, read_page
-from numaplace.cluster.pods import Listing, PodStore
+from numaplace.cluster.objects import Change, KnownPod, read_change, read_page
 from numaplace.errors import PeerError
 from numaplace.model.pacing import Backoff
 from numaplace.slices import in_slices
@@ -71,22 +71,54 @@ class WatchObserver:
     failed: Callable[[PeerError], None]
 
 
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The path and selector of the pods to watch."""
+
+    path: str
+    query: Mapping[str, str]
+
+    @classmethod
+    def on_node(cls, node_name: str) -> Selection:
+        return cls(PODS, {"fieldSelector": f"spec.nodeName={node_name}"})
+
+    @classmethod
+    def labelled(cls, namespace: str, selector: str) -> Selection:
+        return cls(f"/api/v1/namespaces/{namespace}/pods", {"labelSelector": selector})
+
+
+class Listing(Protocol):
+    """Takes the pages of a list, one pod per step; ``complete`` replaces the store's content."""
+
+    def take(self, pods: Iterable[KnownPod]) -> Generator[None, None, None]: ...
+
+    def complete(self) -> None: ...
+
+
+class Store(Protocol):
+    """Receives a watch's lists and events."""
+
+    def listing(self) -> Listing: ...
+
+    def apply(self, change: Change) -> None: ...
+
+
 class PodWatch:
     """Keeps ``store`` up to date. ``chance`` gives numbers from 0 to 1."""
 
     def __init__(
         self,
         client: ApiClient,
-        node_name: str,
+        selection: Selection,
         *,
-        store: PodStore,
+        store: Store,
         observer: WatchObserver,
         chance: Callable[[], float],
         times: WatchTimes | None = None,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._client = client
-        self._selector = {"fieldSelector": f"spec.nodeName={node_name}"}
+        self._path, self._selector = selection.path, selection.query
         self._store = store
         self._observer = observer
         self._chance = chance
@@ -155,7 +187,9 @@ class PodWatch:
             query["resourceVersion"] = "0"
         listing, limit_bytes = self._store.listing(), MAX_CACHED_BYTES if cached else None
         while True:
-            page = read_page(await self._client.request("GET", PODS, query=query, limit_bytes=limit_bytes))
+            page = read_page(
+                await self._client.request("GET", self._path, query=query, limit_bytes=limit_bytes)
+            )
             await in_slices(listing.take(page.pods))
             if not page.following:
                 return page.version, listing
@@ -173,7 +207,7 @@ class PodWatch:
         }
         began, clock = False, asyncio.get_running_loop().time
         try:
-            async with self._client.lines(PODS, query, silence_seconds=self._times.silence) as lines:
+            async with self._client.lines(self._path, query, silence_seconds=self._times.silence) as lines:
                 began = True
                 self._empty_watches += 1
                 self._observer.called("watch", OK)

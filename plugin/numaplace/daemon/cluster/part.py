@@ -13,7 +13,7 @@ from numaplace.cluster.events import Note
 from numaplace.cluster.peers import Peers
 from numaplace.cluster.pods import PodStore
 from numaplace.cluster.sender import EventSender, SenderClocks
-from numaplace.cluster.watch import NOT_PERMITTED, PodWatch, WatchObserver
+from numaplace.cluster.watch import NOT_PERMITTED, PodWatch, Selection, WatchObserver
 from numaplace.daemon.cluster.event_texts import (
     Answers,
     PairsOf,
@@ -108,7 +108,7 @@ class ClusterPart:
 
         self._watch = PodWatch(
             client,
-            node_name,
+            Selection.on_node(node_name),
             store=self._store,
             observer=WatchObserver(
                 called=metrics.cluster_watch_call,

@@ -29,14 +29,14 @@ Serve = Callable[[socket.socket, str], Awaitable[None]]
 """Gets a connection, which it need not close, and the client's address."""
 
 
-def listen_on(host: str, port: int) -> socket.socket:
+def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.socket:
     """Return a listening socket. An empty host is every address, IPv6 included where the machine has it."""
     everywhere = not host and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if everywhere or ":" in host else socket.AF_INET
     try:
         return socket.create_server((host, port), family=family, backlog=_BACKLOG, dualstack_ipv6=everywhere)
     except OSError as exc:
-        raise InputError(f"http.address: cannot listen on {host}:{port}: {exc.strerror or exc}") from exc
+        raise InputError(f"{setting}: cannot listen on {host}:{port}: {exc.strerror or exc}") from exc
 
 
 def share_of(address: str) -> str:
@@ -55,13 +55,21 @@ class Listener:
     once.
     """
 
-    def __init__(self, listening: socket.socket, serve: Serve) -> None:
+    def __init__(
+        self,
+        listening: socket.socket,
+        serve: Serve,
+        *,
+        most: int = MAX_CONNECTIONS,
+        most_of_one_address: int = MAX_OF_ONE_ADDRESS,
+    ) -> None:
         self._loop = asyncio.get_running_loop()
         self._socket = listening
         self._serve = serve
         self._clients: dict[asyncio.Task[None], str] = {}
         # Most descriptors are for the kubelet's sockets and for scans of the host.
-        self._limit = max(1, min(MAX_CONNECTIONS, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
+        self._limit = max(1, min(most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
+        self._share_limit = most_of_one_address
         self._pause: asyncio.TimerHandle | None = None
         listening.settimeout(0)
         self._listen()
@@ -107,7 +115,7 @@ class Listener:
 
     def _make_room(self, share: str) -> None:
         shares = Counter(self._clients.values())
-        if shares[share] < MAX_OF_ONE_ADDRESS:
+        if shares[share] < self._share_limit:
             if len(self._clients) < self._limit:
                 return
             share = max(shares, key=shares.__getitem__)

@@ -1,0 +1,159 @@
+"""Puts the gate together and runs it."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import socket
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from numaplace import __version__
+from numaplace.cluster.client import CONFLICT, ApiClient
+from numaplace.cluster.watch import PodWatch, Selection, WatchObserver, WatchTimes
+from numaplace.daemon.runtime.logs import EventLog
+from numaplace.daemon.runtime.supervise import end_tasks, supervise
+from numaplace.daemon.runtime.trouble_log import TroubleLog
+from numaplace.errors import PeerError
+from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
+from numaplace.gate.daemons import Daemons
+from numaplace.gate.decide import DENYING_VERDICTS, Decider
+from numaplace.gate.denials import Denials
+from numaplace.gate.nomination import Nominator
+from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
+from numaplace.metrics.gate import GateMetrics, Problem
+
+_WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0)
+"""Shorter than a daemon's: there are few replicas, and each binding depends on this watch."""
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The flags of ``numaplace gate``. After SIGTERM it serves ``drain_seconds`` more, as endpoints lag."""
+
+    namespace: str
+    daemon_selector: str
+    daemon_port: str
+    deny_schedulers: frozenset[str]
+    nominate: bool
+    certificate_seconds: float = 10.0
+    drain_seconds: float = 3.0
+
+
+class Gate:
+    """One replica. Construct it on the event loop."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        client: ApiClient,
+        *,
+        certificate: DirectoryCertificate | SecretCertificate,
+        log: EventLog,
+    ) -> None:
+        self._settings = settings
+        self._client = client
+        self._certificate = certificate
+        self._log = log
+        self._clock = clock = asyncio.get_running_loop().time
+        self._metrics = GateMetrics(version=__version__, denial_reasons=DENYING_VERDICTS)
+        self._daemons = Daemons(settings.daemon_port, metrics=self._metrics, clock=clock)
+        self._problems: dict[Problem, str] = {}
+        self._troubles = {
+            kind: TroubleLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
+            for kind in Problem
+        }
+        self.stopping = asyncio.Event()
+
+    async def run(self, webhook_socket: socket.socket, metrics_socket: socket.socket) -> None:
+        """Serve until ``stopping`` is set."""
+        settings, metrics, log = self._settings, self._metrics, self._log
+        nominator = Nominator(self._client, self._daemons, metrics=metrics, log=log, clock=self._clock)
+        decider = Decider(
+            self._client,
+            self._daemons,
+            denials=Denials(settings.deny_schedulers, self._clock),
+            nominator=nominator if settings.nominate else None,
+            problems=lambda: list(self._problems.values()),
+            metrics=metrics,
+            log=log,
+        )
+        work: dict[str, Callable[[], Awaitable[None]]] = {
+            "certificate": self._keep_certificate,
+            "watch": self._watch().run,
+            "probe": self._daemons.probe,
+        }
+        async with AsyncExitStack() as stack:
+            stack.push_async_callback(self._daemons.close)
+            stack.push_async_callback(nominator.close)
+            runs = (supervise(name, run, log=log, restarted=lambda _: None) for name, run in work.items())
+            stack.push_async_callback(end_tasks, [asyncio.create_task(one) for one in runs])
+            certificate = self._certificate
+            for listener in (
+                serve(metrics_socket, pages(metrics, self._unready), most=16),
+                serve(
+                    webhook_socket,
+                    webhook(decider, metrics),
+                    most=MAX_CONNECTIONS,
+                    tls=lambda: certificate.current.context if certificate.current else None,
+                ),
+            ):
+                stack.push_async_callback(listener.close)
+            log.info("gate started", version=__version__, nominate=settings.nominate)
+            await self.stopping.wait()
+            await asyncio.sleep(settings.drain_seconds)
+
+    def _unready(self) -> str:
+        pair = self._certificate.current
+        if self.stopping.is_set():
+            return "stopping"
+        if pair is None or pair.expires <= datetime.now(UTC):
+            return self._problems.get(Problem.CERTIFICATE, "no valid certificate yet")
+        return "" if self._daemons.listed else self._problems.get(Problem.DAEMONS, "daemons not listed yet")
+
+    def _report(self, kind: Problem, problem: str) -> None:
+        """Record a problem, or its end if ``problem`` is empty."""
+        self._metrics.problem.at(kind).set(bool(problem))
+        if problem:
+            self._problems[kind] = problem
+            self._troubles[kind].happened(problem, kind=kind.value, error=problem)
+        else:
+            self._problems.pop(kind, None)
+            self._troubles[kind].ended(kind=kind.value)
+
+    def _watch(self) -> PodWatch:
+        observer = WatchObserver(
+            called=lambda *_: None,
+            connected=lambda: self._report(Problem.DAEMONS, ""),
+            ended=lambda: None,
+            failed=lambda error: self._report(Problem.DAEMONS, f"it cannot watch the daemons' pods: {error}"),
+        )
+        return PodWatch(
+            self._client,
+            Selection.labelled(self._settings.namespace, self._settings.daemon_selector),
+            store=self._daemons,
+            observer=observer,
+            chance=random.random,
+            times=_WATCH_TIMES,
+        )
+
+    async def _keep_certificate(self) -> None:
+        seconds, serving = self._settings.certificate_seconds, b""
+        while True:
+            problem = ""
+            try:
+                await self._certificate.refresh()
+            except (PeerError, OSError, ValueError) as error:
+                if not (isinstance(error, PeerError) and error.code == CONFLICT):
+                    problem = f"it cannot renew its certificate: {error}"
+            if (pair := self._certificate.current) is not None:
+                self._metrics.expiry.set(pair.expires.timestamp())
+                if pair.pem != serving:
+                    serving = pair.pem
+                    self._log.info("certificate loaded", expires=pair.expires.isoformat())
+                if not problem and pair.expires <= datetime.now(UTC):
+                    problem = f"its certificate expired at {pair.expires.isoformat()}"
+            self._report(Problem.CERTIFICATE, problem)
+            await asyncio.sleep(seconds if pair else min(seconds, 1.0))

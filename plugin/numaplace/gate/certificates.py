@@ -1,0 +1,137 @@
+"""The serving certificate: read from a directory, or kept in a Secret and the webhook's ``caBundle``."""
+
+from __future__ import annotations
+
+import base64
+import os
+import secrets
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from numaplace.cluster.client import ApiClient
+from numaplace.cluster.decode import decode
+from numaplace.threads import in_thread
+
+VALIDITY = timedelta(days=365)
+RENEW_BEFORE = timedelta(days=120)
+CLOCK_SKEW = timedelta(hours=1)
+
+CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
+_CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+
+
+class KeyPair:
+    """A certificate and its key in PEM; ``ValueError`` if they are malformed or do not match."""
+
+    def __init__(self, certificate: bytes, key: bytes) -> None:
+        self.pem, self.key = certificate, key
+        self.certificate = x509.load_pem_x509_certificates(certificate)[0]
+        self.expires = self.certificate.not_valid_after_utc
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        # OpenSSL wants a file, and the root file system is read-only.
+        with os.fdopen(os.memfd_create("tls"), "wb", buffering=0) as file:
+            file.write(certificate + b"\n" + key)
+            try:
+                self.context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
+            except ssl.SSLError as error:
+                raise ValueError(f"{KEY} is not the unencrypted key of {CERTIFICATE}") from error
+
+    def serves(self, host: str) -> bool:
+        names = (one.value for one in self.certificate.extensions)
+        return any(x509.DNSName(host) in one for one in names if isinstance(one, x509.SubjectAlternativeName))
+
+
+def self_signed(host: str, now: datetime) -> KeyPair:
+    """Return a certificate that is its own trust anchor, so no key exists that could sign another one."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"numaplace-gate-{secrets.token_hex(4)}")])
+    certificate = (
+        x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
+        .not_valid_before(now - CLOCK_SKEW)
+        .not_valid_after(now + VALIDITY)
+        .add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), critical=False)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    pem, pkcs8 = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    return KeyPair(certificate.public_bytes(pem), key.private_bytes(pem, pkcs8, serialization.NoEncryption()))
+
+
+class DirectoryCertificate:
+    """The files of a mounted Secret. ``current`` stays if they cannot be used."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.current: KeyPair | None = None
+
+    async def refresh(self) -> None:
+        """Raise ``OSError`` or ``ValueError`` if the files cannot be used."""
+        files = (self._directory / CERTIFICATE, self._directory / KEY)
+        pem, key = await in_thread(lambda: [file.read_bytes() for file in files], name="certificate")
+        if self.current is None or self.current.pem != pem:
+            self.current = KeyPair(pem, key)
+
+
+class SecretCertificate:
+    """Maintains the Secret and the ``caBundle``. Replicas race safely: each write has a precondition."""
+
+    def __init__(
+        self,
+        client: ApiClient,
+        *,
+        namespace: str,
+        secret: str,
+        service: str,
+        configuration: str,
+        now: Callable[[], datetime] = lambda: datetime.now(UTC),
+    ) -> None:
+        self._client = client
+        self._secret = f"/api/v1/namespaces/{namespace}/secrets/{secret}"
+        self._configuration = f"{_CONFIGURATIONS}/{configuration}"
+        self._host = f"{service}.{namespace}.svc"
+        self._now = now
+        self.current: KeyPair | None = None
+
+    async def refresh(self) -> None:
+        """Raise ``PeerError`` (409 if another replica was faster) or ``ValueError``."""
+        # Read first: its resourceVersion then keeps an older bundle from replacing a newer one.
+        configuration = await self._get(self._configuration)
+        pair, bundle = await self._renewed(await self._get(self._secret))
+        encoded = base64.b64encode(bundle).decode()
+        clients = [webhook["clientConfig"] for webhook in configuration.get("webhooks") or ()]
+        published = all(one.get("caBundle") == encoded for one in clients)
+        # API servers learn of a new bundle a moment later: serve the previous certificate for one more round.
+        if published or self.current is None or self.current.pem not in bundle:
+            self.current = pair
+        if not published:
+            for one in clients:
+                one["caBundle"] = encoded
+            await self._client.request("PUT", self._configuration, body=configuration)
+
+    async def _renewed(self, secret: dict[str, Any]) -> tuple[KeyPair, bytes]:
+        """Return the Secret's key pair and bundle, after replacing them if necessary."""
+        data = {name: base64.b64decode(text) for name, text in (secret.get("data") or {}).items()}
+        now, previous = self._now(), b""
+        with suppress(KeyError, ValueError):
+            pair = KeyPair(data[CERTIFICATE], data[KEY])
+            if pair.serves(self._host) and pair.expires - now > RENEW_BEFORE and pair.pem in data[BUNDLE]:
+                return pair, data[BUNDLE]
+            previous = pair.pem if pair.expires > now else b""
+        pair = self_signed(self._host, now)
+        data = {CERTIFICATE: pair.pem, KEY: pair.key, BUNDLE: pair.pem + previous}
+        encoded = {name: base64.b64encode(value).decode() for name, value in data.items()}
+        await self._client.request("PUT", self._secret, body={**secret, "data": encoded})
+        return pair, data[BUNDLE]
+
+    async def _get(self, path: str) -> dict[str, Any]:
+        return decode(await self._client.request("GET", path), dict[str, Any])

@@ -1,0 +1,194 @@
+"""The daemon of each node: its address from a watch of the daemons' pods, and requests to its ``/turn``."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+import aiohttp
+import msgspec
+
+from numaplace.api.codec import decode as decode_response
+from numaplace.api.turn import TurnRequest, TurnResponse
+from numaplace.cluster.connection import Connector, failures, read_body, session_options
+from numaplace.cluster.decode import decode
+from numaplace.cluster.objects import Change, KnownPod
+from numaplace.errors import PeerError, cut
+from numaplace.gate.pod import EMPTY_POD, PendingPod
+from numaplace.metrics.gate import GateMetrics
+
+MAX_RESPONSE_BYTES = 64 * 1024
+CHECK_SECONDS = 1.0
+PROBES_AT_ONCE = 4
+REFRESH_SECONDS = 300.0
+
+RESTART_SECONDS = 120.0
+"""A daemon that is away for longer is not restarting, and the scheduler knows that its devices are gone."""
+
+AWAY, SILENT = "AWAY", "SILENT"
+"""``PeerError.code``: the daemon does not run; it did not respond in time."""
+
+
+class _Port(msgspec.Struct, rename="camel"):
+    container_port: int
+    name: str = ""
+
+
+class _Container(msgspec.Struct):
+    ports: tuple[_Port, ...] = ()
+
+
+class _Spec(msgspec.Struct, rename="camel"):
+    node_name: str = ""
+    containers: tuple[_Container, ...] = ()
+
+
+@dataclass(slots=True)
+class Daemon:
+    """One node's daemon, across restarts. ``urls`` has its pods by UID, the newest last."""
+
+    node: str
+    urls: dict[str, str] = field(default_factory=dict)
+    resources: frozenset[str] = frozenset()
+    failure: PeerError | None = None
+    away_since: float = math.inf
+    probe_at: float = 0.0
+    waiting: int = 0
+
+
+class Daemons:
+    """The store of a ``PodWatch``. ``port`` is a number, or the name of a container port."""
+
+    def __init__(self, port: str, *, metrics: GateMetrics, clock: Callable[[], float]) -> None:
+        self._port = port
+        self._clock = clock
+        self._session = aiohttp.ClientSession(**session_options(Connector()))
+        self.by_node: dict[str, Daemon] = {}
+        self.listed = False
+        daemons = self.by_node.values()
+        metrics.daemons.set_function(lambda: sum(bool(one.urls) for one in daemons))
+        metrics.failing.set_function(lambda: sum(bool(one.urls and one.failure) for one in daemons))
+
+    async def close(self) -> None:
+        await self._session.close()
+
+    def listing(self) -> _Listing:
+        return _Listing(self)
+
+    def apply(self, change: Change) -> None:
+        if change.pod is not None:
+            node, url = self.locate(change.pod)
+            urls = dict(self.by_node[node].urls) if node in self.by_node else {}
+            if url and not change.deleted:
+                urls[change.pod.uid] = url
+            else:
+                urls.pop(change.pod.uid, None)
+            self.set_urls(node, urls)
+
+    def locate(self, pod: KnownPod) -> tuple[str, str]:
+        """Return the pod's node and URL; the URL is empty if the pod does not run or lacks the port."""
+        try:
+            spec = decode(pod.spec, _Spec)
+        except ValueError:
+            return "", ""
+        named = (one.container_port for box in spec.containers for one in box.ports if one.name == self._port)
+        port = self._port if self._port.isdecimal() else next(named, None)
+        host = f"[{pod.address}]" if ":" in pod.address else pod.address
+        return spec.node_name, f"http://{host}:{port}" if host and port and not pod.terminal else ""
+
+    def set_urls(self, node: str, urls: dict[str, str]) -> None:
+        daemon = self.by_node.setdefault(node, Daemon(node)) if urls else self.by_node.get(node)
+        if daemon is not None and daemon.urls != urls:
+            daemon.urls, daemon.probe_at, daemon.failure = urls, 0.0, None
+            if not urls:
+                daemon.away_since = min(daemon.away_since, self._clock())
+
+    def is_restarting(self, daemon: Daemon) -> bool:
+        return 0 <= self._clock() - daemon.away_since < RESTART_SECONDS
+
+    async def ask(self, daemon: Daemon, request: TurnRequest, *, seconds: float) -> TurnResponse:
+        """Return the daemon's response within ``seconds``; raises ``PeerError``."""
+        try:
+            response = await self._post(daemon, request, seconds)
+        except PeerError as error:
+            # Without its traceback: the frames hold the request.
+            daemon.failure = PeerError(str(error), code=error.code)
+            if error.code == AWAY:
+                daemon.away_since = min(daemon.away_since, self._clock())
+            daemon.probe_at = self._clock() + {SILENT: 0.0, AWAY: 1.0}.get(error.code, 10.0)
+            raise
+        daemon.resources, daemon.failure, daemon.away_since = frozenset(response.resources), None, math.inf
+        daemon.probe_at = self._clock() + REFRESH_SECONDS
+        return response
+
+    async def check(self, daemon: Daemon, pod: PendingPod = EMPTY_POD) -> TurnResponse:
+        """Return the verdict without a turn; raises ``PeerError``."""
+        request = TurnRequest(pod.for_daemon(), wait_seconds=CHECK_SECONDS, check=True)
+        return await self.ask(daemon, request, seconds=2 * CHECK_SECONDS)
+
+    async def _post(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
+        if not daemon.urls:
+            raise PeerError("its pod does not run", code=AWAY)
+        url = next(reversed(daemon.urls.values())) + TurnRequest.PATH
+        body, headers = msgspec.json.encode(request), {"Content-Type": "application/json"}
+        try:
+            with failures():
+                async with (
+                    asyncio.timeout(seconds),
+                    self._session.post(url, data=body, headers=headers, allow_redirects=False) as response,
+                ):
+                    text = bytes(await read_body(response, limit_bytes=MAX_RESPONSE_BYTES))
+        except PeerError as error:
+            raise PeerError(str(error), code=_code(error)) from error
+        found = decode_response(text, TurnResponse) if response.status == 200 else None
+        if found is None:
+            raise PeerError(
+                f"POST {url}: {response.status} {cut(text.decode(errors='replace').strip(), 200)}"
+            )
+        return found
+
+    async def probe(self) -> None:
+        """Learn each daemon's resources before it restarts, and notice when a failing daemon is back."""
+
+        async def work(due: Iterable[Daemon]) -> None:
+            for daemon in due:
+                with suppress(PeerError):
+                    await self.check(daemon)
+
+        while True:
+            for daemon in list(self.by_node.values()):
+                if not daemon.urls and not self.is_restarting(daemon):
+                    del self.by_node[daemon.node]
+            now = self._clock()
+            due = iter([one for one in self.by_node.values() if one.urls and one.probe_at <= now])
+            await asyncio.gather(*(work(due) for _ in range(PROBES_AT_ONCE)))
+            await asyncio.sleep(0.25)
+
+
+def _code(error: PeerError) -> str:
+    cause = error.__cause__
+    if isinstance(cause, TimeoutError):
+        return SILENT
+    closed = isinstance(cause, aiohttp.ClientOSError | aiohttp.ClientConnectionResetError)
+    return AWAY if closed or isinstance(cause, aiohttp.ServerDisconnectedError) else error.code
+
+
+class _Listing:
+    def __init__(self, daemons: Daemons) -> None:
+        self._daemons = daemons
+        self._urls: dict[str, dict[str, str]] = {}
+
+    def take(self, pods: Iterable[KnownPod]) -> Generator[None, None, None]:
+        for pod in sorted(pods, key=lambda one: one.created):
+            node, url = self._daemons.locate(pod)
+            if url:
+                self._urls.setdefault(node, {})[pod.uid] = url
+            yield
+
+    def complete(self) -> None:
+        for node in {*self._urls, *self._daemons.by_node}:
+            self._daemons.set_urls(node, self._urls.get(node, {}))
+        self._daemons.listed = True

@@ -1,0 +1,50 @@
+"""Which pods may be denied, and for how long."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+
+from numaplace.gate.pod import PendingPod
+
+LIMIT_SECONDS = 300.0
+"""This long after a pod's first denial, its binding is allowed and the kubelet decides."""
+
+MAX_PODS = 10_000
+"""Further pods are not denied: forgetting a pod would restart its time limit."""
+
+FORGET_SECONDS = 600.0
+"""Longer than the five minutes for which the scheduler leaves an unschedulable pod alone."""
+
+
+@dataclass(slots=True)
+class History:
+    """A denied pod. ``nominated`` has the time at which each node was nominated for it."""
+
+    first_at: float
+    last_at: float
+    nominated: dict[str, float] = field(default_factory=dict)
+
+
+class Denials:
+    """The pods that this replica has denied, the least recent first."""
+
+    def __init__(self, schedulers: Collection[str], clock: Callable[[], float]) -> None:
+        self._schedulers = schedulers
+        self._clock = clock
+        self._pods: dict[str, History] = {}
+
+    def may_deny(self, pod: PendingPod) -> bool:
+        if pod.spec.scheduler_name not in self._schedulers or pod.holds_reservation:
+            return False
+        now, pods = self._clock(), self._pods
+        while pods and now - pods[oldest := next(iter(pods))].last_at > FORGET_SECONDS:
+            del pods[oldest]
+        history = pods.get(pod.metadata.uid)
+        return len(pods) < MAX_PODS if history is None else now - history.first_at < LIMIT_SECONDS
+
+    def record(self, pod: PendingPod) -> History:
+        now = self._clock()
+        history = self._pods.pop(pod.metadata.uid, None) or History(now, now)
+        history.last_at, self._pods[pod.metadata.uid] = now, history
+        return history

@@ -1,0 +1,121 @@
+"""Sets a denied pod's ``status.nominatedNodeName`` to a node where it fits."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Callable
+from contextlib import suppress
+
+from numaplace.api.turn import Verdict
+from numaplace.cluster.client import CONFLICT, MERGE_PATCH, ApiClient
+from numaplace.daemon.runtime.logs import EventLog
+from numaplace.daemon.runtime.supervise import end_tasks
+from numaplace.daemon.runtime.trouble_log import TroubleLog
+from numaplace.errors import PeerError
+from numaplace.gate.daemons import Daemons
+from numaplace.gate.denials import History
+from numaplace.gate.pod import PendingPod, read_pod
+from numaplace.gate.review import Binding
+from numaplace.metrics.gate import GateMetrics, NominationResult
+
+MAX_AT_ONCE = 16
+MAX_NODES = 8
+"""Nodes checked for one denial. The next denial draws others."""
+
+PASSED_OVER_SECONDS = 120.0
+"""A node that the scheduler did not take is not nominated again for this long."""
+
+STATUS_PAUSES_SECONDS = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
+
+
+class Nominator:
+    """Works in the background, after the denial has been sent."""
+
+    def __init__(
+        self,
+        client: ApiClient,
+        daemons: Daemons,
+        *,
+        metrics: GateMetrics,
+        log: EventLog,
+        clock: Callable[[], float],
+    ) -> None:
+        self._client = client
+        self._daemons = daemons
+        self._metrics = metrics
+        self._log = log
+        self._clock = clock
+        self._trouble = TroubleLog(log, "nomination failed", clock=clock, repeat_seconds=60)
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
+        """Nominate once the pod's status shows the denial with ``token``: a forged one never does."""
+        history.nominated.pop(binding.node, None)
+        # The scheduler never clears the nomination of a pod that cannot preempt, and autoscalers trust it.
+        if pod.spec.preemption_policy == "Never" or len(self._tasks) >= MAX_AT_ONCE:
+            self._metrics.nominations.at(NominationResult.SKIPPED).inc()
+            return
+        task = asyncio.create_task(self._run(binding, history, token))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def close(self) -> None:
+        await end_tasks(tuple(self._tasks))
+
+    async def _run(self, binding: Binding, history: History, token: str) -> None:
+        try:
+            result = await self._nominate(binding, history, token)
+        except PeerError as error:
+            result = NominationResult.SKIPPED if error.code in (CONFLICT, "404") else NominationResult.ERROR
+            if result is NominationResult.ERROR:
+                self._trouble.happened(error=str(error))
+        self._metrics.nominations.at(result).inc()
+
+    async def _nominate(self, binding: Binding, history: History, token: str) -> NominationResult:
+        pod = await self._denied_pod(binding, token)
+        if pod is None or pod.status.nominated_node_name:
+            return NominationResult.SKIPPED
+        now = self._clock()
+        history.nominated = {n: at for n, at in history.nominated.items() if now - at < PASSED_OVER_SECONDS}
+        node = await self._fitting_node(pod, binding.node, history)
+        if node is None:
+            return NominationResult.NO_NODE
+        patch = {
+            "metadata": {"resourceVersion": pod.metadata.resource_version},
+            "status": {"nominatedNodeName": node},
+        }
+        await self._client.request("PATCH", f"{pod.path}/status", body=patch, content_type=MERGE_PATCH)
+        history.nominated[node] = now
+        self._log.info("node nominated", pod=pod.key, node=node)
+        return NominationResult.NOMINATED
+
+    async def _denied_pod(self, binding: Binding, token: str) -> PendingPod | None:
+        """Wait for the scheduler to record the denial: that update clears an earlier nomination."""
+        for pause in STATUS_PAUSES_SECONDS:
+            await asyncio.sleep(pause)
+            pod = await read_pod(self._client, binding)
+            if pod is None or token in pod.scheduling_message:
+                return pod
+        return None
+
+    async def _fitting_node(self, pod: PendingPod, denied: str, history: History) -> str | None:
+        """Prefer a node that is known to align the pod to one that only does not reject it."""
+        daemons, fallback = self._daemons, None
+        needed = pod.extended_resources & (
+            daemons.by_node[denied].resources if denied in daemons.by_node else set()
+        )
+        candidates = [
+            one
+            for node, one in daemons.by_node.items()
+            if one.urls and not one.failure and needed <= one.resources
+            if node != denied and node not in history.nominated
+        ]
+        for daemon in random.sample(candidates, min(MAX_NODES, len(candidates))):
+            with suppress(PeerError):
+                response = await daemons.check(daemon, pod)
+                if response.verdict == Verdict.ALLOW:
+                    if response.numa_nodes:
+                        return daemon.node
+                    fallback = fallback or daemon.node
+        return fallback

@@ -1,0 +1,69 @@
+"""AdmissionReview requests for bindings, and their responses. Any client may have written a request."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+import msgspec
+
+from numaplace.cluster.decode import decode
+
+DENIED_STATUS = 409
+"""The scheduler's client would retry 429, 500 and 503 at once."""
+
+_Name = Annotated[str, msgspec.Meta(pattern=r"\A[a-z0-9][-a-z0-9.]*\Z", max_length=253)]
+_Uid = Annotated[str, msgspec.Meta(max_length=128)]
+
+
+class _Metadata(msgspec.Struct):
+    name: _Name
+    uid: _Uid = ""
+
+
+class _Target(msgspec.Struct):
+    name: str
+
+
+class _Binding(msgspec.Struct):
+    metadata: _Metadata
+    target: _Target
+
+
+class _Request(msgspec.Struct, rename="camel"):
+    uid: _Uid
+    namespace: _Name
+    object: _Binding
+    dry_run: bool = False
+
+
+class _Review(msgspec.Struct):
+    request: _Request
+
+
+@dataclass(frozen=True, slots=True)
+class Binding:
+    """A request to bind a pod. ``namespace`` and ``name`` are safe in a URL path."""
+
+    review_uid: str
+    namespace: str
+    name: str
+    uid: str
+    node: str
+    dry_run: bool
+
+
+def read_review(body: bytes) -> Binding:
+    """Return the binding; ``ValueError`` if the body is not an AdmissionReview of one."""
+    request = decode(body, _Review).request
+    pod, node = request.object.metadata, request.object.target.name
+    return Binding(request.uid, request.namespace, pod.name, pod.uid, node, request.dry_run)
+
+
+def write_review(binding: Binding, denial: str) -> bytes:
+    """Return the response. An empty ``denial`` allows the binding."""
+    response: dict[str, object] = {"uid": binding.review_uid, "allowed": not denial}
+    if denial:
+        response["status"] = {"code": DENIED_STATUS, "message": denial}
+    review = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}
+    return msgspec.json.encode(review)

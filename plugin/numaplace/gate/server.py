@@ -1,0 +1,137 @@
+"""The gate's two HTTP servers: the webhook over TLS, and metrics and health."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+import socket
+import ssl
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any
+
+from aiohttp import web
+from aiohttp.http_exceptions import HttpProcessingError
+
+from numaplace.daemon.runtime.listener import Listener
+from numaplace.gate.decide import Decider
+from numaplace.gate.review import read_review, write_review
+from numaplace.metrics.gate import GateMetrics
+
+WEBHOOK_PATH = "/validate"
+MAX_REVIEW_BYTES = 64 * 1024
+MAX_CONNECTIONS = 128
+"""The API server uses one for each binding in flight. With TLS, each takes up to 0.4 MiB."""
+
+READ_SECONDS = 3.0
+DEFAULT_TIMEOUT_SECONDS, MAX_TIMEOUT_SECONDS = 3, 8
+MARGIN_SECONDS = 0.4
+"""The gate responds this long before the API server would give up."""
+
+Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+
+_MUTED = logging.Logger(__name__, logging.CRITICAL)
+"""aiohttp would log a traceback for each malformed request."""
+
+
+class _Connection(web.RequestHandler):
+    def __init__(self, server: web.Server) -> None:
+        loop = asyncio.get_running_loop()
+        limits: dict[str, Any] = {
+            "max_headers": 32,
+            "max_field_size": 4096,
+            "lingering_time": 0,
+            "access_log": None,
+        }
+        super().__init__(server, loop=loop, logger=_MUTED, auto_decompress=False, **limits)
+        self.lost = asyncio.Event()
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        super().connection_lost(exc)
+        self.lost.set()
+
+
+def serve(
+    listening: socket.socket,
+    handler: Handler,
+    *,
+    most: int,
+    tls: Callable[[], ssl.SSLContext | None] | None = None,
+) -> Listener:
+    """Serve at most ``most`` connections at a time. ``tls`` returns the context for a new one, if any."""
+    # A cancelled handler closes its connection to the daemon, which ends the turn.
+    server = web.Server(handler, handler_cancellation=True)
+
+    async def connected(client: socket.socket, _address: str) -> None:
+        context = None if tls is None else tls()
+        if tls is not None and context is None:
+            return
+        connection = _Connection(server)
+        with suppress(OSError):
+            transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
+                lambda: connection,
+                client.dup(),
+                ssl=context,
+                ssl_handshake_timeout=READ_SECONDS if context else None,
+            )
+            try:
+                await connection.lost.wait()
+            finally:
+                transport.abort()
+
+    return Listener(listening, connected, most=most, most_of_one_address=most)
+
+
+def webhook(decider: Decider, metrics: GateMetrics) -> Handler:
+    """Return the webhook's handler. With ``failurePolicy: Ignore``, an error status allows the binding."""
+    clock = asyncio.get_running_loop().time
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        began = clock()
+        try:
+            binding = read_review(await _body(request))
+        except (ValueError, TimeoutError, HttpProcessingError, web.RequestPayloadError) as error:
+            metrics.invalid.inc()
+            response = web.Response(status=400, text=f"not an AdmissionReview of a Binding: {error}\n")
+            response.force_close()
+            return response
+        decision = await decider.decide(binding, deadline=began + _timeout_seconds(request) - MARGIN_SECONDS)
+        metrics.bindings.at(decision.result).inc()
+        metrics.duration.observe(clock() - began)
+        return web.Response(body=write_review(binding, decision.denial), content_type="application/json")
+
+    return handle
+
+
+def pages(metrics: GateMetrics, unready: Callable[[], str]) -> Handler:
+    """Return the handler of metrics and health. ``unready`` returns the reason, or an empty string."""
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if request.path == "/metrics":
+            body, content_type = metrics.render()
+            return web.Response(body=body, headers={"Content-Type": content_type})
+        if request.path not in ("/healthz", "/readyz"):
+            return web.Response(status=404, text="not found\n")
+        reason = unready() if request.path == "/readyz" else ""
+        return web.Response(status=503 if reason else 200, text=f"{reason or 'ok'}\n")
+
+    return handle
+
+
+async def _body(request: web.BaseRequest) -> bytes:
+    if (request.method, request.path) != ("POST", WEBHOOK_PATH):
+        raise ValueError(f"expected POST {WEBHOOK_PATH}")
+    body = bytearray()
+    async with asyncio.timeout(READ_SECONDS):
+        async for piece in request.content.iter_any():
+            body += piece
+            if len(body) > MAX_REVIEW_BYTES:
+                raise ValueError(f"more than {MAX_REVIEW_BYTES} bytes")
+    return bytes(body)
+
+
+def _timeout_seconds(request: web.BaseRequest) -> int:
+    """Return the time that the API server waits, which it sends as ``?timeout=3s``."""
+    given = re.fullmatch(r"([1-9][0-9]?)s", request.query.get("timeout", ""))
+    return min(int(given[1]), MAX_TIMEOUT_SECONDS) if given else DEFAULT_TIMEOUT_SECONDS

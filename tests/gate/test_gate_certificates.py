@@ -1,0 +1,98 @@
+"""The certificate that replicas keep in a Secret and in the webhook's caBundle."""
+
+import asyncio
+import base64
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from cluster.cluster_tools import client_of
+from numaplace.cluster.fake import FakeApiServer
+from numaplace.errors import PeerError
+from numaplace.gate.certificates import KeyPair, SecretCertificate, self_signed
+
+SECRETS = "/api/v1/namespaces/ns/secrets"
+CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+
+
+class Cluster:
+    def __init__(self, api, client):
+        self.objects, self.client, self.now = api.objects, client, datetime.now(UTC)
+        self.objects.create(SECRETS, {"metadata": {"name": "tls"}})
+        webhooks = [{"clientConfig": {"service": {"name": "gate"}}, "timeoutSeconds": 3}]
+        self.objects.create(CONFIGURATIONS, {"metadata": {"name": "hook"}, "webhooks": webhooks})
+
+    def replica(self, service="gate"):
+        names = {"namespace": "ns", "secret": "tls", "service": service, "configuration": "hook"}
+        return SecretCertificate(self.client, **names, now=lambda: self.now)
+
+    @property
+    def client_config(self):
+        return self.objects.by_path[f"{CONFIGURATIONS}/hook"]["webhooks"][0]["clientConfig"]
+
+    def trusts(self, pair):
+        return pair.pem in base64.b64decode(self.client_config["caBundle"])
+
+
+@pytest.fixture
+async def cluster():
+    api = FakeApiServer()
+    with api.serving() as url, client_of(url) as client:
+        yield Cluster(api, client)
+
+
+async def test_racing_replicas_agree_and_then_write_nothing(cluster):
+    replicas = [cluster.replica() for _ in range(3)]
+    for outcome in await asyncio.gather(*(one.refresh() for one in replicas), return_exceptions=True):
+        assert outcome is None or (isinstance(outcome, PeerError) and outcome.code == "409")
+    stored = dict(cluster.objects.by_path)
+    for one in replicas:
+        await one.refresh()
+    assert len({one.current.pem for one in replicas}) == 1
+    assert cluster.trusts(replicas[0].current)
+    assert cluster.client_config["service"] == {"name": "gate"}
+    assert cluster.objects.by_path == stored
+
+
+async def test_each_replica_stays_trusted_through_renewals(cluster):
+    first, second = replicas = [cluster.replica(), cluster.replica()]
+    for one in replicas:
+        await one.refresh()
+    for _ in range(2):
+        old = first.current
+        cluster.now += timedelta(days=250)
+        await first.refresh()
+        assert first.current.pem == old.pem
+        for one in (second, first):
+            assert all(cluster.trusts(each.current) for each in replicas)
+            await one.refresh()
+        assert first.current.pem == second.current.pem != old.pem
+    assert base64.b64decode(cluster.client_config["caBundle"]).count(b"BEGIN CERTIFICATE") == 2
+
+
+@pytest.mark.parametrize("damage", ["bundle", "secret", "key", "expiry"])
+async def test_damage_is_repaired_in_one_round(cluster, damage):
+    replica = cluster.replica()
+    await replica.refresh()
+    data = cluster.objects.by_path[f"{SECRETS}/tls"]["data"]
+    if damage == "bundle":
+        del cluster.client_config["caBundle"]
+    elif damage == "secret":
+        data.clear()
+    elif damage == "key":
+        data["tls.key"] = base64.b64encode(self_signed("other", cluster.now).key).decode()
+    else:
+        cluster.now += timedelta(days=400)
+    await replica.refresh()
+    assert cluster.trusts(replica.current)
+    assert replica.current.expires > cluster.now
+    stored = cluster.objects.by_path[f"{SECRETS}/tls"]["data"]
+    assert (
+        KeyPair(*(base64.b64decode(stored[one]) for one in ("tls.crt", "tls.key"))).pem == replica.current.pem
+    )
+
+
+async def test_a_renamed_service_gets_a_new_certificate(cluster):
+    await cluster.replica().refresh()
+    renamed = cluster.replica("other")
+    await renamed.refresh()
+    assert renamed.current.serves("other.ns.svc")

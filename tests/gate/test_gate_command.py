@@ -1,0 +1,37 @@
+"""``numaplace gate`` with invalid flags, and its metrics' reference."""
+
+import io
+import re
+from pathlib import Path
+
+import pytest
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
+from numaplace.metrics.gate import GateMetrics
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        ("", "--tls-dir --tls-secret is required"),
+        ("--tls-secret s", "--tls-secret needs --service and --webhook-configuration"),
+        ("--tls-secret a/b", 'invalid value "a/b"'),
+        ("--tls-dir /missing", "--tls-dir /missing: not a directory"),
+        ("--tls-dir / --listen off", 'invalid value "off": must be HOST:PORT'),
+        ("--tls-dir / --daemon-port 0", 'invalid value "0"'),
+        ("--tls-dir / --daemon-port 70000", "must be at most 65535"),
+        ("--tls-dir / --nominate --deny-schedulers=", "--nominate needs --deny-schedulers"),
+        ("--tls-dir /", "KUBECONFIG is not set"),
+    ],
+)
+def test_invalid_flags(flags, message, capsys):
+    console = Console(io.StringIO(), io.StringIO(), env={})
+    assert main(["gate", "--namespace=n", "--daemon-selector=a=b", *flags.split()], console) == 2
+    assert message in console.err.getvalue() + capsys.readouterr().err
+
+
+def test_the_documented_metrics_are_the_served_ones():
+    page = (Path(__file__).parents[2] / "docs/metrics.md").read_text()
+    served = GateMetrics(version="1", denial_reasons=["reject"]).render()[0].decode()
+    rows = re.findall(r"^\| `(numaplace_gate_\w+)` \| (\w+) \|", page, re.MULTILINE)
+    assert dict(rows) == dict(re.findall(r"^# TYPE (numaplace_\w+) (\w+)", served, re.MULTILINE))

@@ -1,0 +1,270 @@
+"""The gate's decisions, and its behaviour when daemons, the API server or clients fail."""
+
+import asyncio
+import json
+from datetime import UTC, datetime, timedelta
+
+import aiohttp
+import pytest
+from gate.gate_site import PODS, REJECT, VF, gate_site, review, until
+from numaplace.gate import daemons, denials, nomination
+from numaplace.gate.decide import MAX_WAITING_PER_NODE, PROBE_POD
+from numaplace.gate.server import MAX_CONNECTIONS, MAX_REVIEW_BYTES
+
+
+@pytest.fixture
+async def site(tmp_path):
+    async with gate_site(tmp_path) as running:
+        yield running
+
+
+async def test_the_daemon_gets_the_resources_of_the_stored_pod_and_no_secrets(site):
+    annotations = {"numaplace.io/strategy": "none", "other": "secret"}
+    sidecar = {"name": "side", "restartPolicy": "Always", "env": [{"name": "A", "value": "secret"}]}
+    site.pod(metadata={"annotations": annotations}, initContainers=[sidecar])
+    assert await site.bind(seconds=3) == ""
+    (turn,) = site.daemons["n1"].turns
+    assert turn["pod"]["metadata"]["annotations"] == {"numaplace.io/strategy": "none"}
+    assert turn["pod"]["spec"] == {
+        "containers": [{"name": "main", "resources": {"limits": {VF: "4"}}}],
+        "initContainers": [{"name": "side", "restartPolicy": "Always"}],
+    }
+    assert turn["mayDeny"]
+    assert "secret" not in json.dumps(turn)
+    assert 0 < turn["waitSeconds"] < 2.5
+    assert await site.metric("bindings_total") == {"steered": 1}
+
+
+async def test_a_guaranteed_pod_without_devices_takes_a_turn(site):
+    site.daemons["n1"].response = {"verdict": "a verdict of a later release"}
+    site.pod(limits={"cpu": "2", "memory": "1Gi"}, status={"qosClass": "Guaranteed"})
+    assert await site.bind() == ""
+    assert await site.metric("bindings_total") == {"unsteered": 1}
+
+
+async def test_unrelated_and_forged_bindings_start_no_turn(site):
+    site.daemons["n1"].response = REJECT
+    site.pod()
+    reads = len(site.api.requests)
+    assert await site.bind(node="no-daemon") == await site.bind(dryRun=True) == ""
+    assert not [path for _, path, _ in site.api.requests[reads:] if path.startswith(PODS)]
+    site.pod("burstable", {"cpu": "2", VF: "0"})
+    site.pod("bound", node="n2")
+    site.pod("deleted", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    for name in ("burstable", "bound", "deleted", "missing"):
+        assert await site.bind(name) == ""
+    assert await site.bind(uid="guessed") == await site.bind(uid="") == ""
+    assert not site.daemons["n1"].turns
+    assert await site.metric("bindings_total") == {"no_daemon": 1, "ignored": 7}
+
+
+async def test_invalid_requests_are_rejected_and_counted(site):
+    bodies = [
+        b"",
+        b"\xff{",
+        b'{"request": null}',
+        b'{"x":' + b"[" * 60_000,
+        json.dumps(review("../../secrets/key")).encode(),
+        json.dumps(review("p\n")).encode(),
+        json.dumps(review("p", namespace="..")).encode(),
+        json.dumps(review("p", padding="x" * MAX_REVIEW_BYTES)).encode(),
+    ]
+    for body in bodies:
+        async with site.post(data=body) as reply:
+            assert reply.status == 400, body[:50]
+    assert await site.metric("invalid_requests_total") == len(bodies)
+    assert await site.bind() == ""
+
+
+async def test_idle_connections_are_bounded_and_do_not_lock_out_the_api_server(site):
+    idle = [await asyncio.open_connection("127.0.0.1", site.port) for _ in range(MAX_CONNECTIONS + 10)]
+    assert await site.bind() == ""
+    await until(lambda: all(reader.at_eof() for reader, _ in idle[:10]))
+    assert not idle[-1][0].at_eof()
+    for _, writer in idle:
+        writer.close()
+
+
+async def test_a_certain_rejection_is_denied_with_its_cause_until_the_limit(site, monkeypatch):
+    site.daemons["n1"].response = REJECT
+    site.pod()
+    for _ in range(2):
+        assert await site.bind() == "numaplace gate: node n1 would reject the pod: no NUMA node has 4 VFs"
+    monkeypatch.setattr(denials, "LIMIT_SECONDS", 0.0)
+    assert await site.bind() == ""
+    assert await site.metric("denials_total") == {"reject": 2}
+
+
+async def test_exempt_pods_are_not_denied(site):
+    site.daemons["n1"].response = REJECT
+    exempt = [
+        {"schedulerName": "volcano"},
+        {"resourceClaims": [{"name": "c"}]},
+        {"status": {"extendedResourceClaimStatus": {"resourceClaimName": "c"}}},
+        {"schedulingGroup": {"podGroupName": "g"}},
+        {"workloadRef": {"name": "w"}},
+        {"metadata": {"labels": {"scheduling.x-k8s.io/pod-group": "g"}}},
+        {"metadata": {"annotations": {"scheduling.k8s.io/group-name": "g"}}},
+        {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]},
+        {"volumes": [{"name": "v", "ephemeral": {}}]},
+        {"status": {"nominatedNodeName": "n1"}},
+    ]
+    for number, fields in enumerate(exempt):
+        site.pod(f"p{number}", **fields)
+        assert await site.bind(f"p{number}") == "", fields
+    ours = [{"type": "PodScheduled", "message": "denied the request: numaplace gate: node n2 would reject"}]
+    site.pod(status={"nominatedNodeName": "n1", "conditions": ours}, volumes=[{"name": "v", "emptyDir": {}}])
+    assert await site.bind()
+
+
+async def test_denied_pods_are_bounded_and_forgotten(site, monkeypatch):
+    monkeypatch.setattr(denials, "MAX_PODS", 2)
+    site.daemons["n1"].response = REJECT
+    for name in "abc":
+        site.pod(name)
+    assert [bool(await site.bind(name)) for name in "abca"] == [True, True, False, True]
+    monkeypatch.setattr(denials, "FORGET_SECONDS", 0.0)
+    assert await site.bind("c")
+
+
+async def test_pods_wait_while_the_daemon_of_their_resource_restarts(site):
+    daemon = site.daemons["n1"]
+    site.pod()
+    site.pod("foreign", {"example.com/fpga": "1"})
+    waiting = f"numaplace gate: the pod has to wait for node n1: the daemon that serves {VF} is restarting"
+    daemon.running.clear()
+    in_turn = asyncio.create_task(site.bind())
+    await until(lambda: daemon.turns)
+    await daemon.listener.close()
+    assert await in_turn == await site.bind() == waiting
+    site.api.delete("numaplace", "daemon-n1")
+    await site.wait_metric("daemons", 0)
+    assert (await site.bind(), await site.bind("foreign")) == (waiting, "")
+    daemon.running.set()
+    daemon.response = {"verdict": "unavailable", "cause": "not registered"}
+    daemon.start()
+    site.announce_daemon("n1", uid="second")
+    await site.wait_metric("daemons", 1)
+    assert await site.bind() == "numaplace gate: the pod has to wait for node n1: not registered"
+    daemon.response = {}
+    assert await site.bind() == ""
+
+
+async def test_a_daemon_that_stays_away_holds_no_pod_back(site, monkeypatch):
+    site.pod()
+    await site.daemons["n1"].listener.close()
+    assert await site.bind()
+    monkeypatch.setattr(daemons, "RESTART_SECONDS", 0.0)
+    assert await site.bind() == ""
+
+
+async def test_only_the_first_binding_waits_for_a_frozen_daemon(site):
+    daemon = site.daemons["n1"]
+    site.pod()
+    daemon.running.clear()
+    assert await site.bind(seconds=2) == await site.bind() == ""
+    await until(lambda: daemon.abandoned)
+    assert len(daemon.turns) == 1
+    assert await site.metric("failing_daemons") == 1
+    daemon.running.set()
+    await site.wait_metric("failing_daemons", 0)
+    assert await site.bind() == ""
+    assert await site.metric("bindings_total") == {"error": 2, "steered": 1}
+
+
+async def test_a_dropped_request_ends_the_turn(site):
+    daemon = site.daemons["n1"]
+    site.pod()
+    daemon.running.clear()
+    binding = asyncio.create_task(site.bind())
+    await until(lambda: daemon.turns)
+    binding.cancel()
+    await until(lambda: daemon.abandoned)
+    assert await site.metric("waiting_bindings") == 0
+    assert await site.metric("bindings_total") == {}
+
+
+async def test_bad_responses_allow_the_binding(site):
+    site.pod()
+    for raw in [(403, b"no"), (200, b"{"), (200, json.dumps({**REJECT, "x": "x" * 100_000}).encode())]:
+        site.daemons["n1"].raw = raw
+        assert await site.bind() == ""
+    site.api.refuse["objects"] = 500
+    assert await site.bind() == ""
+    assert await site.metric("bindings_total") == {"error": 4}
+
+
+async def test_200_pods_for_one_node_do_not_all_wait(site):
+    daemon = site.daemons["n1"]
+    daemon.running.clear()
+    for number in range(200):
+        site.pod(f"p{number}", schedulerName="other" if number % 2 else "default-scheduler")
+    first = [asyncio.create_task(site.bind(f"p{number}")) for number in range(MAX_WAITING_PER_NODE)]
+    await site.wait_metric("waiting_bindings", MAX_WAITING_PER_NODE)
+    rest = range(MAX_WAITING_PER_NODE, 200)
+    denied = [bool(await site.bind(f"p{number}")) for number in rest]
+    assert denied == [number % 2 == 0 for number in rest]
+    daemon.running.set()
+    assert not any(await asyncio.gather(*first))
+    assert len(daemon.turns) == MAX_WAITING_PER_NODE
+    assert (await site.metric("bindings_total"))["busy"] == daemon.passed == len(rest) / 2
+
+
+async def test_an_expired_certificate_is_reported_and_replaced_without_a_restart(site):
+    site.write_certificate(datetime.now(UTC) - timedelta(days=400))
+
+    async def expired():
+        return "its certificate expired at" in (await site.page("/readyz"))[1]
+
+    await until(expired)
+    assert await site.metric("problem") == {"certificate": 1}
+    with pytest.raises(aiohttp.ClientConnectorCertificateError):
+        await site.bind()
+    site.write_certificate()
+    await site.wait_metric("problem", {})
+    assert await site.bind() == ""
+    (site.directory / "tls.crt").write_text("damaged")
+    await site.wait_metric("problem", {"certificate": 1})
+    assert await site.page("/readyz") == (200, "ok\n")
+
+
+async def test_the_probe_reports_the_state(site):
+    assert await site.bind(PROBE_POD, dryRun=True) == "numaplace gate: ok"
+    assert await site.bind(PROBE_POD) == ""
+    assert "the daemon of node n9: no running pod" in await site.bind(PROBE_POD, "n9", dryRun=True)
+    site.daemons["n1"].raw, site.api.refuse["objects"] = (404, b"the endpoint is off"), 403
+    report = await site.bind(PROBE_POD, dryRun=True)
+    assert report.startswith("numaplace gate: problem: it cannot read pods: ")
+    assert report.endswith("404 the endpoint is off")
+
+
+def record_denial(site, denial):
+    """As the scheduler does after a failed binding."""
+    status = {"conditions": [{"type": "PodScheduled", "message": denial}], "nominatedNodeName": ""}
+    site.api.objects.patch_status(f"{PODS}/p", {"status": status})
+
+
+async def test_a_denied_pod_is_nominated_once_for_each_node_that_fits(tmp_path):
+    async with gate_site(tmp_path, nodes=("n1", "full", "unknown", "fits"), nominate=True) as site:
+        site.daemons["n1"].response = site.daemons["full"].response = REJECT
+        site.daemons["unknown"].response = {}
+        site.pod()
+        for count, node in enumerate(("fits", "unknown"), 1):
+            record_denial(site, await site.bind())
+            await site.wait_metric("nominations_total", {"nominated": count})
+            assert site.status()["nominatedNodeName"] == node
+        record_denial(site, await site.bind())
+        await site.wait_metric("nominations_total", {"nominated": 2, "no_node": 1})
+        assert not site.daemons["fits"].turns
+
+
+async def test_no_nomination_for_a_forged_request_or_a_pod_that_never_preempts(tmp_path, monkeypatch):
+    async with gate_site(tmp_path, nodes=("n1", "fits"), nominate=True) as site:
+        site.daemons["n1"].response = REJECT
+        site.pod(preemptionPolicy="Never")
+        record_denial(site, await site.bind())
+        monkeypatch.setattr(nomination, "STATUS_PAUSES_SECONDS", (0.0,))
+        site.pod("forged")
+        assert await site.bind("forged")
+        await site.wait_metric("nominations_total", {"skipped": 2})
+        assert not [method for method, _, _ in site.api.requests if method == "PATCH"]
