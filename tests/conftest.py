@@ -1,4 +1,4 @@
-"""Repeatable property tests, directories with short paths, and a cheap collection."""
+"""Repeatable property tests, directories with short paths, and less overhead per test."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from _pytest.runner import runtestprotocol
 from effort import examples
 from hypothesis import HealthCheck, settings
 from in_memory import short_folder
@@ -44,8 +45,18 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, A
         return (yield)
 
 
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
+    """In an xdist worker, report setup and teardown only if they do not pass: each report costs 0.5 ms."""
+    if not hasattr(item.config, "workerinput"):
+        return None
+    for report in runtestprotocol(item, nextitem=nextitem, log=False):
+        if report.when == "call" or not report.passed:
+            item.ihook.pytest_runtest_logreport(report=report)
+    return True
+
+
 def pytest_collection_finish() -> None:
     """Exempt the collected tests from garbage collection, and run it rarely: it took 6 % of the CPU time."""
     gc.freeze()
-    gc.set_threshold(50_000, 20, 100)
+    gc.set_threshold(200_000, 20, 100)
     gc.enable()

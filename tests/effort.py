@@ -9,8 +9,9 @@ import math
 import os
 from collections.abc import Iterable
 from fractions import Fraction
+from itertools import cycle, islice, product
 from random import Random
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import pytest
 
@@ -30,10 +31,18 @@ def examples(count: int) -> int:
     return max(part(count), LEAST_EXAMPLES)
 
 
-def sample(cases: Iterable[_T]) -> list[_T]:
+def sample(cases: Iterable[_T], *, seed: str = "") -> list[_T]:
     """Return the tried part of an exhaustive list of cases: a seeded sample, or all of them."""
     every = list(cases)
-    return every if EFFORT >= 1 else Random(0).sample(every, part(len(every)))
+    return every if EFFORT >= 1 else Random(seed).sample(every, part(len(every)))
+
+
+def combinations_of(*axes: Iterable[Any]) -> list[tuple[Any, ...]]:
+    """Return all combinations at full effort; otherwise the fewest that include each value of each axis."""
+    values = [list(axis) for axis in axes]
+    if EFFORT >= 1:
+        return list(product(*values))
+    return list(islice(zip(*map(cycle, values), strict=True), max(map(len, values))))
 
 
 def in_chunks(count: int, *, size: int) -> pytest.MarkDecorator:

@@ -39,7 +39,7 @@ class HostModel:
         """Yield all directories, files and links, relative to the root."""
         return _paths(self.entries, "")
 
-    def written_to(self, link: Path) -> FakeHost:
+    def linked_at(self, link: Path) -> FakeHost:
         """Link an unchanged copy of the host here. The copy is the caller's own while the link exists."""
         directory = next(self._unused_copies())
         self.copies[directory] = link

@@ -30,11 +30,11 @@ def test_changes_are_undone(change: str, root: Path) -> None:
     original = FakeHost(root / "original")
     original.gpu("nvidia", GPU, numa=0)
     model = HostModel.of(original)
-    first = model.written_to(root / "first")
+    first = model.linked_at(root / "first")
     before = listing(first)
     CHANGES[change](first.roots.sysfs / "bus/pci/devices" / GPU)
-    assert model.written_to(root / "meanwhile").tree.root != first.tree.root
+    assert model.linked_at(root / "meanwhile").tree.root != first.tree.root
     (root / "first").unlink()
-    second = model.written_to(root / "second")
+    second = model.linked_at(root / "second")
     assert listing(second) == before
     assert HostModel.of(second).entries == model.entries

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from host_model import HostModel
 from in_memory import short_folder
@@ -269,7 +270,9 @@ class Site:
         return file
 
     def load(self, **changes: Any) -> Loaded:
-        return load_config(self.write(self.document(**changes)), env={}, flags={})
+        # The C parser, as for long files. tests/config covers the slow one, which has better messages.
+        with mock.patch("numaplace.reading.document.SMALL_LENGTH", 0):
+            return load_config(self.write(self.document(**changes)), env={}, flags={})
 
     def config(self, **changes: Any) -> Config:
         config = self.load(**changes).config
@@ -377,7 +380,7 @@ MACHINE = EmulatedNode(
 
 def build_site(root: Path, *, machine: EmulatedNode = MACHINE, **emulator: Any) -> Site:
     model, truth = usual_host()
-    host = model.written_to(root / "host")
+    host = model.linked_at(root / "host")
     return Site(root, host, KubeletEmulator(root, machine, seed=5, **emulator), dict(truth))
 
 

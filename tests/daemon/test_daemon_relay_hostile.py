@@ -59,8 +59,8 @@ async def floods(relay: RelaySite) -> None:
 
 async def sends_20_mib(relay: RelaySite) -> None:
     made = await plugin(relay)
-    for size in (100_000, 100_001):
-        made.service.set_devices([Device(f"{number:08d}".ljust(200, "x")) for number in range(size)])
+    for size in (10_000, 10_001):
+        made.service.set_devices([Device(f"{number:08d}".ljust(2000, "x")) for number in range(size)])
         await soon(lambda: relay.served.count("numaplace_vendor_lists_refused_total"))
     assert relay.allocatable(HOSTILE) == 8
 

@@ -10,7 +10,7 @@ from itertools import combinations
 
 import pytest
 from daemon_site import GPU, MACHINE, VF, build_site, pod
-from effort import part
+from effort import combinations_of, part
 from in_memory import short_folder
 from nri_site import Node
 from numaplace.devices.host import parse_cpulist
@@ -117,8 +117,7 @@ PLUGINS = {
 }
 
 
-@pytest.mark.parametrize("strategy", STRATEGIES)
-@pytest.mark.parametrize("plugin", PLUGINS)
+@pytest.mark.parametrize(("plugin", "strategy"), combinations_of(PLUGINS, STRATEGIES))
 async def test_no_pod_gets_worse_devices_than_from_the_plugin_alone(relay, plugin, strategy):
     vendor, devices, quality = PLUGINS[plugin]
     rng = random.Random(f"{plugin} {strategy}")

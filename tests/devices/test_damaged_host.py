@@ -117,7 +117,7 @@ def read_the_rest(host: FakeHost) -> None:
 
 @in_chunks(300, size=50)
 def test_damage(seeds: range, root: Path) -> None:
-    host = HOST.written_to(root / "host")
+    host = HOST.linked_at(root / "host")
     whole = devices_of(host)
     assert len(whole) == 18
     for seed in seeds:

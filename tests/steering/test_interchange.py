@@ -6,7 +6,7 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from effort import in_chunks, part
+from effort import combinations_of, in_chunks, part
 from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.weights import parse_weights
@@ -312,9 +312,8 @@ def test_all_of_a_history_on_an_odd_machine_is_admitted_as_without(seeds):
     assert steered > 0
 
 
-@pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize("strategy", [LEAST, MOST])
-@pytest.mark.parametrize("weights", ["", "cpu=0,memory=0"])
+@pytest.mark.parametrize(("policy", "weights"), combinations_of(POLICIES, ["", "cpu=0,memory=0"]))
 def test_requests_that_are_as_good_as_one_go_where_the_kep_sends_them(policy, strategy, weights):
     hardware = replace(FOUR, policy=policy)
     requests = [request(gpu=1, cpu=cpu, memory=2) for cpu in (1, 2, 4)]

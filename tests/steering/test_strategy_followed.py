@@ -6,7 +6,7 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from effort import part
+from effort import combinations_of, part
 from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.weights import parse_weights
@@ -53,9 +53,8 @@ def play(hardware, requests, *, known, strategy=LEAST, weights="", seed=0, steps
     return equal == total, moved
 
 
-@pytest.mark.parametrize("scope", list(Scope))
 @pytest.mark.parametrize("policy", ALIGNING)
-@pytest.mark.parametrize("nodes", [2, 4, 8])
+@pytest.mark.parametrize(("nodes", "scope"), combinations_of([2, 4, 8], Scope))
 def test_least_allocated_on_equal_nodes_is_the_keps_in_every_state(nodes, policy, scope):
     hardware = Hardware(
         nodes, (64,) * nodes, (256,) * nodes, {GPU: per_node(*[8] * nodes)}, policy=policy, scope=scope

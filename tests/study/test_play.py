@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from effort import part
+from effort import part, sample
 from numaplace.engine.options import PolicyName
 from numaplace.model.names import CPU, DeviceId, Strategy
 from numaplace.simulate.scenario.records import Enforcement
@@ -166,9 +166,9 @@ def test_the_warm_up_is_played_and_not_counted() -> None:
 
 
 @pytest.mark.parametrize("world", WORLDS, ids=lambda world: world.name)
-def test_every_arm_of_every_world(world: World) -> None:
+def test_the_arms_of_every_world(world: World) -> None:
     trace = generate(world, world.loads[0], seed=3, jobs=part(40))
-    for arm in arms_for(world):
+    for arm in sample(arms_for(world), seed=world.name):
         jobs = play(world, arm, trace, seed=3).jobs
         found = {job.fate for job in jobs}
         assert Fate.OTHER not in found
