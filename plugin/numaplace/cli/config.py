@@ -21,7 +21,7 @@ from numaplace.doctor.findings import Level
 from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.kubelet.config.read import look_at_kubelet
 from numaplace.kubelet.constants import KUBELET_SOCKET
-from numaplace.model.names import Strategy, is_memory
+from numaplace.model.names import Chooser, Strategy, is_memory
 from numaplace.model.quantity import binary_text
 
 _VENDORS = "what the vendor's plugin lists"
@@ -115,6 +115,8 @@ def _row(resource: ResourceConfig, config: Config) -> tuple[str, str, str, str]:
     document = as_document(resource)
     source = next(name for name in SOURCES if name in document)
     written = document[source]
+    if source == "relay" and written.get("chooser") == Chooser.VENDOR:
+        del written["chooser"]  # The default would hide where the devices come from.
     sets = written if isinstance(written, list) else [written]
     chosen = "; or ".join(
         ", ".join(f"{key} {_text(value)}" for key, value in one.items() if value) for one in sets
