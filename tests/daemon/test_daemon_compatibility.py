@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from cluster_site import env_of
 from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
 from in_memory import short_folder
 from nri_site import PATIENT_RUNTIME, Node
@@ -24,7 +25,6 @@ from numaplace.nri.fake import FakeRuntime
 from personas import Persona
 from personas.vendors import AMD, SQUAT
 from steering_site import hidden, placed, quiet, steered, steering_site
-from test_daemon_cluster import env_of
 
 RELEASED = Path(__file__).parents[1] / "cases/api/released.json"
 FLEET = ("nodes", "report", f"fit {GPU}=4")

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 from daemon_site import RecordedLog
+from effort import part
 from numaplace.allocation.allocator import allocator_for
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import DeviceNodes
@@ -220,7 +221,7 @@ async def test_an_update_that_reached_only_the_runtime_is_made_at_the_next_conne
     runtime.check()
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(part(10)))
 @pytest.mark.parametrize("cgroups", [True, False])
 async def test_a_runtime_that_forgets_cpusets_with_its_restart(
     tmp_path: Path, seed: int, cgroups: bool
@@ -244,7 +245,7 @@ async def test_a_runtime_that_forgets_cpusets_with_its_restart(
         runtime.check()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(part(20)))
 async def test_no_cpu_twice_none_lost_over_random_lives(seed: int) -> None:
     """With restarts of the daemon at any moment: the ledger is what it was, and nothing has to be changed."""
     chance, runtime = random.Random(seed), Containerd()

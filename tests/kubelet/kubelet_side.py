@@ -12,7 +12,6 @@ from grpc import aio
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.kubelet.api import podresources_pb2 as pr
-from waiting import until as eventually  # noqa: F401
 
 PATIENCE_SECONDS = 60.0
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import grpc
 import pytest
 from grpc import aio
-from kubelet_side import KubeletSide, eventually
+from kubelet_side import KubeletSide
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as rpc
 from numaplace.kubelet.api import pluginregistration_pb2 as registry
@@ -27,6 +27,7 @@ from numaplace.model.names import ResourceName
 from numaplace.model.topology import NumaTopology
 from personas import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, VENDORS, Exit, Persona, Vendor, shared
 from personas import Registered as Outcome
+from waiting import until
 
 NODES = (0, 0, 1, 1)
 
@@ -73,7 +74,7 @@ class Peer:
 
     async def health(self, count: int) -> list[str]:
         """Return one letter per device for each list, once there are so many lists."""
-        await eventually(lambda: len(self.lists) >= count)
+        await until(lambda: len(self.lists) >= count)
         return ["".join(one.health[0] for one in devices) for devices in self.lists]
 
 
@@ -88,7 +89,7 @@ async def met(vendor: Vendor, kubelet: KubeletSide) -> AsyncIterator[tuple[Perso
     async with persona_of(vendor, kubelet.directory) as persona:
         await persona.until(lambda: persona.registered)
         peer = Peer(persona)
-        await eventually(lambda: peer.lists and len(peer.lists[-1]) == len(NODES))
+        await until(lambda: peer.lists and len(peer.lists[-1]) == len(NODES))
         yield persona, peer
         await peer.close()
 
@@ -148,7 +149,7 @@ async def test_it_waits_for_a_kubelet(root: Path, vendor: Vendor, registrations:
     async with persona_of(vendor, root) as persona:
         await persona.until(lambda: len(persona.registrations) >= (3 if vendor is AMD else 1))
         await kubelet.start(clean=False)
-        await eventually(lambda: len(kubelet.accepted) == registrations and kubelet.last.lists)
+        await until(lambda: len(kubelet.accepted) == registrations and kubelet.last.lists)
         assert Outcome.REFUSED not in persona.registrations
     await kubelet.stop()
 
@@ -176,7 +177,7 @@ async def test_it_registers_again_with_a_new_kubelet(
         await persona.until(lambda: persona.registered and persona.service.lists_sent)
         first = persona.endpoint
         await kubelet.restart()
-        await eventually(lambda: kubelet.last.lists and len(kubelet.accepted) == 2)
+        await until(lambda: kubelet.last.lists and len(kubelet.accepted) == 2)
         assert (persona.endpoint == first) is (vendor is not SQUAT)
         assert persona.exited is None
 
@@ -193,7 +194,7 @@ async def test_amd_exits_with_the_kubelet_and_intel_after_it_has_registered_agai
         await intel.until(lambda: intel.exited)
         assert [one.exited and one.exited.code for one in (amd, intel)] == [1, 2]
         amd.start()
-        await eventually(lambda: kubelet.last.endpoint == "amd.com_gpu" and kubelet.last.lists)
+        await until(lambda: kubelet.last.endpoint == "amd.com_gpu" and kubelet.last.lists)
 
 
 @every(*VENDORS.values())
@@ -221,7 +222,7 @@ async def test_its_stream_is_closed(kubelet: KubeletSide, vendor: Vendor) -> Non
             assert persona.exited == vendor.stream_closed
             return
         again = Peer(persona)
-        await eventually(lambda: again.lists)
+        await until(lambda: again.lists)
         assert persona.exited is None
         await again.close()
 
@@ -230,19 +231,19 @@ async def test_its_stream_is_closed(kubelet: KubeletSide, vendor: Vendor) -> Non
 async def test_a_second_stream(kubelet: KubeletSide, vendor: Vendor) -> None:
     async with met(replace(vendor, list_every_seconds=None), kubelet) as (persona, peer):
         second = Peer(persona)
-        await eventually(lambda: second.lists and second.lists[-1])
+        await until(lambda: second.lists and second.lists[-1])
         before = len(peer.lists), len(second.lists)
         persona.service.publish()
         persona.service.publish()
         more = 2 if vendor is AMD else 1
-        await eventually(lambda: (len(peer.lists), len(second.lists)) == (before[0] + more, before[1] + more))
+        await until(lambda: (len(peer.lists), len(second.lists)) == (before[0] + more, before[1] + more))
         await second.close()
         await persona.until(lambda: persona.service.streams < 2)
         if vendor is NVIDIA:
             # The second of these goes to the handler of the closed stream.
             for device in persona.service.devices[:3]:
                 persona.service.set_health(device.id, healthy=False)
-            await eventually(lambda: sum(d.health != "Healthy" for d in peer.lists[-1]) == 3)
+            await until(lambda: sum(d.health != "Healthy" for d in peer.lists[-1]) == 3)
             assert len(peer.lists) == before[0] + more + 2
         else:
             # Intel's process ends with the list after that.
@@ -254,7 +255,7 @@ async def test_a_second_stream(kubelet: KubeletSide, vendor: Vendor) -> None:
 async def test_terminated(root: Path, kubelet: KubeletSide, vendor: Vendor) -> None:
     async with met(vendor, kubelet) as (persona, peer):
         await persona.terminate()
-        await eventually(lambda: peer.ended)
+        await until(lambda: peer.ended)
         assert (peer.ended is grpc.StatusCode.OK) is (vendor in (SRIOV, AMD))
         assert (root / persona.endpoint).exists() is (vendor in (INTEL, AMD))
         assert persona.exited == Exit(-15 if vendor is INTEL else 0, "terminated")
@@ -395,7 +396,7 @@ async def test_allocations(kubelet: KubeletSide) -> None:
 async def test_it_is_found_in_the_registry_and_a_refusal_ends_its_server_for_good(root: Path) -> None:
     persona = Persona(SRIOV, root, SRIOV.devices(NODES), registry=root)
     async with persona, open_channel(root / SRIOV.socket) as channel:
-        await eventually((root / SRIOV.socket).is_socket)
+        await until((root / SRIOV.socket).is_socket)
         peer, stub = Peer(persona), registry_rpc.RegistrationStub(channel)
         info = await stub.GetInfo(registry.InfoRequest())
         assert (info.type, info.name) == ("DevicePlugin", SRIOV.resource)
@@ -404,7 +405,7 @@ async def test_it_is_found_in_the_registry_and_a_refusal_ends_its_server_for_goo
         await stub.NotifyRegistrationStatus(registry.RegistrationStatus(plugin_registered=True))
         assert persona.registrations == [Outcome.ACCEPTED]
         await stub.NotifyRegistrationStatus(registry.RegistrationStatus(error="no"))
-        await eventually(lambda: peer.ended and not (root / SRIOV.socket).exists())
+        await until(lambda: peer.ended and not (root / SRIOV.socket).exists())
         assert persona.exited is None
         await peer.close()
 
@@ -450,11 +451,11 @@ class Process:
 async def test_a_process_takes_signals(root: Path, kubelet: KubeletSide, vendor: Vendor, code: int) -> None:
     one = Process(vendor, root)
     await one.start()
-    await eventually(lambda: kubelet.accepted and kubelet.last.lists and kubelet.last.lists[-1] == one.ids)
+    await until(lambda: kubelet.accepted and kubelet.last.lists and kubelet.last.lists[-1] == one.ids)
     lists = len(kubelet.last.lists)
     one.write(unhealthy=2)
     one.process.send_signal(signal.SIGHUP)
-    await eventually(lambda: len(kubelet.last.lists) >= lists + (2 if vendor is NVIDIA else 1))
+    await until(lambda: len(kubelet.last.lists) >= lists + (2 if vendor is NVIDIA else 1))
     one.process.terminate()
     events = await one.events()
     assert events[0] == {"event": "GetDevicePluginOptions", "request": {}}
