@@ -246,6 +246,7 @@ class Parity:
             policy = config["placement"]["policy"]
         elif kubelet:
             self.pinned, policy, self.reserved = ["cpu", "memory"], kubelet["policy"], RESERVED
+        self.policy = policy
         self.strict = policy in ("restricted", "single-numa-node")
         self.running: dict[str, PodSpec] = {}
 
@@ -363,7 +364,8 @@ class Parity:
             }
             return {key: found.get(key, 0) for key in keys}
 
-        inspected = free_in((await self.command("inspect"))["resources"])
+        shown = await self.command("inspect")
+        inspected = free_in(shown["resources"])
         assert all(inspected[key] == free for key, free in self.free_devices().items()), inspected
         [listed] = (await self.command("nodes"))["nodes"]
         assert free_in(listed["resources"]) == inspected, "nodes and inspect differ"
@@ -376,6 +378,13 @@ class Parity:
         await until(
             lambda: free_in_zones() == inspected, f"NodeResourceTopology with {inspected}", limit_seconds=20
         )
+        attributes = self.api.objects.by_path[f"{OBJECTS}/{NODE}"]["attributes"]
+        assert {"name": "topologyManagerPolicy", "value": self.policy} in attributes
+        assert listed["topologyManagerPolicy"] == self.policy
+        containers = [each for listed_pod in shown["pods"] for each in listed_pod["containers"]]
+        for numa in (0, 1):
+            counted = total(metrics, "numaplace_numa_container_count", numa_node=str(numa))
+            assert sum(numa in each["numaNodes"] for each in containers) == counted, containers
 
     def free_devices(self) -> dict:
         """Return the kubelet's own count."""
