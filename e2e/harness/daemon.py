@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import http.client
 import json
 import os
 import signal
@@ -117,6 +119,15 @@ class Daemon:
         status, text = self._get(path)
         assert status == 200, (path, status, text)
         return json.loads(text)
+
+    def post(self, path: str, value: object) -> Any:
+        """Send JSON, and return the response's value."""
+        connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=15)
+        with contextlib.closing(connection):
+            connection.request("POST", path, json.dumps(value))
+            response = connection.getresponse()
+            assert response.status == 200, (path, response.status, response.read())
+            return json.load(response)
 
     def _get(self, path: str) -> tuple[int, str]:
         return get_page(f"http://127.0.0.1:{self._port}{path}", limit_seconds=5)

@@ -41,6 +41,8 @@ OTHER_VALUES = {
     "steering.headroom.cpu": "2",
     "steering.headroom.memory": "4Gi",
     "steering.backoff": "2m",
+    "gate.serviceAccount": "infra/gate",
+    "gate.marker": "true",
     "cluster.enabled": "false",
     "cluster.events": "false",
     "cluster.nodeResourceTopology": "true",

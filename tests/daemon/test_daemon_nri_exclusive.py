@@ -17,6 +17,7 @@ from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.values import Container, Pod, Resources
 from test_daemon_cluster import created, env_of
 from test_daemon_node_resource_topology import attributes, free
+from turn_requests import turn
 
 ALL = frozenset(range(16))
 HOME = {0: frozenset(range(8)), 1: frozenset(range(8, 16))}
@@ -118,6 +119,16 @@ async def test_a_policy_refuses_what_cannot_be_aligned(node: Node) -> None:
     assert not refused.admitted
     assert "pod default/wide cannot be aligned on this node" in refused.message
     assert fits.admitted
+
+
+async def test_the_gate_is_told_what_a_policy_would_reject(node: Node) -> None:
+    settings = {"placement": {"policy": "single-numa-node"}, "gate": {"serviceAccount": "gate"}}
+    async with node.serving("exclusive", **settings) as served:
+        wide = await turn(served, spec("wide", 9, {VF: 1}))
+        assert (wide["verdict"], wide["reason"]) == ("reject", "UnexpectedAdmissionError")
+        assert "cpu (9) fits" in wide["cause"]
+        assert (await turn(served, spec("no-devices", 9, {})))["verdict"] == "allow"
+        assert (await turn(served, spec("fits", 6, {VF: 1})))["verdict"] == "allow"
 
 
 async def test_a_pod_that_goes_before_its_container_comes_leaves_its_cpus(node: Node) -> None:

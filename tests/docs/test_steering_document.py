@@ -9,6 +9,7 @@ from pathlib import Path
 import yaml
 from doc_commands import blocks
 from msgspec import to_builtins
+from numaplace.api.steering import GateUse
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.schema import SteeringMode
@@ -65,6 +66,6 @@ def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
 
 
 def test_every_key_of_the_page_is_explained() -> None:
-    status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared")
+    status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared", gate=GateUse())
     written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status)))
     assert {key.removesuffix("[]") for key in first_cells("The page `/steering`")} == written.keys()

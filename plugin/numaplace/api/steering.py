@@ -73,6 +73,20 @@ class Breaker(Record, frozen=True):
     trips: int = 0
 
 
+class GateUse(Record, frozen=True):
+    """Requests for turns since the daemon's start: those of the gate, and ``forbidden`` ones.
+
+    ``unannounced`` Allocate calls and ``overdue`` turns count only as long as they follow each other.
+    ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
+    """
+
+    requests: int = 0
+    forbidden: int = 0
+    unannounced: int = 0
+    overdue: int = 0
+    marked_init_containers: tuple[str, ...] = ()
+
+
 class Steering(Endpoint, frozen=True, omit_defaults=True):
     """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted."""
 
@@ -85,6 +99,7 @@ class Steering(Endpoint, frozen=True, omit_defaults=True):
     requests_source: str = field(default_factory=lambda: "none")
     requests: tuple[RequestOutcomes, ...] = field(default_factory=lambda: ())
     breaker: Breaker = Breaker()
+    gate: GateUse | None = None
 
     def reasons(self) -> list[tuple[str, str]]:
         """Return (code, sentence) for ``refusals``, merging resources that have the same reason."""

@@ -188,6 +188,15 @@ def read_page(text: bytes | bytearray) -> Page:
     return Page(meta.resource_version, tuple(pod for pod in pods if pod is not None), meta.continue_ or "")
 
 
+def read_pod(text: msgspec.Raw) -> Pod | None:
+    """Return a v1 Pod; ``None`` if it is malformed, has no name or is oversized."""
+    try:
+        known = _known(decode(text, _Pod))
+    except ValueError:
+        return None
+    return None if known is None else known.read()
+
+
 def read_change(line: bytes) -> Change:
     """Return one event of a watch; ``ValueError`` if it is not one."""
     event = decode(line, _Event)

@@ -1,4 +1,4 @@
-"""Which clients are other pods of our own service account: the daemons of other nodes.
+"""Which clients are pods of a service account: the daemons of other nodes, or the binding gate.
 
 A connection has its client's address, and the API server knows whose address that is. So daemons recognise
 each other without a secret, and without more rights than to list pods.
@@ -6,8 +6,11 @@ each other without a secret, and without more rights than to list pods.
 
 from __future__ import annotations
 
+import asyncio
 import base64
+import math
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -22,6 +25,8 @@ from numaplace.threads import in_thread
 KNOWN_SECONDS: Final = 30.0
 """Soon after a pod's end another one may have its address."""
 
+RELIST_SECONDS: Final = 1.0
+LIST_SECONDS: Final = 2.0
 MAX_KNOWN: Final = 64
 MAX_BYTES: Final = 1 << 20
 _ACCOUNT = "system:serviceaccount:"
@@ -59,6 +64,8 @@ class Peers:
         self._clock = clock
         self._known: dict[str, tuple[float, bool]] = {}
         self._questions = TokenBucket(rate_per_second=0.5, burst=8, now_seconds=clock())
+        self._listed: tuple[str, float, frozenset[str]] = ("", 0.0, frozenset())
+        self._listing = asyncio.Lock()
 
     async def has(self, address: str) -> bool:
         """Return whether a pod of our service account has this address; no if that is not known."""
@@ -69,7 +76,7 @@ class Peers:
         if self._questions.take(now):
             return False
         try:
-            found = await self._ask(address)
+            found = address in await self._addresses("", f"status.podIP={address},")
         except PeerError:
             return False
         self._known = {one: known for one, known in self._known.items() if known[0] > now}
@@ -77,29 +84,48 @@ class Peers:
             self._known[address] = now + KNOWN_SECONDS, found
         return found
 
-    async def _ask(self, address: str) -> bool:
-        token = await in_thread(self._credentials.authorization, name="API credentials")
-        account = account_of(token or "")
-        if account is None:
-            return False
-        namespace, name = account
+    async def account_has(self, account: str, address: str) -> bool:
+        """Return whether a pod of a service account with few pods has this address.
+
+        One list answers for all addresses, so other clients cannot use up the requests to the API server.
+        While the server does not answer, the last list counts.
+        """
+        async with self._listing:
+            listed, at_seconds, addresses = self._listed
+            if listed != account:
+                at_seconds, addresses = -math.inf, frozenset()
+            if self._clock() - at_seconds >= (KNOWN_SECONDS if address in addresses else RELIST_SECONDS):
+                with suppress(PeerError, TimeoutError):
+                    async with asyncio.timeout(LIST_SECONDS):
+                        addresses = await self._addresses(account)
+                self._listed = account, self._clock(), addresses
+        return address in addresses
+
+    async def _addresses(self, account: str, selector: str = "") -> frozenset[str]:
+        """Return the addresses of running pods. ``account`` is NAMESPACE/NAME; missing parts are our own."""
+        namespace, _, name = account.rpartition("/")
+        if not namespace:
+            token = await in_thread(self._credentials.authorization, name="API credentials")
+            if (own := account_of(token or "")) is None:
+                return frozenset()
+            namespace, name = own[0], name or own[1]
         text = await self._client.request(
             "GET",
             f"/api/v1/namespaces/{namespace}/pods",
-            query={"fieldSelector": f"status.podIP={address},spec.serviceAccountName={name}"},
+            query={"fieldSelector": f"{selector}spec.serviceAccountName={name}"},
             limit_bytes=MAX_BYTES,
         )
         try:
             pods = decode(text, _Pods).items or ()
         except ValueError:
-            return False
-        return any(
-            pod.status.address == address
-            and pod.status.phase == "Running"
+            return frozenset()
+        return frozenset(
+            pod.status.address
+            for pod in pods
+            if pod.status.phase == "Running"
             and pod.spec.service_account_name == name
             # The address of its node: other processes there have it as well.
             and not pod.spec.host_network
-            for pod in pods
         )
 
 

@@ -17,7 +17,7 @@ from numaplace.config.schema import (
     PlacementConfig,
     RelayDirectoryConfig,
 )
-from numaplace.model.names import Strategy
+from numaplace.model.names import MARKER, Strategy
 from numaplace.reading.document import Items, Node, Scalar, Section
 from numaplace.reading.files import read_regular
 
@@ -52,6 +52,8 @@ def _name_problems(entry: Section, *, place: str, first: dict[str, str]) -> Iter
     name = entry.entries.get("name")
     if not isinstance(name, Scalar) or name.null:
         return
+    if name.text == MARKER:
+        yield f'{place}.name: "{MARKER}" is reserved for the marker: set gate.marker, or choose another name'
     if name.text in first:
         yield (
             f'{place}.name: "{name.text}" is given twice, first at {first[name.text]}: names have to differ. '

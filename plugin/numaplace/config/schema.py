@@ -105,6 +105,9 @@ _STRATEGY = choice(Strategy, also={"": Strategy.NONE}, note=" (empty is none)")
 _PCI_ID = matching(r"[0-9a-fA-F]{4}", "four hexadecimal digits, such as 8086")
 _ACPI_INDEX = matching(r"[0-9]{1,10}", "a whole number, such as 101")
 _DRIVER = matching(r"[A-Za-z0-9_-]{1,63}", "a driver's name, such as vfio-pci")
+_ACCOUNT = matching(
+    r"(([a-z0-9][-a-z0-9]{0,62}/)?[a-z0-9][-a-z0-9.]{0,252})?", "NAME or NAMESPACE/NAME of a service account"
+)
 _MINOR_VERSION = replace(matching(r"1\.[0-9]{2}", 'a minor version such as "1.38"'), quoted=True)
 _SOCKET: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES)
 _OPTIONAL_SOCKET: Kind[Path | None] = path(empty=True, longest_bytes=MAX_SOCKET_PATH_BYTES)
@@ -278,6 +281,17 @@ class SteeringConfig(msgspec.Struct, frozen=True, kw_only=True):
     ] = msgspec.field(default=300.0, name="backoff")
 
 
+class GateConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """The daemon's side of the binding gate."""
+
+    service_account: Annotated[
+        str, Leaf(_ACCOUNT, "the gate's service account, whose pods may request turns; empty without a gate")
+    ] = msgspec.field(default="", name="serviceAccount")
+    marker: Annotated[
+        bool, Leaf(BOOL, "whether numaplace.io/numa is served, which steers containers without devices")
+    ] = False
+
+
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Use of the API server."""
 
@@ -387,6 +401,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     placement: PlacementConfig = msgspec.field(default_factory=PlacementConfig)
     nri: NriConfig = msgspec.field(default_factory=NriConfig)
     steering: SteeringConfig = msgspec.field(default_factory=SteeringConfig)
+    gate: GateConfig = msgspec.field(default_factory=GateConfig)
     cluster: ClusterConfig = msgspec.field(default_factory=ClusterConfig)
     kubelet: KubeletConfig = msgspec.field(default_factory=KubeletConfig)
     host: HostConfig = msgspec.field(default_factory=HostConfig)

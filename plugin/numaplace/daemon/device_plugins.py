@@ -15,17 +15,19 @@ from typing import TYPE_CHECKING
 from numaplace.config.schema import Config
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.reload_plan import new_resources, relay_rules_of, resource_settings_of, with_accepted
-from numaplace.daemon.resources.context import ResourceContext
+from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.in_service import ResourcesInService
+from numaplace.daemon.resources.marker import MarkerSupply
 from numaplace.daemon.resources.sources import check_source
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.supplies import supplies_of
+from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.kubelet.plugin.server import socket_path
 from numaplace.kubelet.plugin.watch import SocketWatch
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.names import ResourceName
+from numaplace.model.names import MARKER, ResourceName
 
 if TYPE_CHECKING:
     from numaplace.daemon.relay.relay import Relay
@@ -140,6 +142,13 @@ class DevicePlugins:
         settings = resource_settings_of(config)
         before = None if renew else self._served
         supplies = supplies_of(config, attachment.context, relay=self._relay, before=before)
+        if config.gate.marker:
+            settings = {
+                **settings,
+                MARKER: ResourceSettings(PlacementSettings(), config.rescan_interval_seconds),
+            }
+            if MARKER not in self.resources.names:
+                supplies = {**supplies, MARKER: MarkerSupply()}
         prepared = self.resources.prepare(supplies, settings, attachment.context)
         other_source = {resource.name for resource in new_resources(config, before=self._served)}
         await self.resources.change(prepared, settings, attachment.context, other_source=other_source)

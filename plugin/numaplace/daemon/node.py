@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from numaplace.api.turn import TurnRequest
 from numaplace.config.schema import Config, NriMode, SteeringMode
 from numaplace.daemon.cluster.connect import cluster_part
 from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
@@ -38,12 +39,14 @@ from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
+from numaplace.daemon.steering.turn_endpoint import TurnEndpoint
 from numaplace.daemon.view import node_view
 from numaplace.devices.host import read_topology
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.podresources.poller import Poller
+from numaplace.managers.pod import Pod
 from numaplace.metrics.metrics import Metrics
-from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.names import MARKER, DeviceId, ResourceName
 from numaplace.model.observation import Observation
 from numaplace.placement.pairs import container_pairs
 from numaplace.placement.reasons import Placement
@@ -116,7 +119,8 @@ class Node:
         self.probe = probe = KubeletProbe(
             KubeletOfNode(config, self._cluster, self._node_state.now.topology),
             self._node_state,
-            steerable=self._services,
+            # Only a turn steers by the marker.
+            steerable=lambda: self._services().keys() - {MARKER},
             metrics=metrics,
             log=log,
             clock=clock,
@@ -145,6 +149,7 @@ class Node:
                 SteeringReport(log, metrics.steering),
                 clock,
                 times or Times(),
+                self._rejection,
             ),
             probe=probe,
             cluster=self._cluster,
@@ -180,6 +185,7 @@ class Node:
             self._nri,
             self._publisher,
             None if self._cluster is None or self._cluster.peers is None else self._cluster.peers.has,
+            {TurnRequest.PATH: self._turn_endpoint()},
         )
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
@@ -353,6 +359,26 @@ class Node:
             steered=self._steered,
             pairs_of=partial(container_pairs, located=state.located, closeness=self._config.closeness),
         )
+
+    def _turn_endpoint(self) -> TurnEndpoint:
+        peers = None if self._cluster is None else self._cluster.peers
+        return TurnEndpoint(
+            self._steerer.turns,
+            lambda: self._config.gate.service_account,
+            None if peers is None else peers.account_has,
+            self._registered,
+        )
+
+    def _registered(self) -> Mapping[ResourceName, bool]:
+        """Return whether the kubelet knows each resource that this daemon is to serve."""
+        resources, config = self.resources, self._config
+        names = {one.name for one in config.resources} | ({MARKER} if config.gate.marker else set())
+        others = {*resources.served_elsewhere, *resources.awaited}
+        return {name: resources.registered.get(name, False) for name in names - others}
+
+    def _rejection(self, pod: Pod) -> str:
+        planner = None if self._nri is None else self._nri.planner
+        return "" if planner is None else planner.rejection(pod)
 
     def _decided(self, resource: ResourceName, placement: Placement) -> None:
         if self._cluster is not None:

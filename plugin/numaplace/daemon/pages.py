@@ -19,7 +19,7 @@ from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.places.page import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
-from numaplace.daemon.runtime.http import HttpServer, Pages
+from numaplace.daemon.runtime.http import HttpServer, Pages, Post
 from numaplace.daemon.runtime.listener import listen_on
 from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.steering.page import SteeringView, steering_response
@@ -28,7 +28,7 @@ from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
 from numaplace.state.attribution import Specs
 from numaplace.state.view import NodeView
-from numaplace.steering.decision import Reason
+from numaplace.steering.decision import NOTHING_TO_DO, Reason
 from numaplace.steering.text import refusal_text
 
 if TYPE_CHECKING:
@@ -36,18 +36,7 @@ if TYPE_CHECKING:
     from numaplace.daemon.nri.part import NriPart
     from numaplace.daemon.relay.relay import Relay
 
-NOTHING_OFF = frozenset(
-    {
-        Reason.POLICY_NONE,
-        Reason.NO_STRATEGY,
-        Reason.KUBELET_STRATEGY,
-        Reason.ONE_NODE,
-        Reason.NOTHING_STEERABLE,
-        Reason.NOTHING_TO_GAIN,
-        Reason.UNDER_ADMISSION,
-        Reason.KUBELET_STARTED,
-    }
-)
+NOTHING_OFF = NOTHING_TO_DO | {Reason.UNDER_ADMISSION, Reason.KUBELET_STARTED}
 """Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
 
 
@@ -69,6 +58,7 @@ class NodePages:
     nri: NriPart | None = None
     publisher: TopologyPublisher | None = None
     is_peer: Callable[[str], Awaitable[bool]] | None = None
+    posts: Mapping[str, Post] = field(default_factory=dict)
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)
     _server: HttpServer | None = field(default=None, init=False)
@@ -89,6 +79,7 @@ class NodePages:
             self._documents,
             for_peers=(State.PATH,),
             is_peer=self.is_peer,
+            posts=self.posts,
         )
         shared = former._server if former is not None and former._listen == listen else None  # noqa: SLF001
         listening = listen_on(*listen) if shared is None else shared.duplicate()

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from numaplace.model.names import DeviceId, IdsByResource, ResourceName
+from numaplace.model.names import MARKER, DeviceId, IdsByResource, ResourceName
 from numaplace.model.podresources import DeviceBlock, ids_by_resource
 from numaplace.reading.files import read_regular
 from numaplace.threads import in_thread
@@ -96,6 +96,8 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
 def _blocks(entry: _Entry) -> Iterator[DeviceBlock]:
     """Yield the devices of each NUMA node, -1 for none; a device of several nodes is in a block of each."""
     resource = ResourceName(entry.resource_name)
+    if resource == MARKER:
+        return
     by_node = entry.device_ids or {}
     for node, ids in by_node.items():
         nodes = (int(node),) if int(node) >= 0 else ()

@@ -107,3 +107,25 @@ CODES = frozenset(
     }
 )  # fmt: skip
 """gRPC's codes and ``DECODE``. Other codes of a peer count as ``OTHER``: labels stay bounded."""
+
+
+class TurnOutcome(StrEnum):
+    """The result of a request for a turn: a verdict, or why there is none."""
+
+    STEERED = "steered"
+    ALLOW = "allow"
+    REJECT = "reject"
+    BUSY = "busy"
+    UNAVAILABLE = "unavailable"
+    CHECKED = "checked"
+    DROPPED = "dropped"
+    INVALID = "invalid"
+    FORBIDDEN = "forbidden"
+
+
+class TurnEnd(StrEnum):
+    """How a turn ended."""
+
+    ADMITTED = "admitted"
+    GONE = "gone"
+    OVERDUE = "overdue"

@@ -8,7 +8,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from numaplace.metrics.family import PREFIX, Families
-from numaplace.metrics.labels import SteeredEffect, SteeringFailure
+from numaplace.metrics.labels import SteeredEffect, SteeringFailure, TurnEnd, TurnOutcome
 from numaplace.model.names import ResourceName
 from numaplace.steering.decision import SteeringDecision
 
@@ -48,6 +48,16 @@ class SteeringMetrics:
         self._trips = families.counter(
             "steering_breaker_trips", "Pods refused while topology was withheld."
         ).at()
+        self._turn_requests = families.counter(
+            "turn_requests", "Requests of the binding gate for a turn.", "outcome", "reason"
+        )
+        self._turns = families.counter("turns", "Turns that have ended.", "end", "interrupted")
+
+    def count_turn_request(self, outcome: TurnOutcome, reason: str) -> None:
+        self._turn_requests.at(outcome, reason).inc()
+
+    def count_turn(self, end: TurnEnd, *, interrupted: bool) -> None:
+        self._turns.at(end, str(interrupted).lower()).inc()
 
     def count_decision(self, decision: SteeringDecision, *, duration_seconds: float) -> None:
         """Count a decision once if it withholds something, and once for each reason not to withhold more."""

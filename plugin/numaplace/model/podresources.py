@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from numaplace.model.names import DeviceId, PodKey, ResourceName
 
@@ -69,8 +69,12 @@ class PodUse:
 
 @dataclass(frozen=True, slots=True)
 class Allocatable:
-    """Capacity, not free: GetAllocatableResources. Without reserved CPUs and unhealthy devices."""
+    """Capacity, not free: GetAllocatableResources. Without reserved CPUs and unhealthy devices.
+
+    The ``markers`` are no capacity: they only show which device list the kubelet uses.
+    """
 
     devices: tuple[DeviceBlock, ...] = ()
     cpus: frozenset[int] = frozenset()
     memory: tuple[MemoryBlock, ...] = ()
+    markers: tuple[DeviceBlock, ...] = field(default=(), compare=False)

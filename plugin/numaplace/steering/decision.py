@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from numaplace.model.names import ResourceName
+from numaplace.model.names import ResourceName, Strategy
 from numaplace.prediction.harm import Harm, Prediction
 from numaplace.prediction.predict import Withheld
 from numaplace.prediction.request import Request
@@ -36,6 +36,24 @@ class Reason(StrEnum):
     KUBELET_STARTED = "kubelet-just-started"
     FAILED = "failed"
     TOO_MANY = "too-many"
+    GATE = "gate-in-use"
+    UNANNOUNCED = "unannounced-pod"
+    OFF = "steering-off"
+
+
+NOTHING_TO_DO = frozenset(
+    {
+        Reason.POLICY_NONE,
+        Reason.NO_STRATEGY,
+        Reason.KUBELET_STRATEGY,
+        Reason.ONE_NODE,
+        Reason.NOTHING_STEERABLE,
+        Reason.NOTHING_TO_GAIN,
+        Reason.GATE,
+        Reason.OFF,
+    }
+)
+"""Reasons that are no failure to steer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +91,14 @@ class RequestForecast:
 
 @dataclass(frozen=True, slots=True)
 class WithoutSteering:
-    """Where a grant would be without steering, if that is elsewhere; ``scores`` as in ``RequestForecast``."""
+    """Where a grant would be without steering, if that is elsewhere; ``scores`` as in ``RequestForecast``.
+
+    ``strategy`` is known in a turn, where it may be the pod's own.
+    """
 
     mask: int
     scores: Mapping[int, int] = field(default_factory=dict)
+    strategy: Strategy | None = None
 
 
 @dataclass(frozen=True, slots=True)

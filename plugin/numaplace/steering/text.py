@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 
 from numaplace.model.mask import nodes_of
-from numaplace.model.names import Strategy
+from numaplace.model.names import MARKER, Strategy
 from numaplace.model.quantity import quantity_text
 from numaplace.placement.text import numa_text, scores_text
 from numaplace.prediction.harm import Harm, Prediction
@@ -118,7 +118,17 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     ),
     Reason.FAILED: lambda one: f"the last attempt failed: {one.what}",
     Reason.TOO_MANY: lambda one: f"too much to predict: {one.what}",
+    Reason.GATE: lambda _: "the binding gate is in use: topology is withheld only during a pod's turn",
+    Reason.UNANNOUNCED: lambda _: "another pod reached the kubelet without a turn",
+    Reason.OFF: lambda _: "steering.mode is off",
 }
+
+_IN_A_TURN: Mapping[Reason, str] = {
+    Reason.NOTHING_STEERABLE: f"the pod requests neither devices of numaplace nor {MARKER}",
+    Reason.STATE_UNKNOWN: "the node's state is not known",
+    Reason.HELD_OFF: "a pod was rejected while topology was withheld",
+}
+"""Clauses for the pod's owner. They name no other pod."""
 
 
 def _for(refusal: Refusal) -> str:
@@ -129,6 +139,10 @@ def refusal_clause(refusal: Refusal) -> str:
     return _REASONS[refusal.reason](refusal)
 
 
+def turn_clause(refusal: Refusal) -> str:
+    return _IN_A_TURN.get(refusal.reason) or refusal_clause(refusal)
+
+
 def refusal_text(refusal: Refusal) -> str:
     names = ", ".join(sorted(refusal.resources))
     return f"{names}: {refusal_clause(refusal)}" if names else refusal_clause(refusal)
@@ -136,5 +150,6 @@ def refusal_text(refusal: Refusal) -> str:
 
 def steered_text(mask: int, *, instead_of: WithoutSteering, strategy: Strategy) -> str:
     """Return ``steered: NUMA 1 instead of NUMA 0 (least-allocated: NUMA 1 scores 12, NUMA 0 37)``."""
+    strategy = instead_of.strategy or strategy
     why = f"{strategy}: {scores_text(instead_of.scores)}" if instead_of.scores else strategy
     return f"steered: {numa_text(mask)} instead of {numa_text(instead_of.mask)} ({why})"

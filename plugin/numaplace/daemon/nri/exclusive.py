@@ -19,6 +19,7 @@ from numaplace.allocation.follow import LeftAlone
 from numaplace.allocation.ledger import EMPTY, Holding, Ledger, shared_bits
 from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.allocation.pinning import Pinning, pinnings_of
+from numaplace.allocation.plan import plan
 from numaplace.allocation.resize import resize
 from numaplace.allocation.restore import restore
 from numaplace.allocation.view import ledger_view
@@ -287,6 +288,12 @@ class ExclusiveCpus:
         if decided.mixed_strategies:
             self._report.mixed_strategies(pod.key, container, decided.options.strategy)
         return decided.affinity or 0
+
+    def rejection(self, pod: requested.Pod) -> str:
+        if not self._allocator.settings.strict:
+            return ""
+        devices = devices_for(pod, self._node.now)
+        return plan(self._allocator, self._without_unused(), pod, devices=devices).refusal
 
     def _free_unused(self) -> None:
         self._ledger = self._without_unused()

@@ -80,6 +80,9 @@ class Planner(Protocol):
         ``PodRefusedError`` if the pod is not to run because it cannot be aligned.
         """
 
+    def rejection(self, pod: Pod) -> str:
+        """Return why ``plan_for`` would reject the pod now; empty if it would not. Reserves nothing."""
+
 
 class Decider:
     """Answers for all resources.

@@ -7,12 +7,13 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
+from numaplace.daemon.resources.marker import MarkerService
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.running import RunningResource
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import Supply
 from numaplace.kubelet.plugin.watch import SocketWatch
-from numaplace.model.names import ResourceName
+from numaplace.model.names import MARKER, ResourceName
 
 Settings = Mapping[ResourceName, ResourceSettings]
 
@@ -94,7 +95,7 @@ class ResourcesInService:
         coming: dict[ResourceName, Coming] = {}
         for name, supply in supplies.items():
             resource = self._running.get(name) or RunningResource(
-                ResourceService(name, supply, context, settings[name]),
+                (MarkerService if name == MARKER else ResourceService)(name, supply, context, settings[name]),
                 supply,
                 self._watch,
                 context=context,

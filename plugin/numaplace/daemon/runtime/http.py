@@ -1,4 +1,4 @@
-"""``/metrics``, ``/healthz``, ``/readyz``, and pages of JSON, on the event loop.
+"""``/metrics``, ``/healthz``, ``/readyz``, pages of JSON and ``POST /turn``, on the event loop.
 
 Whoever reaches the port may call. So there are limits for the connections (``listener``), for the size and
 time of a request, and for the share of time in which pages are rendered (``rendering``).
@@ -9,16 +9,18 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 import h11
 
 from numaplace.api.codec import encode
+from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.daemon.runtime.listener import Listener, listen_on
 from numaplace.daemon.runtime.rendering import Rendering
+from numaplace.errors import InputError
 from numaplace.threads import in_thread
 
 MAX_HEAD_BYTES: Final = 8 * 1024
@@ -26,6 +28,22 @@ EXCHANGE_SECONDS: Final = 10.0
 """For a request and its response together."""
 
 _READ_BYTES = 4096
+_LINGER_SECONDS = 0.1
+_SMALL_BODY_BYTES = 64 * 1024
+"""Larger bodies are read one at a time."""
+
+
+class Post(Protocol):
+    """An endpoint that takes a body of at most ``MAX_REQUEST_BYTES``."""
+
+    @property
+    def enabled(self) -> bool: ...
+
+    async def allows(self, address: str) -> bool:
+        """Return whether a client that is not on this machine may call."""
+
+    def begin(self, body: bytes) -> Awaitable[object]:
+        """Return the response to come, which is cancelled if the client leaves. Raises ``InputError``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +65,16 @@ class Pages:
     documents: Mapping[str, Callable[[], Callable[[], object]]] = field(default_factory=dict)
     for_peers: Collection[str] = ()
     is_peer: Callable[[str], Awaitable[bool]] | None = None
+    posts: Mapping[str, Post] = field(default_factory=dict)
 
 
 class _Page(NamedTuple):
     status: int
     body: bytes
     content_type: str = "text/plain; charset=utf-8"
+
+
+_TOO_LARGE = _Page(413, f"the limit is {MAX_REQUEST_BYTES} bytes\n".encode())
 
 
 @asynccontextmanager
@@ -76,8 +98,8 @@ class HttpServer:
     def __init__(
         self, listening: socket.socket, pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
     ) -> None:
-        self._site = _Site(pages, exchange_seconds)
-        self._listener = Listener(listening, self._site.serve)
+        self._site = _Site(pages, exchange_seconds, keep=lambda: self._listener.keep())
+        self._listener: Listener = Listener(listening, self._site.serve)
 
     @property
     def port(self) -> int:
@@ -96,8 +118,10 @@ class HttpServer:
 class _Site:
     """Routes requests to pages."""
 
-    def __init__(self, pages: Pages, exchange_seconds: float) -> None:
+    def __init__(self, pages: Pages, exchange_seconds: float, *, keep: Callable[[], bool]) -> None:
         self._pages = pages
+        self._keep = keep
+        self._large_body = asyncio.Lock()
         self._exchange_seconds = exchange_seconds
         self._rendered = {"/metrics": Rendering(self._safely(self._metrics))}
         for path, look in pages.documents.items():
@@ -115,17 +139,57 @@ class _Site:
             async with asyncio.timeout(self._exchange_seconds):
                 http = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEAD_BYTES)
                 try:
-                    request = await _request(client, http)
+                    request = await _next_event(client, http)
+                    if not isinstance(request, h11.Request):
+                        return
+                    path = request.target.partition(b"?")[0].decode("latin-1")
+                    if request.method == b"POST" and (post := self._pages.posts.get(path)):
+                        page = await self._refusal(post, request, address, own=own) or await self._post(
+                            post, client, http, size=_body_size(request)
+                        )
+                    else:
+                        page = await self._page(request, path, address, own=own)
                 except h11.RemoteProtocolError as error:
                     page = _Page(error.error_status_hint, b"this is not a valid request\n")
-                else:
-                    if request is None:
-                        return
-                    page = await self._page(request, address, own=own)
                 await _answer(client, http, page)
+                if page.status != 200 and http.their_state is h11.SEND_BODY:
+                    await _discard_body(client)
 
-    async def _page(self, request: h11.Request, address: str, *, own: str) -> _Page:
-        path = request.target.partition(b"?")[0].decode("latin-1")
+    async def _refusal(self, post: Post, request: h11.Request, address: str, *, own: str) -> _Page | None:
+        if not post.enabled:
+            return _Page(404, b"this endpoint is off\n")
+        if not self._keep():
+            return _Page(503, b"too many requests\n")
+        if not from_here(address, own) and not await post.allows(str(_address(address))):
+            return _Page(403, b"for the binding gate only\n")
+        if _body_size(request) > MAX_REQUEST_BYTES:
+            return _TOO_LARGE
+        return None
+
+    async def _post(self, post: Post, client: socket.socket, http: h11.Connection, *, size: int) -> _Page:
+        try:
+            async with self._large_body if not 0 < size <= _SMALL_BODY_BYTES else nullcontext():
+                body = await _body(client, http)
+            if body is None:
+                return _TOO_LARGE
+            responding = post.begin(body)
+            del body
+        except InputError as error:
+            return _Page(400, f"{error}\n".encode())
+
+        async def respond() -> _Page:
+            return _Page(200, encode(await responding), "application/json")
+
+        # A client sends nothing after its request, so the socket is readable once the client has left.
+        loop = asyncio.get_running_loop()
+        response = asyncio.ensure_future(self._safely(respond)())
+        loop.add_reader(client, response.cancel)
+        try:
+            return await response
+        finally:
+            loop.remove_reader(client)
+
+    async def _page(self, request: h11.Request, path: str, address: str, *, own: str) -> _Page:
         if request.method != b"GET":
             return _Page(405, b"GET only\n")
         if path in self._pages.documents and not await may_read(self._pages, path, client=address, own=own):
@@ -169,14 +233,40 @@ def _document(look: Callable[[], Callable[[], object]]) -> Callable[[], Awaitabl
     return page
 
 
-async def _request(client: socket.socket, http: h11.Connection) -> h11.Request | None:
+async def _next_event(client: socket.socket, http: h11.Connection) -> object:
     loop = asyncio.get_running_loop()
     while (event := http.next_event()) is h11.NEED_DATA:
         data = await loop.sock_recv(client, _READ_BYTES)
         if not data:
             return None
         http.receive_data(data)
-    return event if isinstance(event, h11.Request) else None
+    return event
+
+
+def _body_size(request: h11.Request) -> int:
+    """Return the announced size; 0 for a chunked body."""
+    headers = dict(request.headers)
+    return 0 if b"transfer-encoding" in headers else int(headers.get(b"content-length", 0))
+
+
+async def _body(client: socket.socket, http: h11.Connection) -> bytes | None:
+    """Return the request's body, or ``None`` if it is too large."""
+    body = bytearray()
+    while isinstance(event := await _next_event(client, http), h11.Data):
+        body += event.data
+        if len(body) > MAX_REQUEST_BYTES:
+            return None
+    if event is None:
+        raise ConnectionResetError
+    return bytes(body)
+
+
+async def _discard_body(client: socket.socket) -> None:
+    """Read on for a moment: closing a socket with unread data resets it, and the response may be lost."""
+    loop = asyncio.get_running_loop()
+    async with asyncio.timeout(_LINGER_SECONDS):
+        while await loop.sock_recv(client, _SMALL_BODY_BYTES):  # noqa: ASYNC110 - lets other tasks run
+            await asyncio.sleep(0)
 
 
 async def _answer(client: socket.socket, http: h11.Connection, page: _Page) -> None:

@@ -16,6 +16,9 @@ MAX_CONNECTIONS: Final = 64
 MAX_OF_ONE_ADDRESS: Final = 16
 """Of one network by IPv6: a machine may have all the addresses of a /64."""
 
+MAX_KEPT: Final = 96
+"""Connections beside those, which wait for a turn and must not make room for others."""
+
 TAKEN_AT_ONCE: Final = 4
 PAUSE_SECONDS: Final = 0.01
 """A pause follows so many connections at once: thousands a second must leave the loop time for its work."""
@@ -70,6 +73,7 @@ class Listener:
         # Most descriptors are for the kubelet's sockets and for scans of the host.
         self._limit = max(1, min(most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
         self._share_limit = most_of_one_address
+        self._kept: set[asyncio.Task[None]] = set()
         self._pause: asyncio.TimerHandle | None = None
         listening.settimeout(0)
         self._listen()
@@ -82,6 +86,15 @@ class Listener:
     def port(self) -> int:
         return int(self._socket.getsockname()[1])
 
+    def keep(self) -> bool:
+        """Exempt the calling task's connection from making room; return False if too many are."""
+        task = asyncio.current_task()
+        if task not in self._clients or len(self._kept) >= MAX_KEPT * self._limit // MAX_CONNECTIONS:
+            return False
+        del self._clients[task]
+        self._kept.add(task)
+        return True
+
     async def close(self) -> None:
         if self._socket.fileno() < 0:
             return
@@ -89,7 +102,7 @@ class Listener:
             self._pause.cancel()
         self._loop.remove_reader(self._socket)
         self._socket.close()
-        clients = tuple(self._clients)
+        clients = (*self._clients, *self._kept)
         for task in clients:
             task.cancel()
         await asyncio.gather(*clients, return_exceptions=True)
@@ -133,6 +146,7 @@ class Listener:
             # Here and not in the task: one that is cancelled before it begins would leave it open.
             client.close()
             self._clients.pop(task, None)
+            self._kept.discard(task)
 
         task = asyncio.create_task(serve(), name="http")
         self._clients[task] = share

@@ -31,6 +31,7 @@ def make_steering(
         probe=probe,
         checkpoint=Checkpoint(config.kubelet.device_plugin_directory),
         breaker=breaker,
+        send=None if cluster is None else cluster.send,
     )
     probe.notify(controller.wake)
     if cluster is not None:

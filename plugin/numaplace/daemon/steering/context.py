@@ -9,6 +9,7 @@ from typing import Protocol
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.steering.report import SteeringReport
 from numaplace.daemon.steering.times import Times
+from numaplace.managers.pod import Pod
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.observation import Observation
 from numaplace.model.podresources import Allocatable
@@ -54,7 +55,10 @@ class Pods(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class SteeringContext:
-    """``resources`` returns those in service. ``pods`` is ``None`` where nothing is known about pods."""
+    """``resources`` returns those in service. ``pods`` is ``None`` where nothing is known about pods.
+
+    ``rejection`` returns why a strict ``placement.policy`` would reject a pod now; empty if it would not.
+    """
 
     resources: Callable[[], Mapping[ResourceName, PublishedResource]]
     node: NodeStateHolder
@@ -63,6 +67,7 @@ class SteeringContext:
     report: SteeringReport
     clock: Callable[[], float]
     times: Times
+    rejection: Callable[[Pod], str] = lambda _: ""
 
     @property
     def state(self) -> NodeState:

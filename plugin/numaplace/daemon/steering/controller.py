@@ -5,6 +5,7 @@
 - **At rest**, when nothing has been under admission for a moment and a List shows it: pods without devices of
   ours have come, pods have gone, devices have turned unhealthy.
 - In between nothing new is withheld; everything is exposed if the set in force is no longer right.
+- **With the binding gate** the next pod is known, and ``turns`` replace both.
 
 Exposing everything is always right: it is what the kubelet has without steering. So that is the answer to
 every uncertainty: errors, time-outs, an unknown state, a kubelet that has just started, and a pod that the
@@ -18,8 +19,9 @@ with everything exposed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 
+from numaplace.cluster.events import Note
 from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.steering.at_rest import AtRest
 from numaplace.daemon.steering.context import SteeringContext
@@ -32,8 +34,10 @@ from numaplace.daemon.steering.requests import PossibleRequests
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.daemon.steering.suspension import BreakerBox, Suspension, WrittenDown
+from numaplace.daemon.steering.turn_report import TurnReport
+from numaplace.daemon.steering.turns import Turns
 from numaplace.metrics.labels import SteeringFailure
-from numaplace.model.names import DeviceId, PodKey, ResourceName
+from numaplace.model.names import MARKER, DeviceId, PodKey, ResourceName
 from numaplace.prediction.model import KubeletModel
 from numaplace.steering.admission.announced import invalidates
 from numaplace.steering.decision import Reason, SteeringDecision, WithoutSteering
@@ -51,6 +55,7 @@ class SteeringController:
         probe: KubeletProbe,
         checkpoint: WrittenDown,
         breaker: BreakerBox,
+        send: Callable[[Note], None] | None = None,
     ) -> None:
         self._context = context
         self._settings = settings
@@ -62,6 +67,14 @@ class SteeringController:
         )
         self.publisher = Publisher(context)
         self._next = NextAdmission(context, self._probe, requests=self._possible, publisher=self.publisher)
+        self.turns = Turns(
+            context,
+            lambda: self._settings,
+            probe=self._probe,
+            suspension=self._suspension,
+            publisher=self.publisher,
+            report=TurnReport(context.report, send),
+        )
         self._wake = asyncio.Event()
         self._running = False
         self._retry_at = context.clock()
@@ -80,6 +93,8 @@ class SteeringController:
     def pods_changed(self) -> None:
         """Decide again: the API server has announced a pod, which may be admitted at any moment."""
         ended, basis = self._possible.pods_changed(), self._basis
+        if self._settings.gate:
+            self.turns.pods_changed()
         if basis is not None and basis.decision.withheld and (ended or self._possible.coming()):
             self._quiescence.expect()
             if self._is_invalid(basis, self._requests):
@@ -88,6 +103,7 @@ class SteeringController:
 
     def active(self) -> None:
         self._quiescence.active()
+        self.turns.kubelet_called()
 
     def lost_alignment(self, resource: ResourceName) -> bool:
         """Return whether a set came into force under a container that the kubelet had placed before.
@@ -119,7 +135,11 @@ class SteeringController:
     def pod_refused(self, pod: PodKey, resources: Collection[ResourceName]) -> None:
         """Open the circuit breaker, if steering may be the cause; ``resources`` are what the pod requests."""
         backoff_seconds = self._settings.backoff_seconds
-        if not self._settings.on or not self.publisher.lately_withheld(resources):
+        if (
+            not self._settings.on
+            or not self.publisher.lately_withheld(resources)
+            or self.turns.is_blameless(pod)
+        ):
             return
         held_off = self._suspension.trip(pod, backoff_seconds=backoff_seconds)
         self._context.report.tripped(pod, self._decided.decision, backoff_seconds=backoff_seconds)
@@ -132,7 +152,11 @@ class SteeringController:
 
     def granted(self, resource: ResourceName, ids: Collection[DeviceId]) -> None:
         self._quiescence.active()
-        self._next.granted_anew((resource, frozenset(ids)))
+        granted = (resource, frozenset(ids))
+        self._next.granted_anew(granted)
+        if self._settings.gate:
+            self.turns.report.grants.granted_anew(granted)
+            self.turns.granted(granted)
 
     async def deliver_next(
         self, resource: ResourceName, ids: Collection[DeviceId], *, since_seconds: float
@@ -142,7 +166,7 @@ class SteeringController:
         The grant is in the node's state. A List sent after ``since_seconds`` shows the pod under admission.
         """
         self.granted(resource, ids)
-        if not self.acts:
+        if not self.acts or (resource == MARKER and not self._settings.gate):
             return
         settings, granted = self._settings, (resource, frozenset(ids))
         try:
@@ -164,17 +188,19 @@ class SteeringController:
             self._wake.set()
 
     def without_steering(self, resource: ResourceName, ids: Collection[DeviceId]) -> WithoutSteering | None:
-        return self._next.without_steering((resource, frozenset(ids)))
+        grants = self.turns.report.grants if self._settings.gate else self._next
+        return grants.without_steering((resource, frozenset(ids)))
 
     @property
     def status(self) -> SteeringStatus:
         return SteeringStatus(
             self._probe.known,
-            self._decided.decision,
+            self.turns.decision or self._decided.decision,
             self._suspension.breaker_left_seconds,
             self._suspension.trips,
             self._requests.source,
             self._quiescence.quiet,
+            self.turns.use if self._settings.gate else None,
         )
 
     async def run(self) -> None:
@@ -187,6 +213,7 @@ class SteeringController:
         finally:
             self._running = False
             self._expose(refused(Reason.STATE_UNKNOWN, Passing.STOPPED))
+            await self.turns.stop()
 
     def start(self) -> None:
         """Follow Allocates from now on; ``look`` must be called at rest."""
@@ -199,13 +226,18 @@ class SteeringController:
             await self._quiescence.ask_for_list()
             await self._suspension.read()
         settings = self._settings
+        if settings.gate or not settings.on:
+            # A verdict depends on the health of other plugins' devices.
+            self._context.lists.follow_allocatable(on=settings.gate)
         if not settings.on:
-            self._possible.off()
             self._expose(Decided(SteeringDecision()), log=False)
             self._wake.clear()
             return
         suspended = self._suspension.update(settings)
-        if suspended is None:
+        if suspended is None and settings.gate:
+            self._decided, self._requests = refused(Reason.GATE), RequestsInForce()
+            self._context.report.in_force(self._decided.decision)
+        elif suspended is None:
             await self._decide_at_rest(settings)
         elif suspended != self._decided or self.publisher.withheld:
             self._expose(suspended)
@@ -250,6 +282,9 @@ class SteeringController:
             self._failed(error.reason, str(error))
 
     async def _follow(self, granted: Granted, settings: Settings, *, since_seconds: float) -> None:
+        if settings.gate:
+            await self.turns.advance()
+            return
         found = await self._next.decide(granted, settings, since_seconds=since_seconds, basis=self._basis)
         if self._settings != settings or self._suspension.why(settings) is not None:
             return
@@ -290,6 +325,8 @@ class SteeringController:
     def _expose(self, decided: Decided, *, log: bool = True) -> None:
         self._decided, self._basis, self._seen = decided, None, None
         self.publisher.expose_all()
+        for refusal in decided.decision.refusals:
+            self.turns.interrupt(refusal)
         if log:
             self._context.report.in_force(decided.decision)
         self._wake.set()

@@ -38,11 +38,14 @@ class SteeredGrants:
 
     def note(self, granted: Granted, *, mask: int, basis: InForce) -> WithoutSteering | None:
         found = without_steering(granted[0], len(granted[1]), mask=mask, basis=basis)
+        self.put(granted, found)
+        return found
+
+    def put(self, granted: Granted, found: WithoutSteering | None) -> None:
         self._found[granted] = found
         self._found.move_to_end(granted)
         if len(self._found) > MAX_GRANTS:
             self._found.popitem(last=False)
-        return found
 
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
         return self._found.get(granted)

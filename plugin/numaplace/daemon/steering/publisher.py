@@ -43,11 +43,17 @@ class Publisher:
         self._sent_at = (*self._recent(), self._clock())
 
     async def change(
-        self, following: Withheld, *, freed_too: bool = True, least_seconds: float = 0.0
+        self,
+        following: Withheld,
+        *,
+        freed_too: bool = True,
+        least_seconds: float = 0.0,
+        confirm: bool = False,
     ) -> bool:
         """Change to another set; False if the kubelet has not taken over a list in time.
 
-        It has ``least_seconds`` for each, or more: at rest no admission waits for that.
+        It has ``least_seconds`` for each, or more: at rest no admission waits for that. With ``confirm``,
+        the kubelet is asked even after a single list.
 
         Not ``freed_too``: devices that have become free since the last list show their topology still, for a
         container that has been given their NUMA node may be about to get them.
@@ -70,7 +76,7 @@ class Publisher:
             if not arrived:
                 return False
         self._publish(following)
-        return await self._arrived(least_seconds, ask_anyway=False) or mine != self._changes
+        return await self._arrived(least_seconds, ask_anyway=confirm) or mine != self._changes
 
     def lately_withheld(self, resources: Collection[ResourceName]) -> bool:
         since = self._clock() - self._times.blame_seconds

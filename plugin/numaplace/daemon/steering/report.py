@@ -48,13 +48,13 @@ class SteeringReport:
     """Logs each thing once, and counts it each time."""
 
     def __init__(self, log: EventLog, metrics: SteeringMetrics) -> None:
-        self._log = log
-        self._metrics = metrics
+        self.log = log
+        self.metrics = metrics
         self._reasons: frozenset[Reason] | None = None
         self._failure = TroubleLog(log, FAILED, over="steering works again", clock=time.monotonic)
 
     def computed(self, decision: SteeringDecision, *, duration_seconds: float) -> None:
-        self._metrics.count_decision(decision, duration_seconds=duration_seconds)
+        self.metrics.count_decision(decision, duration_seconds=duration_seconds)
 
     def in_force(self, decision: SteeringDecision) -> None:
         lasting = [one for one in decision.refusals if one.reason not in COME_AND_GO]
@@ -65,10 +65,10 @@ class SteeringReport:
             return
         self._reasons = reasons
         named = {resource: nodes_of(mask) for resource, mask in decision.withheld.items()}
-        self._log.info("steering", withheld=named, why=[refusal_text(one) for one in lasting])
+        self.log.info("steering", withheld=named, why=[refusal_text(one) for one in lasting])
 
     def list_sent(self, resource: ResourceName) -> None:
-        self._metrics.count_list(resource)
+        self.metrics.count_list(resource)
 
     def grant(
         self,
@@ -80,9 +80,9 @@ class SteeringReport:
         strategy: Strategy,
     ) -> None:
         effect = SteeredEffect.SAME if otherwise is None else SteeredEffect.CHANGED
-        self._metrics.count_grant(resource, effect)
+        self.metrics.count_grant(resource, effect)
         if otherwise is not None:
-            self._log.info(
+            self.log.info(
                 "steered",
                 resource=resource,
                 ids=sorted(ids, key=natural_key),
@@ -93,15 +93,15 @@ class SteeringReport:
 
     def failed(self, reason: SteeringFailure, what: str, exc: BaseException | None = None) -> None:
         """Report a failure; logged once until something has worked again."""
-        self._metrics.count_failure(reason)
+        self.metrics.count_failure(reason)
         self._failure.happened(reason, exc=exc, reason=what)
 
     def worked(self) -> None:
         self._failure.ended(after=self._failure.key)
 
     def tripped(self, pod: PodKey, decision: SteeringDecision, *, backoff_seconds: float) -> None:
-        self._metrics.count_trip()
-        self._log.warning(
+        self.metrics.count_trip()
+        self.log.warning(
             "a pod was refused while topology was withheld; all is published",
             pod="/".join(pod),
             backoff_seconds=backoff_seconds,

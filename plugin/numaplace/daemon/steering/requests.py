@@ -41,9 +41,6 @@ class PossibleRequests:
         self._context.lists.follow_allocatable(on=bool(self._others_that_count(model, found)))
         return found
 
-    def off(self) -> None:
-        self._context.lists.follow_allocatable(on=False)
-
     def _in_force(self, model: KubeletModel, settings: Settings) -> RequestsInForce:
         if settings.choice.requests:
             return RequestsInForce(settings.choice.requests, "declared", certain=settings.choice.trusted)

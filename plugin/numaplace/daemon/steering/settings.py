@@ -19,7 +19,7 @@ class Settings:
 
     ``kubelet_versions`` are minor versions to steer on besides the tested ones.
     ``deadline_seconds`` bounds what steering adds to one Allocate. Nothing is withheld by a List older than
-    ``stale_seconds``.
+    ``stale_seconds``. With the ``gate``, topology is withheld in turns only.
     """
 
     on: bool
@@ -28,6 +28,7 @@ class Settings:
     backoff_seconds: float = 300.0
     deadline_seconds: float = 0.2
     stale_seconds: float = LEAST_STALE_SECONDS
+    gate: bool = False
 
     @classmethod
     def of(cls, config: Config) -> Settings:
@@ -39,4 +40,5 @@ class Settings:
             backoff_seconds=steering.backoff_seconds,
             deadline_seconds=config.deadline_seconds,
             stale_seconds=max(LEAST_STALE_SECONDS, STALE_POLLS * config.poll_interval_seconds),
+            gate=bool(config.gate.service_account),
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from numaplace.api.steering import GateUse
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.steering.decision import SteeringDecision
 
@@ -22,3 +23,4 @@ class SteeringStatus:
     trips: int = 0
     requests_source: str = "none"
     quiet: bool = False
+    gate: GateUse | None = None

@@ -19,10 +19,11 @@ from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.quiescence import Quiescence
 from numaplace.daemon.steering.report import Passing
 from numaplace.daemon.steering.settings import Settings
+from numaplace.engine.pod_overrides import PodOverride
 from numaplace.kubelet.versions import untested_text
-from numaplace.model.names import IdsByResource, PodKey, ResourceName
+from numaplace.model.names import IdsByResource, PodKey, ResourceName, Strategy
 from numaplace.prediction.model import KubeletModel
-from numaplace.steering.choose import choose
+from numaplace.steering.choose import choose, node_refusal
 from numaplace.steering.decision import Reason
 from numaplace.steering.triggers import NOT_KNOWN, Decided, refused
 
@@ -134,15 +135,25 @@ class Suspension:
         if self._context.state.observation is None:
             # What the kubelet hands out is a part of what is to be known of it.
             return refused(Reason.STATE_UNKNOWN, Passing.NO_LIST)
+        if settings.gate:
+            return self._off_for_turns(settings) or self.untested(settings)
         basis = self._probe.model, settings
         if self._lasting is None or self._lasting[0] != basis:
             # Asked several times in each Allocate.
             decision = choose(self._probe.model, NOT_KNOWN, (), settings=settings.choice)
             lasting = any(one.reason is not Reason.STATE_UNKNOWN for one in decision.refusals)
             self._lasting = basis, Decided(decision) if lasting else None
-        return self._lasting[1] or self._untested(settings)
+        return self._lasting[1] or self.untested(settings)
 
-    def _untested(self, settings: Settings) -> Decided | None:
+    def _off_for_turns(self, settings: Settings) -> Decided | None:
+        choice = settings.choice
+        strategies = choice.strategies_of(self._context.resources())
+        if strategies <= {Strategy.NONE} and PodOverride.STRATEGY not in choice.pod_overrides:
+            return refused(Reason.NO_STRATEGY)
+        refusal = node_refusal(self._probe.model)
+        return None if refusal is None else refused(refusal.reason, refusal.what)
+
+    def untested(self, settings: Settings) -> Decided | None:
         known = self._probe.known
         what = known.version_problem or untested_text(known.version, allowed=settings.kubelet_versions)
         return refused(Reason.KUBELET_UNTESTED, what) if what else None

@@ -25,6 +25,12 @@ class Times:
 
     The kubelet: after a start, its checkpoint is waited for until ``restart_seconds``: devices of a pod that
     was deleted while the kubelet was down are never in use again.
+
+    Turns: a pod is overdue if no List shows it ``arrival_seconds`` after its binding was allowed, or if it is
+    not admitted after ``admission_seconds``. Lists follow each other after ``poll_seconds`` once the
+    admission may be complete, and after ``slow_poll_seconds`` before. A plan needs a List of the last
+    ``fresh_seconds``, and waits ``settle_seconds`` for pods without a turn. Such a pod has
+    ``passing_seconds`` to become known.
     """
 
     quiet_seconds: float = QUIET_SECONDS
@@ -41,3 +47,10 @@ class Times:
     set_retry_seconds: float = 5.0
     blame_seconds: float = 10.0
     restart_seconds: float = 300.0
+    arrival_seconds: float = 1.5
+    admission_seconds: float = 5.0
+    poll_seconds: float = 0.004
+    slow_poll_seconds: float = 0.2
+    fresh_seconds: float = 0.05
+    settle_seconds: float = 0.5
+    passing_seconds: float = 0.1

@@ -10,6 +10,7 @@ from numaplace.api.steering import Steering
 from numaplace.config.schema import ClusterMode, Config, SteeringMode
 from numaplace.doctor.checks.declared_requests import too_large
 from numaplace.doctor.checks.steering_settings import USUAL_FILE, advice, obstacle
+from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
@@ -54,6 +55,7 @@ _OF_SETTINGS = (Reason.SEVERAL_SIZES, Reason.REQUESTS_UNKNOWN, Reason.OTHERS_MAY
 
 
 def steering(facts: Facts) -> Iterator[Finding]:
+    yield from turns(facts)
     off = _off(facts)
     if off is not None:
         yield off
@@ -193,6 +195,8 @@ def _problem(facts: Facts, settings: KubeletSettings) -> str:
 
 
 def _can_work(config: Config, settings: KubeletSettings) -> Finding:
+    if config.gate.service_account:
+        return Finding(Level.OK, f"steering can work under policy {settings.policy}, in turns of the gate")
     declared = len(config.steering.requests)
     several = declared > 1 and config.steering.mode is SteeringMode.AUTO
     return Finding(

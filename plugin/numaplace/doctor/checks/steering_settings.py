@@ -14,6 +14,8 @@ def obstacle(config: Config, policy: str) -> str:
     steering = config.steering
     if steering.mode is SteeringMode.OFF:
         return "steering.mode is off"
+    if config.gate.service_account:
+        return ""
     if policy == PolicyName.BEST_EFFORT or (steering.requests and steering.trust_requests):
         return ""
     untrusted = "steering.trustRequests is false" if steering.requests else "steering.requests is empty"
@@ -32,7 +34,8 @@ def advice(config: Config, policy: str, *, file: str = "") -> str:
     An empty ``policy`` is unknown, and may be any. ``file``: the kubelet's configuration, if it is missing.
     """
     steering, keys, notes = config.steering, [], []
-    rejects = policy != PolicyName.BEST_EFFORT
+    guesses = not config.gate.service_account
+    rejects = guesses and policy != PolicyName.BEST_EFFORT
     if file:
         notes.append("the chart mounts configFile, other containers need a volume")
     if not steering.requests and rejects:
@@ -41,7 +44,7 @@ def advice(config: Config, policy: str, *, file: str = "") -> str:
     if not steering.trust_requests and rejects:
         keys.append("trustRequests: true")
         notes.append("with trustRequests, a pod of another size may be rejected")
-    if steering.mode is not SteeringMode.ALWAYS and len(steering.requests) != 1:
+    if guesses and steering.mode is not SteeringMode.ALWAYS and len(steering.requests) != 1:
         keys.append("mode: always")
         notes.append("mode: always is for several sizes, and leaves less room for large pods")
     elif steering.mode is SteeringMode.OFF:

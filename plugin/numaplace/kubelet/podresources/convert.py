@@ -21,7 +21,7 @@ from numaplace.errors import PeerError
 from numaplace.kubelet.api import podresources_pb2 as pb
 from numaplace.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.model.mask import MAX_NODE
-from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.names import MARKER, DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.slices import at_once
 
@@ -173,8 +173,7 @@ def decoding_allocatable(raw: bytes) -> Generator[None, None, Allocatable]:
     for start in range(0, len(blocks), _ENTRIES_AT_ONCE):
         devices += _blocks(blocks[start : start + _ENTRIES_AT_ONCE])
         yield
-    devices.sort(key=_block_order)
-    return Allocatable(tuple(devices), cpus=_cpus(message), memory=_memory(message.memory))
+    return _allocatable(message, devices)
 
 
 def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
@@ -201,7 +200,16 @@ def _pods_of(message: pb.ListPodResourcesResponse) -> Generator[None, None, tupl
 
 
 def allocatable_of(message: pb.AllocatableResourcesResponse) -> Allocatable:
-    return Allocatable(devices=_devices(message.devices), cpus=_cpus(message), memory=_memory(message.memory))
+    return _allocatable(message, _blocks(message.devices))
+
+
+def _allocatable(message: pb.AllocatableResourcesResponse, blocks: list[DeviceBlock]) -> Allocatable:
+    return Allocatable(
+        tuple(sorted((one for one in blocks if one.resource != MARKER), key=_block_order)),
+        cpus=_cpus(message),
+        memory=_memory(message.memory),
+        markers=tuple(one for one in blocks if one.resource == MARKER),
+    )
 
 
 def pod_of(message: pb.PodResources) -> PodUse:
@@ -236,8 +244,8 @@ def _container(message: pb.ContainerResources) -> ContainerUse:
 
 
 def _devices(messages: Iterable[pb.ContainerDevices]) -> tuple[DeviceBlock, ...]:
-    """Return the blocks in an order of their own, for the kubelet's varies."""
-    blocks = _blocks(messages)
+    """Return the blocks in an order of their own, for the kubelet's varies. Markers are left out."""
+    blocks = [one for one in _blocks(messages) if one.resource != MARKER]
     if len(blocks) > 1:
         blocks.sort(key=_block_order)
     return tuple(blocks)

@@ -1,0 +1,94 @@
+"""The marker ``numaplace.io/numa``: devices that give a container nothing, and have topology in a turn only.
+
+They are no part of the node's state, so they count in no score and no report.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+
+from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
+from numaplace.daemon.resources.published import PublishedTopology
+from numaplace.daemon.resources.service import ResourceService
+from numaplace.daemon.resources.supply import PutDevices, Supply, allocated_ids
+from numaplace.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.model.device import Device
+from numaplace.model.names import MARKER, NO_IDS, DeviceId, ResourceName
+from numaplace.model.podresources import Allocatable
+from numaplace.model.topology import NumaTopology
+from numaplace.steering.published_topology import marker_nodes
+
+MARKERS = 256
+"""One for each container; every list of a turn carries all of them."""
+
+
+class MarkerSupply:
+    """Implements ``Supply``."""
+
+    external = True
+    awaited = away = False
+    unusable = NO_IDS
+    choose = None
+
+    @property
+    def options(self) -> pb.DevicePluginOptions:
+        return pb.DevicePluginOptions()
+
+    async def run(self, put: PutDevices) -> None:
+        put(tuple(Device(DeviceId(str(number)), ()) for number in range(MARKERS)))
+        await asyncio.Event().wait()
+
+    def reload(self, settings: ResourceSettings) -> None:
+        """Do nothing: the marker has no settings."""
+
+    async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
+        responses = [pb.ContainerAllocateResponse() for _ in request.container_requests]
+        return pb.AllocateResponse(container_responses=responses)
+
+    async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
+        del request
+        return pb.PreStartContainerResponse()
+
+
+class MarkerService(ResourceService):
+    """Serves the marker without GetPreferredAllocation: all markers are alike."""
+
+    def __init__(
+        self, resource: ResourceName, supply: Supply, context: ResourceContext, settings: ResourceSettings
+    ) -> None:
+        super().__init__(resource, supply, context, settings)
+        self.topology = _MarkerTopology(lambda: self._node_state.now.topology, clock=context.clock)
+        self._clock = context.clock
+
+    @property
+    def options(self) -> pb.DevicePluginOptions:
+        return self._supply.options
+
+    def put(self, devices: tuple[Device, ...]) -> None:
+        self.topology.replace(devices)
+        self._steering.reset()
+
+    async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
+        await self._steering.deliver_next(MARKER, allocated_ids(request), since_seconds=self._clock())
+        return await self._supply.allocate(request)
+
+
+class _MarkerTopology(PublishedTopology):
+    def __init__(self, numa: Callable[[], NumaTopology], *, clock: Callable[[], float]) -> None:
+        super().__init__(MARKER, clock=clock)
+        self._numa = numa
+        self._nodes: tuple[int, ...] | None = None
+
+    def publish(self, withheld: int, *, in_use: frozenset[DeviceId]) -> bool:
+        del in_use
+        nodes, before = marker_nodes(withheld, self._numa()), self.board.current
+        if nodes == self._nodes or not self.real_devices:
+            return False
+        self._nodes = nodes
+        self.board.publish(before.replaced_by(tuple(replace(one, nodes=nodes) for one in self.real_devices)))
+        return True
+
+    def shown_by(self, allocatable: Allocatable) -> bool:
+        return super().shown_by(Allocatable(allocatable.markers))

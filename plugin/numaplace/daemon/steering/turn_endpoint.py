@@ -1,0 +1,72 @@
+"""``POST /turn``: reads the gate's request, and responds with the verdict."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from numaplace.api.codec import decode
+from numaplace.api.turn import MAX_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
+from numaplace.daemon.steering.turns import Turns
+from numaplace.errors import InputError
+from numaplace.managers.pod import Pod
+from numaplace.metrics.labels import TurnOutcome
+from numaplace.model.names import ResourceName
+
+
+@dataclass(frozen=True, slots=True)
+class TurnEndpoint:
+    """Implements ``daemon.runtime.http.Post``.
+
+    ``account`` returns the gate's service account. ``has_pod`` says whether a pod of an account has an
+    address; it is ``None`` without an API server. ``resources`` returns whether each is registered.
+    """
+
+    turns: Turns
+    account: Callable[[], str]
+    has_pod: Callable[[str, str], Awaitable[bool]] | None
+    resources: Callable[[], Mapping[ResourceName, bool]]
+
+    @property
+    def enabled(self) -> bool:
+        return bool(self.account())
+
+    async def allows(self, address: str) -> bool:
+        allowed = self.has_pod is not None and await self.has_pod(self.account(), address)
+        if not allowed:
+            self.turns.report.count(TurnOutcome.FORBIDDEN)
+        return allowed
+
+    def begin(self, body: bytes) -> Awaitable[TurnResponse]:
+        # Imported with its first use: a daemon without an API server has no other need for it.
+        from numaplace.cluster.objects import read_pod
+
+        request = decode(body, TurnRequest)
+        pod = None if request is None else read_pod(request.pod)
+        if request is None or pod is None or request.wait_seconds <= 0:
+            self.turns.report.count(TurnOutcome.INVALID)
+            raise InputError("expected JSON with a v1 Pod as pod, and waitSeconds above 0")
+        wait_seconds = min(request.wait_seconds, MAX_WAIT_SECONDS)
+        return self._respond(pod, wait_seconds, check=request.check, may_deny=request.may_deny)
+
+    async def _respond(self, pod: Pod, wait_seconds: float, *, check: bool, may_deny: bool) -> TurnResponse:
+        registered = self.resources()
+        missing = sorted(
+            name for name, n in pod.effective_limits.items() if n and not registered.get(name, True)
+        )
+        if missing:
+            cause = f"numaplace has not registered {', '.join(missing)} with the kubelet yet"
+            response = TurnResponse(Verdict.UNAVAILABLE, reason=Verdict.UNAVAILABLE, cause=cause)
+        else:
+            try:
+                response = await self.turns.take(
+                    pod, wait_seconds=wait_seconds, check=check, may_deny=may_deny
+                )
+            except asyncio.CancelledError:
+                self.turns.report.count(TurnOutcome.DROPPED)
+                raise
+        self.turns.report.answered(pod, response, check=check)
+        return replace(response, resources=tuple(sorted(registered)))

@@ -1,0 +1,74 @@
+"""Whether the binding gate's pods get their turns at this daemon, and whether the marker is used safely."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.api.steering import GateUse
+from numaplace.config.schema import ClusterMode
+from numaplace.doctor.facts import Facts
+from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.text import counted
+from numaplace.model.names import MARKER
+
+IN_A_ROW = 3
+"""Fewer unannounced allocations or overdue turns are normal: static pods, a failed binding."""
+MOST_NAMES = 5
+
+
+def turns(facts: Facts) -> Iterator[Finding]:
+    config = facts.config
+    if not config.gate.service_account:
+        if config.gate.marker:
+            yield Finding(
+                Level.WARNING,
+                f"{MARKER} is served, but steers nothing without the binding gate",
+                "gate.marker is true and gate.serviceAccount is empty",
+                "install the gate, or remove the marker from all pods and set gate.marker: false",
+            )
+        return
+    if config.http.listen is None or config.cluster.enabled is ClusterMode.OFF:
+        yield Finding(
+            Level.WARNING,
+            "the gate cannot request turns, so no pod is steered",
+            "the daemon needs its HTTP port, and the API server to recognise the gate's pods",
+            "set http.address, and do not set cluster.enabled: false",
+        )
+    steering = facts.daemon.steering if facts.daemon else None
+    if steering is not None and steering.gate is not None:
+        yield from _reported(steering.gate, config.gate.service_account)
+
+
+def _reported(use: GateUse, account: str) -> Iterator[Finding]:
+    if use.forbidden and not use.requests:
+        yield Finding(
+            Level.WARNING,
+            "all requests for a turn were forbidden",
+            f"{counted(use.forbidden, 'request')} came from addresses of no running pod of {account}",
+            "check gate.serviceAccount; the gate must not use the host network, and its address must reach "
+            "the daemon without NAT",
+        )
+    elif use.unannounced >= IN_A_ROW:
+        yield Finding(
+            Level.WARNING,
+            "pods reach this node without a turn, and are not steered",
+            f"the last {use.unannounced} allocations were not announced by the gate",
+            "check that the gate runs and reaches this daemon; static pods, pods with nodeName and pods of "
+            "excluded namespaces never get a turn",
+        )
+    elif use.overdue >= IN_A_ROW:
+        yield Finding(
+            Level.WARNING,
+            "pods do not reach the kubelet during their turns",
+            f"the last {use.overdue} turns were overdue",
+            "look for another admission webhook that delays or denies bindings, or for a slow API server",
+        )
+    else:
+        yield Finding(Level.OK, f"the gate has sent {counted(use.requests, 'request')} for a turn")
+    if marked := use.marked_init_containers:
+        yield Finding(
+            Level.WARNING,
+            f"a kubelet restart can fail pods that request {MARKER} in an ordinary init container",
+            ", ".join(marked[:MOST_NAMES]) + (" and others" if len(marked) > MOST_NAMES else ""),
+            "request the marker in app containers and sidecars only",
+        )

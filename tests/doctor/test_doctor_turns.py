@@ -1,0 +1,43 @@
+"""What doctor says about turns and the marker."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from numaplace.api.steering import GateUse, Steering
+from numaplace.doctor.checks.steering_settings import advice, obstacle
+from numaplace.doctor.checks.turns import turns
+from numaplace.doctor.facts import DaemonFact
+from numaplace.doctor.findings import Level
+
+HTTP = {"address": "127.0.0.1:1"}
+
+
+def warnings(facts):
+    return " ".join(str(one) for one in turns(facts) if one.level is Level.WARNING)
+
+
+async def test_a_gate_or_a_marker_that_cannot_act_is_reported(patient):
+    assert not list(turns(await patient.facts()))
+    assert "steers nothing without the binding gate" in warnings(await patient.facts(gate={"marker": True}))
+    facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster={"enabled": False})
+    assert "the gate cannot request turns" in warnings(facts)
+
+
+async def test_the_daemon_s_counts_are_judged(patient):
+    facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster={"enabled": True}, http=HTTP)
+
+    def said(**counts):
+        steering = Steering("auto", gate=GateUse(**counts))
+        return warnings(replace(facts, daemon=DaemonFact("", steering=steering)))
+
+    assert said(requests=9, forbidden=1, unannounced=2, overdue=2) == ""
+    assert "were forbidden" in said(forbidden=1)
+    assert "without a turn" in said(unannounced=3)
+    assert "overdue" in said(requests=3, overdue=3)
+    assert "team/early" in said(marked_init_containers=("team/early",))
+
+
+async def test_the_gate_needs_no_declared_requests(patient):
+    config = (await patient.facts(strategy="most-allocated", gate={"serviceAccount": "gate"})).config
+    assert (obstacle(config, "restricted"), advice(config, "restricted")) == ("", "")
