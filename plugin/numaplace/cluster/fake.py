@@ -200,7 +200,7 @@ class _Handler(BaseHTTPRequestHandler):
         if node in self.api.kubelets:
             if not self._refused("configz"):
                 self._answer(200, {"kubeletconfig": self.api.kubelets[node]})
-        elif not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
+        elif path in self.api.objects.by_path or not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
             if not self._refused("objects"):
                 self._answer(*self.api.objects.get(path))
         elif "watch" in query:
