@@ -99,16 +99,16 @@ async def test_410_gone_leads_to_a_consistent_list(api: FakeApiServer, client: A
     api.put(pod_json("gone"))
     async with watching(client) as seen:
         await until(lambda: seen.up)
-        api.refuse["watch"] = 503
+        api.refuse["watch"] = 429
         api.forget_history()
-        await until(lambda: ("watch", "503") in seen.calls)
+        await until(lambda: ("watch", "429") in seen.calls)
         api.pods.clear()
         api.put(pod_json("new"))
         api.forget_history()
         del api.refuse["watch"]
         await until(lambda: seen.names == {"new"})
     assert ("watch", "410") in seen.calls
-    assert {error.code for error in seen.failures} == {"503"}, "the list that follows tells what was missed"
+    assert {error.code for error in seen.failures} == {"429"}, "the list that follows tells what was missed"
     lists = [query for _, _, query in api.requests if "watch" not in query]
     assert "resourceVersion" not in lists[-1]
 
@@ -230,7 +230,7 @@ async def test_a_list_that_is_too_large_in_any_pages_is_a_failure(
 async def test_retry_after_is_added_to_the_pause(api, client, header, delay):
     api.refuse["watch"], api.retry_after = 429, header
     async with watching(client) as seen:
-        await until(lambda: len(seen.pauses) >= 5)
+        await until(lambda: len(seen.pauses) >= 8)
     assert seen.pauses[:2] == [delay + 1, delay + 2]
     assert seen.calls.count(("list", "OK")) == 1, "an overloaded server gets no further list"
 
@@ -246,6 +246,6 @@ async def test_a_watch_that_keeps_failing_leads_to_a_consistent_list(api, client
     async with watching(client) as seen:
         await until(lambda: seen.failures)
         api.put(pod_json("missed"))
-        await until(lambda: seen.names == {"missed"} and len(api.requests) >= 5)
-    assert ["watch" in query for _, _, query in api.requests[:5]] == [False, True, True, True, False]
-    assert "resourceVersion" not in api.requests[4][2]
+        await until(lambda: seen.names == {"missed"} and len(api.requests) >= 8)
+    assert ["watch" in query for _, _, query in api.requests[:8]] == [False, *[True] * 6, False]
+    assert "resourceVersion" not in api.requests[7][2]

@@ -31,7 +31,9 @@ OK = "OK"
 DECODE = "DECODE"
 NOT_PERMITTED = frozenset({"401", "403"})
 
-MAX_EMPTY_WATCHES = 3
+MAX_EMPTY_WATCHES = 6
+"""With the pauses, about half a minute: a restart of the API server must not make all nodes list."""
+
 _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
 """Failures to open a watch that a new list would not cure."""
 
