@@ -1,21 +1,23 @@
-"""Stands in for kubectl: answers from ``site.json`` in its folder, and keeps each call in ``calls``.
+"""Stands in for kubectl: answers from ``site`` in its folder, and keeps each call in ``calls``.
 
-``site.json``: ``pods`` (what the plugin's template prints, one line each), ``nodes``, ``refused`` (what
+``site``: ``pods`` (what the plugin's template prints, one line each), ``nodes``, ``refused`` (what
 this user may not do), ``said`` (pod, or pod and command -> [standard output, standard error, exit code] of
 exec and logs). ``plugins`` are the lines about device plugins' pods. What is sent to commands is in
 ``stdin``.
+
+Each call is a process, so this avoids json and pathlib, which would double its CPU time.
 """
 
 from __future__ import annotations
 
-import json
+import marshal
 import sys
 from itertools import dropwhile
-from pathlib import Path
 
-HERE = Path(sys.argv[1])
+HERE = sys.argv[1]
 ARGUMENTS = sys.argv[2:]
-SITE = json.loads((HERE / "site.json").read_text())
+with open(f"{HERE}/site", "rb") as site:
+    SITE = marshal.load(site)
 
 
 def after(*names: str) -> str:
@@ -32,8 +34,8 @@ def forbidden(what: str) -> int:
 
 
 def main() -> int:
-    with (HERE / "calls").open("a") as calls:
-        calls.write(f"{json.dumps(ARGUMENTS)}\n")
+    with open(f"{HERE}/calls", "a") as calls:
+        calls.write(f"{ARGUMENTS!r}\n")
     words = list(dropwhile(lambda word: word.startswith("-"), ARGUMENTS))
     refused = SITE.get("refused", [])
     match words[:2]:
@@ -55,7 +57,8 @@ def main() -> int:
             sys.stdout.write("validatingwebhookconfiguration/np\n" if "binding" in SITE["said"] else "")
             return 0
         case ["create", "--raw"] if words[2].endswith("?dryRun=All"):
-            (HERE / "stdin").write_text(sys.stdin.read())
+            with open(f"{HERE}/stdin", "w") as received:
+                received.write(sys.stdin.read())
             sys.stderr.write(SITE["said"]["binding"][1])
             return 1
         case ["get", "node"]:
@@ -66,7 +69,8 @@ def main() -> int:
             said, command = SITE["said"], words[words.index("--") + 2] if "--" in words else verb
             out, err, code = said.get(f"{words[3]} {command}") or said[words[3]]
             if "--stdin" in words:
-                (HERE / "stdin").open("a").write(f"{sys.stdin.read()}\n")
+                with open(f"{HERE}/stdin", "a") as received:
+                    received.write(f"{sys.stdin.read()}\n")
             sys.stdout.write(out)
             sys.stderr.write(err)
             return int(code)

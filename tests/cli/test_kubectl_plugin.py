@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ast
 import hashlib
 import json
+import marshal
 import os
 import re
 import shlex
@@ -67,7 +69,7 @@ class Plugin:
         plugins: Sequence[str] = (),
     ) -> None:
         site = {"pods": pods, "said": said or {}, "refused": refused, "nodes": nodes, "plugins": plugins}
-        (self.folder / "site.json").write_text(json.dumps(site))
+        (self.folder / "site").write_bytes(marshal.dumps(site))
 
     def __call__(self, *arguments: str, program: str = "kubectl-numaplace") -> Done:
         path = f"{self.folder}:{FOLDER}:{os.environ['PATH']}"
@@ -95,7 +97,7 @@ class Plugin:
     def calls(self, verb: str) -> list[list[str]]:
         """The calls of kubectl with this verb."""
         lines = (self.folder / "calls").read_text().splitlines()
-        return [call for call in map(json.loads, lines) if verb in call]
+        return [call for call in map(ast.literal_eval, lines) if verb in call]
 
     def ran(self) -> list[list[str]]:
         """What was run in pods."""

@@ -415,6 +415,8 @@ HISTORIES = KNOWN | {f"seed {seed}": generated(seed) for seed in range(part(24))
 async def test_all_accounts_of_the_node_agree(root, api, monkeypatch, history: History) -> None:
     unpaced = partial(topology_publisher.PublisherTimes, settle=0, least=0, again=())
     monkeypatch.setattr(topology_publisher, "PublisherTimes", unpaced)
+    # Each command reads the configuration again: use the C parser, as for long files.
+    monkeypatch.setattr("numaplace.reading.document.SMALL_LENGTH", 0)
     machine, kubelet = replace(MACHINE, static_cpus=False, static_memory=False), {}
     if history.kubelet:
         policy, scope = history.kubelet["policy"], history.kubelet["scope"]
