@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from allocation_node import GPU, allocator, container, gpus, pod
 from numaplace.allocation.ledger import EMPTY, shared_bits
-from numaplace.allocation.pinning import Pinning, pinning_of
+from numaplace.allocation.pinning import Pinning, pinnings_of
 from numaplace.allocation.plan import plan
 from numaplace.engine.options import PolicyName
 from numaplace.managers.cpu.bits import cpus_of
@@ -19,14 +19,14 @@ def test_cpus_memory_and_devices_are_on_one_node():
     assert one.devices == {GPU: {"gpu-1-0", "gpu-1-1", "gpu-1-2"}}
     assert len(one.holding.cpus) == 4
     assert all(cpu >= 8 for cpu in one.holding.cpus)
-    assert pinning_of(node, planned.ledger, "a", "main") == Pinning("10-13", "1")
+    assert next(pinnings_of(node, planned.ledger, [("a", "main")])) == Pinning("10-13", "1")
 
 
 def test_a_container_without_whole_cpus_runs_in_the_shared_pool():
     node = allocator()
     planned = plan(node, EMPTY, pod("a", container(cpu=0.5), container("big", cpu=4)))
     assert planned.containers["main"].holding.cpus == frozenset()
-    pinned = pinning_of(node, planned.ledger.created("a", "main"), "a", "main")
+    [pinned] = pinnings_of(node, planned.ledger.created("a", "main"), [("a", "main")])
     assert pinned == Pinning("0-1,6-15", "0")
 
 

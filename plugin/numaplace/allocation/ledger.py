@@ -56,10 +56,6 @@ class Ledger:
         """Return what the container has; ``None`` if it was never planned."""
         return self.holdings.get((pod, container))
 
-    @property
-    def pods(self) -> frozenset[PodUid]:
-        return frozenset(pod for pod, _ in self.holdings)
-
     def with_pod(
         self, pod: PodUid, holdings: Mapping[str, Holding], *, planned_at_seconds: float | None = None
     ) -> Ledger:

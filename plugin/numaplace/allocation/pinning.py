@@ -9,7 +9,6 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.ledger import Ledger, shared_bits
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.state import ContainerKey
-from numaplace.managers.device_manager import PodUid
 from numaplace.model.ranges import ranges
 
 
@@ -21,16 +20,10 @@ class Pinning:
     mems: str = ""
 
 
-def pinning_of(allocator: Allocator, ledger: Ledger, pod: PodUid, container: str) -> Pinning | None:
-    """Return what to set: exclusive CPUs or the shared pool; ``None`` if somebody else has set the cpuset."""
-    [pinning] = pinnings_of(allocator, ledger, [(pod, container)])
-    return pinning
-
-
 def pinnings_of(
     allocator: Allocator, ledger: Ledger, containers: Iterable[ContainerKey]
 ) -> Iterator[Pinning | None]:
-    """Yield what to set for each container, as ``pinning_of``."""
+    """Yield each container's exclusive CPUs or the shared pool; None if another component set its cpuset."""
     shared = Pinning(cpu_list(shared_bits(allocator, ledger)))
     for key in containers:
         holding = ledger.holdings.get(key)

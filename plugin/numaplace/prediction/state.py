@@ -87,7 +87,7 @@ def state_of(
     try:
         _refuse_pod_level(snapshot.pods)
         return SteeringState(
-            devices={resource: _groups(snapshot, resource) for resource in sorted(snapshot.device_states)},
+            devices=device_groups(snapshot),
             cpu=_cpu_state(snapshot, cpu),
             memory=_memory_state(snapshot, memory),
             unsettled=unsettled,
@@ -117,6 +117,10 @@ def _refuse_pod_level(pods: Sequence[PodUse]) -> None:
 
 def _name(pod: PodUse) -> str:
     return "/".join(pod.key)
+
+
+def device_groups(snapshot: Snapshot) -> Mapping[ResourceName, DeviceGroups]:
+    return {resource: _groups(snapshot, resource) for resource in sorted(snapshot.device_states)}
 
 
 def _groups(snapshot: Snapshot, resource: ResourceName) -> DeviceGroups:

@@ -93,6 +93,11 @@ class Enforcement(StrEnum):
     GATE = "gate"
     NRI = "nri"
 
+    @property
+    def plugin_decides(self) -> bool:
+        """Whether numaplace responds to GetPreferredAllocation."""
+        return self not in (Enforcement.OFF, Enforcement.KUBELET)
+
 
 @dataclass(frozen=True, slots=True)
 class Share:

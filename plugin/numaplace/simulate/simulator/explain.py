@@ -21,6 +21,7 @@ from numaplace.model.mask import nodes_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.prediction.predict import Withheld
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
+from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Created, NodeUse
 from numaplace.simulate.simulator.run import Simulator
@@ -133,7 +134,6 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     if simulator.managers.allocator is not None:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
-    criteria = _CriteriaOf(simulator, policy, create.pod)
     return Explanation(
         created=created,
         pod=create.pod,
@@ -141,9 +141,15 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
         scope=scope,
         enforcement=scenario.enforcement,
         options=options,
-        plugin=plugin if simulator.managers.how.plugin_prefers else None,
+        plugin=plugin if scenario.enforcement.plugin_decides else None,
         decisions=tuple(
-            _decision(create.pod, decision, use, criteria, withheld=_withheld(created, decision.container))
+            _decision(
+                create.pod,
+                decision,
+                use,
+                _criteria(simulator.managers, policy, create.pod, decision),
+                withheld=_withheld(created, decision.container),
+            )
             for decision, use in zip(created.decisions, uses, strict=True)
         ),
         leftovers=leftovers,
@@ -161,28 +167,15 @@ def _leftovers(node: SimulatedNode) -> Iterator[Leftover]:
                 yield Leftover(pod.name, container.name, left)
 
 
-class _CriteriaOf:
-    """The criteria of a decision."""
-
-    def __init__(self, simulator: Simulator, policy: PolicyName, pod: Pod) -> None:
-        self._topology = simulator.node.topology
-        self._managers = simulator.managers
-        self._pod = pod
-        self._policy = policy
-
-    def of(self, decision: Decision) -> Criteria:
-        filtered = filter_providers_hints(decision.hints)
-        if self._policy is PolicyName.SINGLE_NUMA_NODE:
-            filtered = single_node_hints(filtered)
-        best = max_of_min_affinity_counts(filtered)
-        options = self._managers.options
-        if (allocator := self._managers.allocator) is not None:
-            options = allocator.settings.options_for(self._pod, aligned_resources(decision.hints))
-        return criteria_for(self._topology, self._policy, options=options, best_non_preferred=best)
-
-    @property
-    def nodes(self) -> Sequence[int]:
-        return self._topology.nodes
+def _criteria(managers: Managers, policy: PolicyName, pod: Pod, decision: Decision) -> Criteria:
+    filtered = filter_providers_hints(decision.hints)
+    if policy is PolicyName.SINGLE_NUMA_NODE:
+        filtered = single_node_hints(filtered)
+    options = managers.options
+    if managers.allocator is not None:
+        options = managers.allocator.settings.options_for(pod, aligned_resources(decision.hints))
+    best = max_of_min_affinity_counts(filtered)
+    return criteria_for(managers.topology, policy, options=options, best_non_preferred=best)
 
 
 def _withheld(created: Created, container: str) -> Withheld:
@@ -196,7 +189,7 @@ def _decision(
     pod: Pod,
     decision: Decision,
     use: Sequence[NodeUse],
-    criteria: _CriteriaOf,
+    criteria: Criteria,
     *,
     withheld: Withheld,
 ) -> DecisionView:
@@ -205,9 +198,8 @@ def _decision(
     indifferent = tuple(resource for resource, hints in offers.items() if hints is None)
     cared = {resource: hints for resource, hints in offers.items() if hints is not None}
     needs = _needs(pod, decision.container)
-    compared = criteria.of(decision)
     merged = {} if selection is None else {hint.mask or 0: hint for hint in selection.candidates}
-    masks = {1 << node for node in criteria.nodes} | merged.keys()
+    masks = {1 << node.id for node in use} | merged.keys()
     masks |= {hint.mask for hints in cared.values() for hint in hints if hint.mask}
     by_mask = {
         resource: {hint.mask: hint for hint in reversed(hints) if hint.mask}
@@ -220,7 +212,7 @@ def _decision(
         chosen = selection is not None and candidate is selection.chosen
         lost_by = None
         if candidate is not None and selection is not None and not chosen:
-            lost_by = compare(selection.chosen, candidate, compared).rule
+            lost_by = compare(selection.chosen, candidate, criteria).rule
         return MaskView(
             mask=mask,
             hints={resource: hints[mask] for resource, hints in by_mask.items() if mask in hints},

@@ -17,14 +17,9 @@ from numaplace.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.managers.memory.policies import MEMORY_POLICIES, MemoryPolicy
 from numaplace.managers.memory.reserved import reserved_memory
 from numaplace.managers.node_fit import NodeFit
-from numaplace.model.names import MEMORY, ResourceName
+from numaplace.model.names import MEMORY, ResourceName, Strategy
 from numaplace.model.topology import NumaTopology
-from numaplace.simulate.scenario.records import KubeletSettings, Machine, Scenario
-from numaplace.simulate.simulator.enforcement import (
-    ENFORCEMENTS,
-    EnforcementFlags,
-    kubelet_options,
-)
+from numaplace.simulate.scenario.records import Enforcement, KubeletSettings, Machine, Scenario
 from numaplace.simulate.simulator.machine import (
     cpu_topology,
     node_fit,
@@ -51,30 +46,34 @@ class Managers:
     cpu: CpuPolicy
     memory: MemoryPolicy
     fit: NodeFit
-    how: EnforcementFlags
     allocator: Allocator | None = None
 
 
 def managers_for(scenario: Scenario) -> Managers:
     """Return the policies. Raises ``ScenarioError`` where a kubelet would not start, with every reason."""
     settings, machine = scenario.kubelet, scenario.machine
-    how = ENFORCEMENTS[scenario.enforcement]
     topology = numa_topology(machine)
-    if how.plugin_pins:
-        return _pinning(scenario, topology, how)
+    if scenario.enforcement is Enforcement.NRI:
+        return _pinning(scenario, topology)
     problems = _Problems(settings)
     options = problems.attempt("topologyManagerPolicyOptions", lambda: _options(settings), PolicyOptions())
-    options = kubelet_options(scenario, options)
+    if scenario.enforcement is Enforcement.KUBELET:
+        if options.strategy is not Strategy.NONE:
+            problems.found.append(
+                f"{scenario.enforcement_place}: placement.enforcement: the strategy stands in the kubelet's "
+                "topologyManagerPolicyOptions already: leave it out there, or write enforcement: off"
+            )
+        options = replace(options, strategy=scenario.placement.strategy, weights=scenario.placement.weights)
     merge = problems.attempt("topologyManagerPolicy", lambda: _merge(settings, topology, options), None)
     no_cpus: CpuPolicy = NoneCpuPolicy()
     cpu = problems.attempt("cpuManagerPolicy", lambda: _cpu(settings, machine), no_cpus)
     memory = problems.attempt("memoryManagerPolicy", lambda: _memory(settings, machine), None)
     if problems.found or memory is None:
         raise ScenarioError(tuple(problems.found))
-    return Managers(topology, options, merge, cpu, memory, node_fit(settings, machine), how)
+    return Managers(topology, options, merge, cpu, memory, node_fit(settings, machine))
 
 
-def _pinning(scenario: Scenario, topology: NumaTopology, how: EnforcementFlags) -> Managers:
+def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     """Return numaplace's own managers; ``ScenarioError`` where the kubelet has some, too."""
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
     place = f"{scenario.enforcement_place}: placement.enforcement"
@@ -96,7 +95,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology, how: EnforcementFlags) 
     except InputError as error:
         raise ScenarioError(tuple(f"{place}: nri: {line}" for line in str(error).splitlines())) from error
     fit = node_fit(settings, machine)
-    return Managers(topology, placement.options, None, allocator.cpu, allocator.memory, fit, how, allocator)
+    return Managers(topology, placement.options, None, allocator.cpu, allocator.memory, fit, allocator)
 
 
 def _pinned_memory(settings: KubeletSettings, machine: Machine) -> MachineMemory:

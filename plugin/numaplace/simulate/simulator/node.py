@@ -9,9 +9,11 @@ from dataclasses import replace
 from numaplace.allocation.allocator import NO_MEMORY
 from numaplace.engine.hint import Hint
 from numaplace.managers.admission import Merge, Scope
+from numaplace.managers.cpu.bits import bits_of
 from numaplace.managers.cpu.policy import NoneCpuPolicy
 from numaplace.managers.cpu.state import CpuState
-from numaplace.managers.device_manager import DeviceManager, PodUid
+from numaplace.managers.cpu.static import StaticCpuPolicy
+from numaplace.managers.device_manager import ContainerKind, DeviceManager, PodUid
 from numaplace.managers.devices import natural_order
 from numaplace.managers.kubelet import Answer, Kubelet, StatefulProvider, TopologyManager
 from numaplace.managers.memory.policies import NoneMemoryPolicy
@@ -19,15 +21,18 @@ from numaplace.managers.memory.static import MemoryState
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.located import LocatedResources, locate
-from numaplace.model.names import CPU, MARKER, DeviceId, ResourceName
-from numaplace.model.podresources import MemoryBlock
+from numaplace.model.names import CPU, MARKER, DeviceId, IdsByResource, ResourceName
+from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.prediction.predict import NOTHING_WITHHELD, Withheld
-from numaplace.simulate.scenario.records import Health
+from numaplace.simulate.scenario.records import Health, Held
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.results import HeldDevices, NodeUse
+from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
 from numaplace.steering.published_topology import published_devices
 
 Allocated = Callable[[Pod, Container], None]
+ANONYMOUS = "allocated"
+"""The container that holds an entry of the scenario's ``allocated`` list."""
 
 
 class SimulatedNode:
@@ -70,6 +75,60 @@ class SimulatedNode:
             fit=managers.fit,
         )
         self._node_of_cpu = managers.topology.node_of_cpu()
+        # The kubelet does not report CPUs and memory that numaplace assigns.
+        self._allocatable = Allocatable()
+        if managers.allocator is None:
+            self._allocatable = Allocatable(
+                cpus=managers.cpu.allocatable, memory=managers.memory.allocatable()
+            )
+        self._listed: dict[PodUid, PodUse] = {}
+        self._cache = ContributionCache()
+
+    def adopt(self, uid: PodUid, held: Held) -> None:
+        """Record a container's initial holdings. CPUs and memory count only if a manager assigns them."""
+        holder = (uid, held.container)
+        if held.cpus and isinstance(self.cpu_policy, StaticCpuPolicy):
+            self.cpu.state = self.cpu.state.with_assigned(holder, bits_of(held.cpus))
+        for block in held.memory if self.memory_policy.allocatable() else ():
+            state = self.memory.state
+            self.memory.state = replace(
+                state,
+                machine=state.machine.assign(block.nodes, block.type, size_bytes=block.size_bytes),
+                assigned={**state.assigned, holder: (*state.assigned.get(holder, ()), block)},
+            )
+        for resource, ids in held.devices.items():
+            nodes = {id_: self.nodes_of(resource, id_) for id_ in ids}
+            self.devices.adopt(uid, held.container, resource=resource, nodes=nodes)
+
+    def snapshot(self, admitting: Pod, offered: IdsByResource | None = None) -> Snapshot:
+        """Return the state that the daemon builds from PodResources and its own grants."""
+        self._listed = {
+            uid: self._listed.get(uid) or self._list(uid, self.kubelet.pods.get(uid))
+            for uid in sorted(self.kubelet.devices.active - {admitting.uid})
+        }
+        return build_snapshot(
+            topology=self.topology,
+            allocatable=self._allocatable,
+            pods=(*self._listed.values(), self._list(admitting.uid, admitting)),
+            devices=self._hardware,
+            granted={resource: self.devices.in_use(resource) for resource in self._hardware},
+            offered=offered or {},
+            taken_at_seconds=0.0,
+            cache=self._cache,
+        )
+
+    def _list(self, uid: PodUid, pod: Pod | None) -> PodUse:
+        containers = []
+        for container in pod.in_order if pod else [Container(ANONYMOUS)]:
+            if container.kind is not ContainerKind.INIT:
+                name = container.name
+                devices = tuple(
+                    DeviceBlock(kind, tuple(ids)) for kind, ids in self.devices.held(uid, name).items()
+                )
+                containers.append(
+                    ContainerUse(name, devices, self.held_cpus(uid, name), self.held_memory(uid, name))
+                )
+        return PodUse("", uid, tuple(containers))
 
     def hardware(self, resource: ResourceName) -> Mapping[DeviceId, Device]:
         """Return the resource's devices with their real topology, whatever is published."""
@@ -180,9 +239,3 @@ class _LastProvider(StatefulProvider[MemoryState]):
 
 def _devices_per_node(devices: Iterator[Device]) -> Mapping[int, int]:
     return Counter(node for device in devices for node in device.nodes)
-
-
-def free_on(node: SimulatedNode, resource: ResourceName, numa: int) -> list[DeviceId]:
-    """Return the free devices that touch a NUMA node, in natural order."""
-    free = natural_order(node.devices.free(resource))
-    return [id_ for id_ in free if numa in node.nodes_of(resource, id_)]

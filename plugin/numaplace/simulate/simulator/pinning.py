@@ -18,7 +18,6 @@ from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId, ResourceName
-from numaplace.model.podresources import Allocatable
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
 from numaplace.simulate.simulator.results import NodeUse
@@ -31,8 +30,6 @@ class PinningPlugin(PreferredPlugin):
         super().__init__(allocator.settings, vendors)
         self._allocator = allocator
         self._ledger = Ledger()
-        # The daemon chooses devices by the kubelet's view, which has no CPUs or memory in this mode.
-        self._allocatable = Allocatable()
 
     def take_over(self, node: SimulatedNode) -> None:
         """Begin with what containers have already."""

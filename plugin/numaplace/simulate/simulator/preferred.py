@@ -16,13 +16,11 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.mask import mask_of
 from numaplace.model.names import Chooser, DeviceId, ResourceName
-from numaplace.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.placement.index import DeviceIndex, index_devices
 from numaplace.placement.reasons import Asker, Placement
 from numaplace.prediction.cpus import cpus_ahead
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.state.attribution import pinned_request
-from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
 """The placements of one admission by container and resource, in the order in which they were made."""
@@ -45,10 +43,7 @@ class PreferredPlugin:
         self._vendors = vendors
         self._advance: Advance | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
-        self._uses: dict[PodUid, PodUse] = {}
         self._freed: dict[ResourceName, dict[DeviceId, float]] = {}
-        self._cache = ContributionCache()
-        self._allocatable: Allocatable | None = None
         self._indexes: dict[ResourceName, tuple[Mapping[DeviceId, Device], DeviceIndex]] = {}
 
     def begin(self, step: int) -> None:
@@ -84,9 +79,8 @@ class PreferredPlugin:
             within=cpus if self._settings.strict else 0,
         )
         resources = {name: self._resource(node, name) for name in asked if name in node.devices.resources}
-        facts = NodeFacts(
-            node.topology, self._snapshot(node, call, pod), node.located, resources, self.freed_at
-        )
+        snapshot = node.snapshot(pod, {call.resource: request.offered})
+        facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
         steps = decide(request, facts, self._advance)
         try:
             vendor_call = next(steps)
@@ -108,13 +102,8 @@ class PreferredPlugin:
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         return self._freed.get(resource, {})
 
-    def keep(self, node: SimulatedNode, uid: PodUid, containers: Sequence[str]) -> None:
-        """Store what a pod holds from now on."""
-        self._uses[uid] = _use_of(node, uid, containers)
-
     def freed(self, node: SimulatedNode, uid: PodUid) -> None:
         """Note that a pod's devices are freed now; call it before that."""
-        self._uses.pop(uid, None)
         for container in node.devices.containers_of(uid):
             for resource, ids in node.devices.held(uid, container).items():
                 self._freed.setdefault(resource, {}).update(dict.fromkeys(ids, float(self.step)))
@@ -131,33 +120,6 @@ class PreferredPlugin:
         if known is None or known[0] is not devices:
             known = self._indexes[resource] = (devices, index_devices(devices.values()))
         return known[1]
-
-    def _snapshot(self, node: SimulatedNode, call: PreferredCall, pod: Pod) -> Snapshot:
-        if self._allocatable is None:
-            self._allocatable = Allocatable(
-                cpus=node.cpu_policy.allocatable, memory=node.memory_policy.allocatable()
-            )
-        asking = _use_of(node, pod.uid, [one.name for one in pod.in_order])
-        resources = node.devices.resources
-        return build_snapshot(
-            topology=node.topology,
-            allocatable=self._allocatable,
-            pods=(*self._uses.values(), asking),
-            devices={one: node.hardware(one) for one in resources},
-            granted={one: node.devices.in_use(one) for one in resources},
-            offered={call.resource: frozenset(call.available).difference(call.must_include)},
-            taken_at_seconds=float(self.step),
-            cache=self._cache,
-        )
-
-
-def _use_of(node: SimulatedNode, uid: PodUid, containers: Sequence[str]) -> PodUse:
-    """Return a pod's CPUs and memory; its devices are counted as granted."""
-    uses = tuple(
-        ContainerUse(name, cpus=node.held_cpus(uid, name), memory=node.held_memory(uid, name))
-        for name in containers
-    )
-    return PodUse("", str(uid), uses)
 
 
 def prefer_lowest(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:

@@ -16,7 +16,7 @@ from numaplace.managers.kubelet import Answer
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId, PodKey
 from numaplace.placement.pairs import Pair, pairs_of
-from numaplace.simulate.scenario.records import Create, Delete, Health, Scenario, Step
+from numaplace.simulate.scenario.records import Create, Delete, Enforcement, Health, Scenario, Step
 from numaplace.simulate.simulator.managers import managers_for
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.pinning import PinningPlugin, decisions_of
@@ -29,8 +29,7 @@ from numaplace.simulate.simulator.results import (
     NodeUse,
     StepResult,
 )
-from numaplace.simulate.simulator.running import adopt
-from numaplace.simulate.simulator.shares import CONTAINER, occupy
+from numaplace.simulate.simulator.shares import occupy
 from numaplace.simulate.simulator.steering import Steering, Turns
 from numaplace.steering.published_topology import with_marker
 
@@ -72,7 +71,7 @@ class Simulator:
         self._plugin: PreferredPlugin | None = None
         if managers.allocator is not None:
             self._plugin = self._pinning = PinningPlugin(managers.allocator, vendors or {})
-        elif managers.how.plugin_prefers:
+        elif scenario.enforcement.plugin_decides:
             follow_cpus = scenario.placement.follow_cpus and managers.merge is None
             # The kubelet assigns the CPUs, so numaplace's own policy does not apply.
             settings = replace(scenario.placement, follow_cpus=follow_cpus, policy=PolicyName.BEST_EFFORT)
@@ -86,17 +85,17 @@ class Simulator:
             allocated=self._allocated,
         )
         self._steering: Steering | Turns | None = None
-        if managers.how.plugin_steers or managers.how.gate:
-            steering = Turns if managers.how.gate else Steering
+        if scenario.enforcement in (Enforcement.STEERING, Enforcement.GATE):
+            steering = Turns if scenario.enforcement is Enforcement.GATE else Steering
             self._steering = steering(self.node, managers, scenario.kubelet, scenario.placement)
         self.managers = managers
         self._pods: dict[PodKey, Pod] = {}
-        adopt(self.node, scenario.running)
-        for one in scenario.running:
-            self._runs(one.pod)
-        for holder in occupy(self.node, scenario.allocated):
-            if self._plugin is not None:
-                self._plugin.keep(self.node, holder, [CONTAINER])
+        for running in scenario.running:
+            self.node.kubelet.adopt(running.pod)
+            for held in running.held:
+                self.node.adopt(running.pod.uid, held)
+            self._runs(running.pod)
+        occupy(self.node, scenario.allocated)
         if self._pinning is not None:
             self._pinning.take_over(self.node)
 
@@ -142,8 +141,6 @@ class Simulator:
     def _runs(self, pod: Pod) -> None:
         """Note a pod that has all that it holds."""
         self._pods[pod.key] = pod
-        if self._plugin is not None:
-            self._plugin.keep(self.node, pod.uid, [one.name for one in pod.in_order])
         if self._steering is not None:
             self._steering.admitted(pod)
 

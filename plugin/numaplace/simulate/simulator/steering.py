@@ -7,27 +7,19 @@ before each pod. Requests are those that the scenario declares, or else those of
 
 from __future__ import annotations
 
-from collections import Counter
-from dataclasses import replace
-
 from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.admission import Scope
-from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import Container, Pod
-from numaplace.model.mask import mask_of
 from numaplace.model.names import MARKER, ResourceName
-from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.pod_request import amounts_of, request_of
 from numaplace.prediction.predict import NOTHING_WITHHELD, predict
 from numaplace.prediction.request import Request
-from numaplace.prediction.state import DeviceGroup, DeviceGroups, SteeringState
+from numaplace.prediction.state import SteeringState, device_groups
 from numaplace.simulate.scenario.records import KubeletSettings
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Steered
-from numaplace.simulate.simulator.shares import CONTAINER
-from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
 from numaplace.steering.choose import choose
 from numaplace.steering.decision import Reason, Refusal, SteeringDecision
 from numaplace.steering.learned_requests import REMEMBERED_REQUESTS
@@ -45,9 +37,6 @@ class Steering:
         self._known = _model_of(managers, kubelet, frozenset(node.devices.resources))
         self._settings = placement
         self._seen: tuple[Request, ...] = ()
-        self._listed: dict[PodUid, PodUse] = {}
-        self._allocatable = Allocatable(cpus=managers.cpu.allocatable, memory=managers.memory.allocatable())
-        self._cache = ContributionCache()
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
@@ -67,9 +56,7 @@ class Steering:
             self._seen = (*others, request)[-REMEMBERED_REQUESTS:]
 
     def _publish(self, pod: Pod, container: Container | None) -> None:
-        state = state_of_node(self._node)
-        if not self._settings.always:
-            state = replace(state, snapshot=self._snapshot(pod))
+        state = _state_of(self._node, pod)
         decision = choose(
             self._known,
             [state],
@@ -86,22 +73,6 @@ class Steering:
         name = "" if container is None else container.name
         self.steered = (*self.steered, Steered(name, decision, tuple(unit.total), stock))
 
-    def _snapshot(self, admitting: Pod) -> Snapshot:
-        """Return the state by container: steering counts the holdings of pods that match no known request."""
-        node = self._node
-        self._listed = {
-            uid: self._listed.get(uid) or _listed(node, uid, node.kubelet.pods.get(uid))
-            for uid in node.kubelet.devices.active - {admitting.uid}
-        }
-        return build_snapshot(
-            topology=node.topology,
-            allocatable=self._allocatable,
-            pods=(*self._listed.values(), _listed(node, admitting.uid, admitting)),
-            devices={resource: node.hardware(resource) for resource in node.devices.resources},
-            taken_at_seconds=0.0,
-            cache=self._cache,
-        )
-
 
 class Turns:
     """Steering behind the binding gate: each pod is known before its admission. The marker is served."""
@@ -117,7 +88,7 @@ class Turns:
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
-        self._turn = plan_turn(self._known, state_of_node(self._node), pod, settings=self._settings)
+        self._turn = plan_turn(self._known, _state_of(self._node, pod), pod, settings=self._settings)
         self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
 
     def allocated(self, pod: Pod, container: Container) -> None:
@@ -152,41 +123,7 @@ def _model_of(
     )
 
 
-def _listed(node: SimulatedNode, uid: PodUid, pod: Pod | None) -> PodUse:
-    """Return a pod as PodResources lists it, without init containers. None is an entry of ``allocated``."""
-    names = (
-        [CONTAINER]
-        if pod is None
-        else [each.name for each in pod.in_order if each.kind is not ContainerKind.INIT]
-    )
-    containers = (
-        ContainerUse(
-            name,
-            tuple(
-                DeviceBlock(resource, tuple(ids)) for resource, ids in node.devices.held(uid, name).items()
-            ),
-            node.held_cpus(uid, name),
-            node.held_memory(uid, name),
-        )
-        for name in names
-    )
-    return PodUse("", uid, tuple(containers))
-
-
-def state_of_node(node: SimulatedNode) -> SteeringState:
+def _state_of(node: SimulatedNode, admitting: Pod) -> SteeringState:
     """Return the current state, with the devices' real topology, whatever is published."""
-    devices = {resource: _groups(node, resource) for resource in sorted(node.devices.resources)}
-    return SteeringState(devices, node.cpu.state, node.memory.state)
-
-
-def _groups(node: SimulatedNode, resource: ResourceName) -> DeviceGroups:
-    total: Counter[int] = Counter()
-    healthy: Counter[int] = Counter()
-    allocated: Counter[int] = Counter()
-    in_use = node.devices.in_use(resource)
-    for device in node.hardware(resource).values():
-        mask = mask_of(device.nodes)
-        total[mask] += 1
-        healthy[mask] += device.healthy
-        allocated[mask] += device.healthy and device.id in in_use
-    return tuple(DeviceGroup(mask, total[mask], healthy[mask], allocated[mask]) for mask in sorted(total))
+    snapshot = node.snapshot(admitting)
+    return SteeringState(device_groups(snapshot), node.cpu.state, node.memory.state, snapshot=snapshot)
