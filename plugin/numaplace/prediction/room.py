@@ -17,7 +17,7 @@ from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.policy import NoneCpuPolicy
 from numaplace.model.mask import is_subset, mask_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, PodKey, ResourceName, is_memory
-from numaplace.model.podresources import ContainerUse, PodUse
+from numaplace.model.podresources import ContainerUse, MemoryBlock, PodUse
 from numaplace.prediction.demand import demand_of
 from numaplace.prediction.fewest_pods import Holder, fewest, keys_of
 from numaplace.prediction.forecast import Budget, Forecast
@@ -146,10 +146,29 @@ class _Judge:
     def _state(self, snapshot: Snapshot) -> SteeringState:
         assert self._strict.cpu is not None  # noqa: S101 - ``find_room`` has checked it
         assert self._strict.memory is not None  # noqa: S101
-        state = state_of(snapshot, cpu=self._strict.cpu, memory=self._strict.memory)
+        state = state_of(_merged(snapshot), cpu=self._strict.cpu, memory=self._strict.memory)
         if isinstance(state, StateUnknown):
             raise _UnknownError(state.what)
         return state
+
+
+def _merged(snapshot: Snapshot) -> Snapshot:
+    """Merge all CPUs and memory into one holder: the prediction is the same, and its state is built faster.
+
+    Pods with pod-level resources stay as they are, because ``state_of`` checks them.
+    """
+    kept, cpus, sizes = [], set[int](), Counter[tuple[ResourceName, tuple[int, ...]]]()
+    for pod in snapshot.pods:
+        if pod.cpus or pod.memory:
+            kept.append(pod)
+            continue
+        for container in pod.containers:
+            cpus |= container.cpus
+            for block in container.memory:
+                sizes[block.type, block.nodes] += block.size_bytes
+    memory = tuple(MemoryBlock(name, size, nodes) for (name, nodes), size in sizes.items())
+    holder = PodUse("", "", (ContainerUse("", cpus=frozenset(cpus), memory=memory),))
+    return replace(snapshot, pods=(*kept, holder))
 
 
 def _capacity(node: NodeView, name: ResourceName, *, pinned: bool) -> int | None:
