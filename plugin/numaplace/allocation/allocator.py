@@ -1,4 +1,4 @@
-"""What is fixed while numaplace allocates a node's CPUs and memory: hardware, reservations, policy, options.
+"""The fixed inputs of CPU and memory allocation: hardware, reservations and settings.
 
 The managers are the kubelet's, reimplemented (``managers.cpu``, ``managers.memory``), with the kubelet's own
 option names. Two things differ, so that no container is ever left without CPUs: reserved CPUs may be none,
@@ -33,7 +33,7 @@ MEMORY_KEPT = 0.05
 
 
 def kept_memory(sizes: Mapping[int, Amounts]) -> dict[int, dict[ResourceName, int]]:
-    """Return what is kept of each NUMA node's memory: bytes by type."""
+    """Return each NUMA node's reserved memory in bytes, by type."""
     return {node: {MEMORY: int(amounts[MEMORY] * MEMORY_KEPT)} for node, amounts in sizes.items()}
 
 

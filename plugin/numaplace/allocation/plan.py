@@ -54,7 +54,7 @@ class PodPlan:
     """The plan, and the ledger in which the pod has what it was planned.
 
     ``refusal``: under ``restricted`` and ``single-numa-node`` the pod cannot be aligned, and why. The plan is
-    then what ``best-effort`` does, for those who cannot refuse the pod.
+    then that of ``best-effort``, for callers that cannot reject the pod.
     """
 
     pod: Pod
@@ -95,7 +95,7 @@ def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
 
 
 class _Lenient:
-    """A manager that leaves a container without what it refuses, and notes it in ``lacking``."""
+    """Wraps a manager so that a failed allocation is recorded in ``lacking`` and does not reject the pod."""
 
     def __init__(self, manager: HintProvider, lacking: dict[str, list[str]]) -> None:
         self._manager = manager
@@ -144,7 +144,7 @@ class _Admission:
         )
         managers: Sequence[HintProvider] = (self._devices, self._cpu, self._memory)
         if policy is PolicyName.BEST_EFFORT:
-            managers = [_Lenient(one, self._lacking) for one in managers]
+            managers = [_Lenient(manager, self._lacking) for manager in managers]
 
         def merge(hints: ProvidersHints) -> PolicyResult:
             return POLICIES[policy].merge(
@@ -154,17 +154,17 @@ class _Admission:
         self.outcome: Outcome = admit(pod, managers, merge=merge, scope=settings.scope)
 
     def result(self, at_seconds: float, *, refusal: str = "") -> PodPlan:
-        decisions = {one.container: one for one in self.outcome.decisions}
+        decisions = {decision.container: decision for decision in self.outcome.decisions}
         containers = {
             name: self._container(name, affinity, decisions.get(name) or decisions[""])
             for name, affinity in self.outcome.affinities.items()
         }
         uid = self._pod.uid
-        others = {name: one for (of, name), one in self._ledger.holdings.items() if of == uid}
+        others = {name: holding for (owner, name), holding in self._ledger.holdings.items() if owner == uid}
         ledger = self._ledger.with_pod(
             uid,
             # Where the pod's spec is not known, its containers are planned one by one.
-            others | {name: one.holding for name, one in containers.items()},
+            others | {name: planned.holding for name, planned in containers.items()},
             planned_at_seconds=at_seconds,
         )
         return PodPlan(self._pod, containers, ledger, refusal)

@@ -27,14 +27,15 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.crio import as_they_run, since_creation
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.nri.running import (
+from numaplace.daemon.nri.specs import (
     Running,
     as_found,
     as_given,
     devices_for,
     resized_spec,
+    spec_of,
+    with_devices,
 )
-from numaplace.daemon.nri.specs import spec_of, with_devices
 from numaplace.daemon.nri.starts import FailedStarts, with_their_pods
 from numaplace.daemon.preference.decider import Pods
 from numaplace.devices.host import parse_cpulist

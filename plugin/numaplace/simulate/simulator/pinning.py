@@ -32,7 +32,7 @@ class PinningPlugin(PreferredPlugin):
         self._ledger = Ledger()
 
     def take_over(self, node: SimulatedNode) -> None:
-        """Begin with what containers have already."""
+        """Adopt the holdings of running containers."""
         cpus, memory = node.cpu.state.assigned_bits, node.memory.state.assigned
         self._ledger = Ledger(
             {
