@@ -477,6 +477,7 @@ CARRIED = {
     "steering.kubeletVersions": ["1.36"],
     "steering.headroom.cpu": 2,
     "steering.headroom.memory": "1Gi",
+    "gate.serviceAccount": "numaplace/gate",
 }
 NOTED = {"nri.mode": "follow", "relay.accept": ["example.com/*"], "resources[].relay.chooser": "numaplace"}
 IRRELEVANT = {
@@ -488,6 +489,7 @@ IRRELEVANT = {
         "resources[].declared.*",
         "resources[].relay.numa*",
         "resources[].excludeTopology",
+        "gate.marker",
     ),
     "paths, addresses and reporting": (
         "relay.directory",
@@ -524,7 +526,8 @@ def config_with(key: str, value) -> Config:
 def test_from_node_carries_the_key(key, value, pins) -> None:
     config = config_with(key, value)
     section, _ = placement_section(config, pins=pins)
-    assert section != placement_section(Config(), pins=pins)[0]
+    # The gate selects an enforcement, which exclusive mode overrides.
+    assert section != placement_section(Config(), pins=pins)[0] or (pins and key == "gate.serviceAccount")
     document = {"node": {"numaNodes": [{"id": 0, "cpus": "0-3"}]}, "placement": section}
     assert parse_scenario(json.dumps(document), source="scenario").placement == placement_settings(config)
 

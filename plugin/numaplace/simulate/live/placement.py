@@ -21,6 +21,8 @@ def placement_section(config: Config | None, *, pins: bool) -> Section:
         return {"enforcement": str(Enforcement.OFF)}, (UNKNOWN,)
     steers = config.steering.mode is not SteeringMode.OFF
     enforcement = Enforcement.NRI if pins else Enforcement.STEERING if steers else Enforcement.PREFERRED
+    if enforcement is Enforcement.STEERING and config.gate.service_account:
+        enforcement = Enforcement.GATE
     given = as_document(config, defaults=False)
     for section, keys in OMITTED.items():
         given[section] = {key: value for key, value in given.get(section, {}).items() if key not in keys}
