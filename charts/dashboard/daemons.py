@@ -129,9 +129,10 @@ DEVICES = Row(
         ),
         Panel(
             "timeseries",
-            "Not offered",
+            "Device problems",
             "Devices that were found but are not offered, including PFs; nodes where no device matches, or "
-            "the last scan failed. The log of the node's daemon says why.",
+            "the last scan failed. Also devices that form no pairs, and nodes that cannot write device-info "
+            "files. The log of the node's daemon says why.",
             {
                 "{{resource}}: left out": "sum by (resource) "
                 f"({by_node('numaplace_devices_left_out', 'resource', where=OURS)})",
@@ -139,6 +140,10 @@ DEVICES = Row(
                 f"({by_node('numaplace_selectors_unmatched', 'resource', where=OURS)})",
                 "{{resource}}: nodes with a failed scan": "sum by (resource) "
                 f"({by_node('numaplace_device_scan_failed', 'resource', where=OURS)})",
+                "{{resource}}: without a PCI path": "sum by (resource) "
+                f"({by_node('numaplace_devices_without_pci_path', 'resource', where=OURS)})",
+                "{{resource}}: nodes without device info": "sum by (resource) "
+                f"({by_node('numaplace_device_info_failed', 'resource', where=OURS)})",
             },
             decimals=0,
         ),

@@ -84,5 +84,21 @@ STEERING = Row(
             "ops",
             width=4,
         ),
+        Panel(
+            "timeseries",
+            "Requests of the binding gate",
+            "Pods that the gate announced, by the daemon's answer. No data without the gate.",
+            {"{{outcome}}": per_second("numaplace_turn_requests_total", "outcome")},
+            "ops",
+            width=12,
+        ),
+        Panel(
+            "timeseries",
+            "Turns",
+            "Turns by how they ended. overdue: the announced pod did not arrive in time.",
+            {"{{end}}": per_second("numaplace_turns_total", "end")},
+            "ops",
+            width=12,
+        ),
     ),
 )

@@ -19,6 +19,8 @@ from numaplace.metrics.labels import (
     SteeredEffect,
     SteeringFailure,
     TopologyWrite,
+    TurnEnd,
+    TurnOutcome,
     VendorRegistrationResult,
 )
 from numaplace.metrics.metrics import Metrics
@@ -82,7 +84,11 @@ def work(metrics: Metrics) -> None:
         metrics.set_scan(resource, left_out=0, matched_nothing=False, failed=False)
         metrics.registration(resource, result=RegistrationResult.ACCEPTED)
         metrics.set_registered(resource, registered=True)
+        metrics.set_without_pci_path(resource, 0)
+        metrics.set_device_info_failed(resource, failed=False)
     metrics.set_paired({Level.PIX: 1})
+    metrics.steering.count_turn_request(TurnOutcome.STEERED, "")
+    metrics.steering.count_turn(TurnEnd.ADMITTED, interrupted=False)
     metrics.vendor_registered(GPU, VendorRegistrationResult.ACCEPTED)
     metrics.set_vendor_connected(GPU, connected=True)
     metrics.vendor_chose(GPU, VendorChoice.TAKEN)
