@@ -22,6 +22,7 @@ NAMES = {
     Enforcement.KUBELET: "KEP-6007",
     Enforcement.PREFERRED: "numaplace",
     Enforcement.STEERING: "steering",
+    Enforcement.GATE: "gate",
     Enforcement.NRI: "numaplace + NRI",
 }
 
@@ -71,7 +72,7 @@ class Arm:
 
 POLICIES = (PolicyName.NONE, PolicyName.SINGLE_NUMA_NODE, PolicyName.BEST_EFFORT)
 _BY_PLUGIN = (Enforcement.PREFERRED, Enforcement.NRI)
-_IN_KUBELET = (Enforcement.STEERING, Enforcement.KUBELET)
+_IN_KUBELET = (Enforcement.STEERING, Enforcement.GATE, Enforcement.KUBELET)
 
 
 def arms_for(world: World) -> tuple[Arm, ...]:
@@ -88,7 +89,7 @@ def _arms(world: World, policy: PolicyName) -> Iterator[Arm]:
             yield Arm(policy, enforcement)
         for strategy in (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED):
             yield Arm(policy, enforcement, strategy)
-            if world.switches and enforcement is not Enforcement.KUBELET:
+            if world.switches and enforcement not in (Enforcement.GATE, Enforcement.KUBELET):
                 yield Arm(policy, enforcement, strategy, apart=True)
             if enforcement is Enforcement.PREFERRED and GPU in world.capacity and len(world.capacity) > 1:
                 yield Arm(policy, enforcement, strategy, first=True)

@@ -69,7 +69,8 @@ def _rows(results: Sequence[Result], world: str, policy: PolicyName) -> tuple[Ro
     for result in results:
         if result.world.name == world:
             rows = next(table.rows for table in tables_of(result) if table.policy is policy)
-            return tuple(row for row in rows if row.arm.enforcement is not Enforcement.STEERING)
+            left_out = (Enforcement.STEERING, Enforcement.GATE)
+            return tuple(row for row in rows if row.arm.enforcement not in left_out)
     return ()
 
 

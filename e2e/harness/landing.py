@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from numaplace.model.names import MARKER
+
 from harness.equipped import EquippedNode
 from harness.pods import Pod
 from harness.waiters import until
@@ -97,7 +99,11 @@ def landings(site: EquippedNode, pods: Iterable[Pod]) -> list[Landing]:
         found.append(
             Landing(
                 devices=frozenset(
-                    node_of[one] for box in boxes for ids in box.devices.values() for one in ids
+                    node_of[one]
+                    for box in boxes
+                    for name, ids in box.devices.items()
+                    if name != MARKER
+                    for one in ids
                 ),
                 cpus=frozenset(node_of_cpu[cpu] for box in boxes for cpu in box.cpus),
                 memory=frozenset(node for box in boxes for nodes in box.memory.values() for node in nodes),

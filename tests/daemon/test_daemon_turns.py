@@ -9,8 +9,10 @@ from dataclasses import replace
 
 import pytest
 from cluster_site import NODE, created, env_of, known, settled
-from daemon_site import GPU, PATIENT, VF, http_anywhere, pod, until
+from daemon_site import GPU, PATIENT, SOURCES, VF, http_anywhere, pod, until
+from msgspec.structs import replace as replace_fields
 from numaplace.api.turn import MAX_REQUEST_BYTES
+from numaplace.config.schema import GateConfig
 from numaplace.daemon.steering.turns import MAX_WAITING
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec
@@ -27,6 +29,8 @@ async def gated(site, *, marker=False, **changes):
     gate = {"serviceAccount": "infra/gate", "marker": marker}
     settings = steering(site, **{"steering": {}, "weights": "", "deadline": "5s", "gate": gate, **changes})
     async with site.kubelet, site.serving(times=TIMES, http=http_anywhere(), **settings) as served:
+        if "env" in changes:
+            await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
         await quiet(served)
         yield served
 
@@ -102,6 +106,29 @@ async def test_the_marker_steers_a_pod_without_devices_and_counts_nowhere(root, 
         assert json.loads((await served.page("/steering"))[1])["gate"]["markedInitContainers"] == [
             "default/early"
         ]
+
+
+async def test_the_marker_steers_the_devices_of_a_directly_registered_plugin(root):
+    site = steering_site(root)
+    vfs, gpus = ([{"name": name, **SOURCES[name]}] for name in (VF, GPU))
+    async with (
+        gated(site, marker=True, resources=gpus) as served,
+        site.serving(resources=vfs, strategy="none", steering={"mode": "off"}),
+    ):
+        served.poller.refresh_allocatable()
+        await quiet(served)
+        found = [await bind(site, served, spec(name, box(devices={VF: 2, MARKER: 1}))) for name in "abcd"]
+        assert found == [[0], [1], [0], [1]]
+        assert not hidden(site, VF)
+
+
+async def test_a_reload_switches_the_marker_and_the_endpoint_off(root):
+    site = steering_site(root)
+    async with gated(site, marker=True) as served:
+        await steered_turn(site, served)
+        assert await served.node.apply(replace_fields(served.node.pages.config(), gate=GateConfig()))
+        await until(lambda: not hidden(site, GPU) and not site.kubelet.allocatable(MARKER))
+        assert (await post(served, request(spec("p"))))[0] == 404
 
 
 def bound(pod_object):

@@ -114,6 +114,13 @@ def test_steering_leaves_several_sizes_to_the_kubelet() -> None:
         assert play(GPUS, arm, trace, seed=1) == stock
 
 
+def test_the_gate_places_mixed_sizes_as_the_kep_does() -> None:
+    world = BY_NAME["vf-4x8"]
+    trace = generate(world, 0.9, seed=1, jobs=60)
+    gate = play(world, Arm(SINGLE, Enforcement.GATE, Strategy.LEAST_ALLOCATED), trace, seed=1)
+    assert gate == play(world, SPREADING, trace, seed=1) != play(world, STOCK, trace, seed=1)
+
+
 def test_steering_costs_nothing_where_pods_differ_in_what_never_runs_out() -> None:
     world = BY_NAME["vf-4x8-even"]
     trace = generate(world, 0.9, seed=1, jobs=120)

@@ -13,7 +13,7 @@ from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
 from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
 from numaplace.errors import InputError
 from numaplace.model.mask import nodes_of
-from numaplace.model.names import CPU, Amounts, PodKey, ResourceName, is_extended_resource, is_memory
+from numaplace.model.names import CPU, MARKER, Amounts, PodKey, ResourceName, is_extended_resource, is_memory
 from numaplace.model.quantity import ALLOWED_QUANTITY, parse_quantity, quantity_text
 from numaplace.model.ranges import ranges
 from numaplace.prediction.room import Room, find_room
@@ -92,6 +92,7 @@ def parse_request(text: str) -> dict[ResourceName, int]:
         if name in request:
             raise InputError(f"REQUEST: {name} is named twice")
         request[ResourceName(name)] = int(quantity)
+    request.pop(MARKER, None)
     if not request:
         raise InputError("REQUEST: it names no resource: for example nvidia.com/gpu=4,cpu=32")
     return request
