@@ -16,6 +16,7 @@ from numaplace.cli.config import hints
 from numaplace.config.schema import Config
 from numaplace.doctor.checks.declared_requests import too_large
 from numaplace.doctor.checks.steering import judged, reported
+from numaplace.doctor.checks.steering_settings import obstacle
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding, Level
@@ -139,6 +140,16 @@ async def test_all_missing_settings_are_listed_at_once_and_suffice(
     assert {key for section in pasted.values() for key in section} == missing
     fixed = {**changes, "known": True, "steering": {**changes.get("steering", {}), **pasted["steering"]}}
     assert (await found(running, {"topologyManagerPolicy": policy}, **fixed)).level is Level.OK
+
+
+async def test_with_the_gate_no_requests_are_needed(running: Patient) -> None:
+    keys, gate = {"topologyManagerPolicy": "restricted"}, {"serviceAccount": "numa/gate"}
+    running.kubelet_file(**keys)
+    assert obstacle((await steered(running, gate=gate)).config, "restricted") == ""
+    findings = examine(await steered(running, gate=gate, known=False, resources=[]), CHECK)
+    (finding,) = (one for one in findings if "cannot choose" in one.summary)
+    sections = [one.partition(":")[0] for one in re.findall("`(.*?)`", finding.advice)]
+    assert (finding.level, sections) == (Level.WARNING, ["kubelet", "gate"])
 
 
 def test_a_daemon_that_does_not_know_the_policy_gets_the_later_steps_too() -> None:

@@ -137,7 +137,7 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
 
 
 def warnings_of(config: Config, top: Section) -> Iterator[str]:
-    if not config.resources and not config.relays:
+    if not config.resources and not config.relays and not config.gate.marker:
         yield f"{top.where}: {NO_RESOURCES}"
     strategies = {config.strategy, *(one.strategy for one in config.resources if one.strategy is not None)}
     if strategies == {Strategy.NONE} and "weights" in top.entries and config.weights.text:

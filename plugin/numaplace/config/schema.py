@@ -409,9 +409,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def strategies(self) -> frozenset[Strategy]:
-        """Those in use: of each resource, and the top one for what ``relay.accept`` lets register."""
+        """Those in use: of each resource, and the top one for ``relay.accept`` and the gate's pods."""
         found = {self.strategy if one.strategy is None else one.strategy for one in self.resources}
-        return frozenset(found | ({self.strategy} if self.relay.accept else set()))
+        return frozenset(
+            found | ({self.strategy} if self.relay.accept or self.gate.service_account else set())
+        )
 
     @property
     def relays(self) -> bool:

@@ -15,7 +15,7 @@ def obstacle(config: Config, policy: str) -> str:
     if steering.mode is SteeringMode.OFF:
         return "steering.mode is off"
     if config.gate.service_account:
-        return ""
+        return "" if _serves(config) else "no resource is served, and gate.marker is false"
     if policy == PolicyName.BEST_EFFORT or (steering.requests and steering.trust_requests):
         return ""
     untrusted = "steering.trustRequests is false" if steering.requests else "steering.requests is empty"
@@ -28,14 +28,18 @@ def obstacle(config: Config, policy: str) -> str:
     return ""
 
 
+def _serves(config: Config) -> bool:
+    return bool(config.resources or config.relays or config.gate.marker)
+
+
 def advice(config: Config, policy: str, *, file: str = "") -> str:
     """Return the missing settings as YAML to paste; empty if there are none.
 
     An empty ``policy`` is unknown, and may be any. ``file``: the kubelet's configuration, if it is missing.
     """
     steering, keys, notes = config.steering, [], []
-    guesses = not config.gate.service_account
-    rejects = guesses and policy != PolicyName.BEST_EFFORT
+    gated = bool(config.gate.service_account)
+    rejects = policy != PolicyName.BEST_EFFORT and not gated
     if file:
         notes.append("the chart mounts configFile, other containers need a volume")
     if not steering.requests and rejects:
@@ -44,13 +48,16 @@ def advice(config: Config, policy: str, *, file: str = "") -> str:
     if not steering.trust_requests and rejects:
         keys.append("trustRequests: true")
         notes.append("with trustRequests, a pod of another size may be rejected")
-    if guesses and steering.mode is not SteeringMode.ALWAYS and len(steering.requests) != 1:
+    if steering.mode is not SteeringMode.ALWAYS and len(steering.requests) != 1 and not gated:
         keys.append("mode: always")
         notes.append("mode: always is for several sizes, and leaves less room for large pods")
     elif steering.mode is SteeringMode.OFF:
         keys.append("mode: auto")
     sections = [f"`kubelet: {{configFile: {file}}}`"] if file else []
     sections += [f"`steering: {{{', '.join(keys)}}}`"] if keys else []
+    sections += ["`gate: {marker: true}`"] if gated and not _serves(config) else []
     if not sections:
         return ""
+    if not gated and keys not in ([], ["mode: auto"]):
+        notes.append("the chart value gate.enabled replaces requests, trustRequests and mode: always")
     return f"set {' and '.join(sections)} ({'; '.join([*notes, 'see docs/steering.md'])})"
