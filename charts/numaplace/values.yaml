@@ -74,6 +74,43 @@ numaFiles: {}
 # labels of nodeConfigs need no second one.
 nodeLabel: numaplace.io/enabled=true
 
+# The binding gate: an admission webhook that announces each pod to its node's daemon before the pod is bound. With it,
+# pods of any size follow the strategy under an aligning Topology Manager policy (docs/gate.md). If it fails, pods are
+# bound without it.
+gate:
+  enabled: false
+  # Serve the resource numaplace.io/numa. A container that requests one is steered even without a device of numaplace.
+  marker: false
+  # Deny a binding that the kubelet is certain to reject, for pods of these schedulers. Empty: never deny.
+  denySchedulers: [default-scheduler]
+  # Experimental: nominate a node that fits for a denied pod. Grants patch on pods/status, which a
+  # ValidatingAdmissionPolicy limits to status.nominatedNodeName.
+  nomination: false
+  # A label selector for the namespaces of the pods. kube-system and the release's namespace are always excluded.
+  namespaceSelector: {}
+  # The webhook's matchConditions, for example by node:
+  #   - {name: pool, expression: "object.target.name.startsWith('telco-')"}
+  matchConditions: []
+  # By default the gate creates and renews its certificate itself.
+  tls:
+    # Take the certificate from cert-manager.
+    certManager: false
+    # With certManager: an issuer that sets ca.crt, such as {kind: ClusterIssuer, name: internal}; the chart's own if empty.
+    issuerRef: {}
+    # Take it from this Secret, with tls.crt and tls.key for the name FULLNAME-gate.NAMESPACE.svc.
+    existingSecret: ""
+    # With existingSecret: the authority's certificate, in PEM.
+    caBundle: ""
+  replicas: 2
+  priorityClassName: system-cluster-critical
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: []
+  affinity: {}
+  # On OpenShift, set both to null: it assigns the ids.
+  podSecurityContext: {runAsUser: 65532, runAsGroup: 65532}
+  # No CPU limit: a throttled gate delays every binding.
+  resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 256Mi}}
+
 image:
   # Put before the repository, with a slash, if set.
   registry: ""

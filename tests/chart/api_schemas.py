@@ -27,6 +27,21 @@ KINDS = {
     "rbac.authorization.k8s.io/v1/ClusterRoleBinding": "io.k8s.api.rbac.v1.ClusterRoleBinding",
     "apps/v1/DaemonSet": "io.k8s.api.apps.v1.DaemonSet",
     "networking.k8s.io/v1/NetworkPolicy": "io.k8s.api.networking.v1.NetworkPolicy",
+    "v1/Secret": "io.k8s.api.core.v1.Secret",
+    "apps/v1/Deployment": "io.k8s.api.apps.v1.Deployment",
+    "policy/v1/PodDisruptionBudget": "io.k8s.api.policy.v1.PodDisruptionBudget",
+    **{
+        f"rbac.authorization.k8s.io/v1/{kind}": f"io.k8s.api.rbac.v1.{kind}"
+        for kind in ("Role", "RoleBinding")
+    },
+    **{
+        f"admissionregistration.k8s.io/v1/{kind}": f"io.k8s.api.admissionregistration.v1.{kind}"
+        for kind in (
+            "ValidatingWebhookConfiguration",
+            "ValidatingAdmissionPolicy",
+            "ValidatingAdmissionPolicyBinding",
+        )
+    },
 }
 KEPT = (
     "type",

@@ -14,6 +14,7 @@ import live_series
 import pytest
 import yaml
 from chart_tools import CASES, ROOT, Rendered, render, template
+from numaplace.metrics.gate import GateMetrics
 from prometheus_tools import ask, promtool, unknown
 from yaml_text import read_yaml
 
@@ -21,11 +22,12 @@ TESTS = read_yaml((CASES / "alerts.yaml").read_text())
 TEAM = {"team": "nodes"}
 # Of Prometheus itself.
 UP = "up"
+GATE_UP = {'up{job="numa/np-numaplace-gate",pod="g"}': "1x200"}
 
 
 @cache
 def rules(values: Path = CASES / "values/everything.yaml") -> dict[str, Any]:
-    return Rendered(template(values)).one("PrometheusRule")["spec"]
+    return Rendered(template(values, "--set", "gate.enabled=true")).one("PrometheusRule")["spec"]
 
 
 @cache
@@ -74,15 +76,21 @@ def test_promtool_finds_nothing_to_say(tmp_path: Path) -> None:
 
 
 def test_metrics_and_labels_are_the_daemons() -> None:
-    wrong = {
-        alert: unknown(answer) for alert, answer in ask({n: a["expr"] for n, a in alerts().items()}).items()
-    }
+    queries = {name: alert["expr"] for name, alert in alerts().items() if "Gate" not in name}
+    wrong = {alert: unknown(answer) for alert, answer in ask(queries).items()}
     assert {
         alert: [one for one in found if not one.startswith(UP)] for alert, found in wrong.items() if found
     } == {
         "NumaplaceDown": [],
         "NumaplaceAbsent": [],
     }
+
+
+def test_the_series_of_the_gates_cases_are_the_gates() -> None:
+    text = GateMetrics(version="1", denial_reasons=()).render()[0].decode()
+    series = [one for case in TESTS for one in case["series"] if one.startswith("numaplace_gate_")]
+    assert len(series) == 2
+    assert [one for one in series if one.replace(',pod="a"', "") not in text] == []
 
 
 def name_of(case: dict[str, Any]) -> str:
@@ -92,6 +100,7 @@ def name_of(case: dict[str, Any]) -> str:
 def test_of(case: dict[str, Any], rule: dict[str, Any]) -> dict[str, Any]:
     alert = case["alert"]
     series = case["series"] if alert == "NumaplaceAbsent" else {**ALWAYS, **case["series"]}
+    series = series if alert == "NumaplaceGateDown" else series | GATE_UP
     shown = {**case.get("labelsOfExpression", {}), **case["labels"], **TEAM}
     # The last of the sizes wins in `alerts`.
     description = rule["annotations"]["description"].replace("8", case["labels"].get("size", "8"))
@@ -151,9 +160,10 @@ def test_a_healthy_node_has_no_alert_and_a_sick_one_has_them_all(tmp_path: Path)
     lines = [re.fullmatch(r"  (\S+?\}) (\S+)", line) for line in live_series.load().splitlines()[1:]]
     series = {match[1]: match[2] for match in lines if match}
     assert len(series) == len(lines)
-    up = {f'up{{job="{live_series.JOB}",node="fine"}}': "1x200"}
+    up = {f'up{{job="{live_series.JOB}",node="fine"}}': "1x200", **GATE_UP}
     blind = {"alertname": "NumaplaceNoSnapshot", "node": "blind", "severity": "warning"}
     others = alerts().keys() - {"NumaplaceDown", "NumaplaceAbsent", "NumaplaceNoSnapshot"}
+    others = {name for name in others if "Gate" not in name}
     names = {
         "expr": 'count(count by (alertname) (ALERTS{alertstate="firing"}))',
         "eval_time": "58m",
@@ -202,6 +212,7 @@ def test_a_daemon_that_is_gone_is_looked_for_where_the_monitor_looks(
 def test_alerts_can_be_left_out(tmp_path: Path) -> None:
     values = read_yaml((CASES / "values/everything.yaml").read_text())
     values["prometheusRule"]["disabled"] = ["NumaplaceFragmented", "NumaplaceNoDevices"]
+    values["gate"] = {"enabled": True}
     (group,) = render(values, tmp_path).one("PrometheusRule")["spec"]["groups"]
     assert alerts().keys() - {one["alert"] for one in group["rules"]} == {
         "NumaplaceFragmented",

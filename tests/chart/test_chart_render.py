@@ -700,14 +700,14 @@ def test_the_definition_of_node_resource_topologies_is_a_choice(tmp_path: Path) 
 def test_rights_are_bound_to_the_account_that_is_used() -> None:
     for file in VALUES:
         chart = Rendered(template(file))
-        for binding in chart.of("ClusterRoleBinding").values():
-            assert binding["roleRef"]["name"] in chart.of("ClusterRole")
-            for name in chart.of("DaemonSet"):
-                account = {
-                    "kind": "ServiceAccount",
-                    "namespace": "numa",
-                    "name": chart.pod(name)["serviceAccountName"],
-                }
+        for binding in (*chart.of("ClusterRoleBinding").values(), *chart.of("RoleBinding").values()):
+            role = binding["roleRef"]
+            assert role["name"] in chart.of(role["kind"])
+            for workload in chart.of(
+                "Deployment" if role["name"].endswith("-gate") else "DaemonSet"
+            ).values():
+                name = workload["spec"]["template"]["spec"]["serviceAccountName"]
+                account = {"kind": "ServiceAccount", "namespace": "numa", "name": name}
                 assert binding["subjects"] == [account]
 
 

@@ -10,7 +10,8 @@ from chart_tools import CASES, ROOT, Rendered, template
 
 
 def alerts() -> list[dict[str, Any]]:
-    rule = Rendered(template(CASES / "values/everything.yaml")).one("PrometheusRule")
+    chart = Rendered(template(CASES / "values/everything.yaml", "--set", "gate.enabled=true"))
+    rule = chart.one("PrometheusRule")
     return [alert for group in rule["spec"]["groups"] for alert in group["rules"]]
 
 

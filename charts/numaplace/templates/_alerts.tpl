@@ -134,6 +134,34 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: Steering on {{ "{{ $labels.node }}" }} fails repeatedly ({{ "{{ $labels.reason }}" }})
     description: All topology is published meanwhile, and the Topology Manager decides as it would without numaplace. The log of the numaplace pod says why.
+{{- if include "numaplace.gate.enabled" . }}
+{{- with include "numaplace.gate.job" . }}
+- alert: NumaplaceGateDown
+  expr: absent(up{job={{ . | quote }}} == 1)
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: No replica of the numaplace gate answers
+    description: Pods are still scheduled, but they are neither steered nor checked.
+{{- end }}
+- alert: NumaplaceGateProblem
+  expr: max by (kind) (numaplace_gate_problem) == 1
+  for: 10m
+  labels: {severity: warning}
+  annotations:
+    summary: The numaplace gate cannot keep its state current ({{ "{{ $labels.kind }}" }})
+    description: It cannot renew its certificate or watch the daemons. The gate's log has the error.
+- alert: NumaplaceGateFailingOpen
+  expr: |-
+    sum(rate(numaplace_gate_bindings_total{result="error"}[10m])) > 0
+    or
+    sum(rate(apiserver_admission_webhook_fail_open_count{name="gate.numaplace.io"}[10m])) > 0
+  for: 15m
+  labels: {severity: warning}
+  annotations:
+    summary: Pods are bound without a turn at the numaplace gate
+    description: The API server cannot reach the gate, or the gate cannot reach daemons. These pods are neither steered nor checked.
+{{- end }}
 {{- range .Values.prometheusRule.fragmentation }}
 - alert: NumaplaceFragmented
   expr: |-

@@ -25,7 +25,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 - serviceMonitor.enabled: podMonitor.enabled is true as well, so every daemon would be scraped twice, and every sum be doubled. Set one of the two to false.
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
-{{- $alerts := list "NumaplaceDown" "NumaplaceAbsent" "NumaplaceFragmented" }}
+{{- $alerts := list "NumaplaceDown" "NumaplaceAbsent" "NumaplaceFragmented" "NumaplaceGateDown" "NumaplaceGateProblem" "NumaplaceGateFailingOpen" }}
 {{- range include "numaplace.alerts" . | fromYamlArray }}
 {{- $alerts = append $alerts .alert }}
 {{- end }}
@@ -37,6 +37,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- include "numaplace.problems.nodeConfigs" . }}
 {{- include "numaplace.problems.workload" . }}
+{{- include "numaplace.problems.gate" . }}
 {{- end -}}
 
 {{/* root, place, own (what is written there), config (what is in effect). */}}
@@ -117,7 +118,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- $values := (index . 0).Values }}
 {{- $value := index . 3 }}
 {{- $file := index . 2 | clean }}
-{{- $found := and (eq (dir $file) "/etc/numaplace") (hasKey (get $values $value) (base $file)) }}
+{{- $found := and (eq (dir $file) "/etc/numaplace") (hasKey (get $values $value | default dict) (base $file)) }}
 {{- range $values.extraVolumeMounts }}
 {{- if or (eq $file (clean .mountPath)) (hasPrefix (printf "%s/" (clean .mountPath)) $file) }}
 {{- $found = true }}
@@ -193,7 +194,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- $own := .config | default dict }}
 {{- $config := mergeOverwrite (deepCopy $.Values.config) (deepCopy $own) }}
-{{- if not (include "numaplace.serves" $config) }}
+{{- if not (or (include "numaplace.serves" $config) (include "numaplace.gate.enabled" $)) }}
 - {{ $place }}.config.resources: no resource is named, here or in config, and relay.accept is empty. Name at least one, or remove the entry and keep its nodes away with nodeSelector or affinity.
 {{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" (printf "%s.config" $place) "own" $own "config" $config) }}
@@ -206,7 +207,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 - updateStrategy.rollingUpdate.maxSurge: has to be 0: two daemons on one node would take the resources from each other. Set maxUnavailable instead.
 {{- end }}
 {{- range list "declaredFiles" "numaFiles" }}
-{{- if hasKey (get $.Values .) "config.yaml" }}
+{{- if hasKey (get $.Values . | default dict) "config.yaml" }}
 - {{ . }}: config.yaml is the name of the configuration itself. Choose another name.
 {{- end }}
 {{- end }}

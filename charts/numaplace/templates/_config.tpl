@@ -26,11 +26,14 @@ the entries go over.
 {{- $others := list -}}
 {{- range .Values.nodeConfigs -}}
 {{- $config := mergeOverwrite (deepCopy $.Values.config) (deepCopy (.config | default dict)) -}}
+{{- $config = include "numaplace.gate.config" (list $ $config) | fromJson -}}
 {{- $found = append $found (dict "name" (printf "%s-%s" $full .name) "component" .name "config" $config "nodeLabel" .nodeLabel "others" $others) -}}
 {{- $others = append $others .nodeLabel -}}
 {{- end -}}
-{{- if include "numaplace.serves" .Values.config -}}
-{{- $found = append $found (dict "name" $full "component" "default" "config" .Values.config "nodeLabel" (include "numaplace.nodeLabel" . | fromJson) "others" $others) -}}
+{{/* With the gate, a daemon without resources still checks pods, and may serve the marker. */}}
+{{- if or (include "numaplace.serves" .Values.config) (and (include "numaplace.gate.enabled" .) (not .Values.nodeConfigs)) -}}
+{{- $config := include "numaplace.gate.config" (list . .Values.config) | fromJson -}}
+{{- $found = append $found (dict "name" $full "component" "default" "config" $config "nodeLabel" (include "numaplace.nodeLabel" . | fromJson) "others" $others) -}}
 {{- end -}}
 {{- $found | toJson -}}
 {{- end -}}

@@ -33,7 +33,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       labels:
-        {{- with merge (dict) $.Values.podLabels $.Values.commonLabels }}
+        {{- with merge (dict) $.Values.podLabels ($.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- include "numaplace.selectorLabels" $ | nindent 8 }}
@@ -109,12 +109,12 @@ spec:
             httpGet:
               path: /healthz
               port: http
-            {{- toYaml $.Values.livenessProbe | nindent 12 }}
+            {{- $.Values.livenessProbe | default (dict "timeoutSeconds" 3) | toYaml | nindent 12 }}
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
-            {{- toYaml $.Values.readinessProbe | nindent 12 }}
+            {{- $.Values.readinessProbe | default (dict "periodSeconds" 5 "timeoutSeconds" 3) | toYaml | nindent 12 }}
           {{- end }}
           {{- with $.Values.resources }}
           resources:

@@ -23,6 +23,11 @@ spec:
             matchLabels:
               {{- include "numaplace.selectorLabels" $ | nindent 14 }}
         {{- end }}
+        {{- if include "numaplace.gate.enabled" $ }}
+        - podSelector:
+            matchLabels:
+              {{- include "numaplace.gate.selectorLabels" $ | nindent 14 }}
+        {{- end }}
       {{- end }}
   {{- if include "numaplace.anyCluster" . }}
   # The API server's address is not known here.

@@ -1,4 +1,4 @@
-{{- if .Values.nodeResourceTopologyCRD.create }}
+{{- if (.Values.nodeResourceTopologyCRD).create }}
 # The API that topology-aware schedulers read. It is shared with them and with other producers: it stays when this
 # release is removed.
 apiVersion: apiextensions.k8s.io/v1

@@ -3,7 +3,7 @@
 {{- $rules := list }}
 {{- range include "numaplace.alerts" $ | fromYamlArray }}
 {{- if not (has .alert $.Values.prometheusRule.disabled) }}
-{{- $runbook := printf "%s#%s" (trimSuffix "/" $.Values.prometheusRule.runbookUrl) (lower .alert) }}
+{{- $runbook := printf "%s#%s" ($.Values.prometheusRule.runbookUrl | default "docs/troubleshooting.md" | trimSuffix "/") (lower .alert) }}
 {{- $added := dict "labels" $.Values.prometheusRule.alertLabels "annotations" (dict "runbook_url" $runbook) }}
 {{- $rules = append $rules (mergeOverwrite . $added) }}
 {{- end }}

@@ -150,3 +150,31 @@
   fires: 22m
   labels: {node: n1, resource: nvidia.com/gpu, size: "4", severity: info}
   summary: 4 devices of nvidia.com/gpu are free on n1, but on no single NUMA node
+- alert: NumaplaceGateDown
+  series:
+    'up{job="numa/np-numaplace-gate",pod="a"}': "0x40"
+    'up{job="numa/np-numaplace-gate",pod="b"}': "1x9 0x30"
+  quiet: 14m
+  fires: 16m
+  labels: {severity: warning}
+  summary: No replica of the numaplace gate answers
+- alert: NumaplaceGateProblem
+  series: {'numaplace_gate_problem{kind="certificate",pod="a"}': "0x4 1x20"}
+  quiet: 14m
+  fires: 16m
+  labels: {kind: certificate, severity: warning}
+  summary: The numaplace gate cannot keep its state current (certificate)
+- alert: NumaplaceGateFailingOpen
+  id: at the gate
+  series: {'numaplace_gate_bindings_total{result="error",pod="a"}': "0x4 1+1x30"}
+  quiet: 19m
+  fires: 22m
+  labels: {severity: warning}
+  summary: Pods are bound without a turn at the numaplace gate
+- alert: NumaplaceGateFailingOpen
+  id: at the API server
+  series: {'apiserver_admission_webhook_fail_open_count{name="gate.numaplace.io"}': "0x4 1+1x30"}
+  quiet: 19m
+  fires: 22m
+  labels: {severity: warning}
+  summary: Pods are bound without a turn at the numaplace gate

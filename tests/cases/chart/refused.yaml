@@ -204,3 +204,18 @@
   says:
     - 'serviceAccount.name: is not set, and rbac.create would give the namespace''s account "default"'
     - Set serviceAccount.name to an account of its own
+- id: a marker without the gate
+  values: {gate: {marker: true}}
+  says: ["gate.marker: steers nothing without the gate"]
+- id: a gate that cannot reach the daemons
+  values: {gate: {enabled: true}, config: {http: {address: "off"}, cluster: {enabled: false}}}
+  says: ["since http.address is off", "cluster.enabled is false"]
+- id: nomination without denials
+  values: {gate: {enabled: true, nomination: true, denySchedulers: []}}
+  says: ["gate.nomination: only denied pods are nominated"]
+- id: two sources of the gate's certificate
+  values: {gate: {enabled: true, tls: {certManager: true, existingSecret: mine}}}
+  says: ["Set only one of the two", "gate.tls.caBundle: the API server needs it"]
+- id: settings of a certificate source that is off
+  values: {gate: {enabled: true, tls: {issuerRef: {name: mine}, caBundle: x}}}
+  says: ["gate.tls.issuerRef: is only for cert-manager", "gate.tls.caBundle: is only for gate.tls.existingSecret"]

@@ -1,0 +1,127 @@
+{{/*
+The values of the gate, as JSON. `helm upgrade --reuse-values` does not see the defaults of a newer values.yaml, so
+they are repeated here; a test compares them.
+*/}}
+{{- define "numaplace.gate" -}}
+{{- $gate := include "numaplace.gate.defaults" . | fromYaml -}}
+{{- range $key, $value := .Values.gate -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $gate $key $value -}}{{- end -}}
+{{- end -}}
+{{- $gate | toJson -}}
+{{- end -}}
+
+{{- define "numaplace.gate.defaults" -}}
+enabled: false
+marker: false
+denySchedulers: [default-scheduler]
+nomination: false
+namespaceSelector: {}
+matchConditions: []
+tls: {certManager: false, issuerRef: {}, existingSecret: "", caBundle: ""}
+replicas: 2
+priorityClassName: system-cluster-critical
+nodeSelector: {kubernetes.io/os: linux}
+tolerations: []
+affinity: {}
+podSecurityContext: {runAsUser: 65532, runAsGroup: 65532}
+resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 256Mi}}
+{{- end -}}
+
+{{/* "true" if the gate is enabled, else nothing. */}}
+{{- define "numaplace.gate.enabled" -}}
+{{- if (.Values.gate | default dict).enabled -}}true{{- end -}}
+{{- end -}}
+
+{{- define "numaplace.gate.name" -}}
+{{- include "numaplace.fullname" . }}-gate
+{{- end -}}
+
+{{- define "numaplace.gate.clusterName" -}}
+{{- include "numaplace.clusterRoleName" . }}-gate
+{{- end -}}
+
+{{/* Another name than the daemons', so that no selector of daemons matches the gate's pods. */}}
+{{- define "numaplace.gate.selectorLabels" -}}
+app.kubernetes.io/name: {{ printf "%s-gate" (include "numaplace.name" .) | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "numaplace.gate.labels" -}}
+{{- merge (include "numaplace.gate.selectorLabels" . | fromYaml) (include "numaplace.labels" . | fromYaml) | toYaml -}}
+{{- end -}}
+
+{{/* The metadata of the gate's objects in the release's namespace: (list ROOT SUFFIX). */}}
+{{- define "numaplace.gate.metadata" -}}
+{{- $root := index . 0 -}}
+name: {{ printf "%s%s" (include "numaplace.gate.name" $root) (index . 1) | quote }}
+namespace: {{ $root.Release.Namespace | quote }}
+labels:
+  {{- include "numaplace.gate.labels" $root | nindent 2 }}
+{{- end -}}
+
+{{- define "numaplace.gate.clusterMetadata" -}}
+name: {{ include "numaplace.gate.clusterName" . | quote }}
+labels:
+  {{- include "numaplace.gate.labels" . | nindent 2 }}
+{{- end -}}
+
+{{/* "true" if the gate creates its certificate itself, else nothing. */}}
+{{- define "numaplace.gate.ownCertificate" -}}
+{{- with (include "numaplace.gate" . | fromJson).tls | default (dict "certManager" false) -}}
+{{- if not (or .certManager .existingSecret) -}}true{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The label `job` that the chart's own monitor gives the gate; empty without one. */}}
+{{- define "numaplace.gate.job" -}}
+{{- if .Values.podMonitor.enabled -}}
+{{- printf "%s/%s" .Release.Namespace (include "numaplace.gate.name" .) -}}
+{{- else if .Values.serviceMonitor.enabled -}}
+{{- include "numaplace.gate.name" . }}-metrics
+{{- end -}}
+{{- end -}}
+
+{{/* (list ROOT CONFIG) -> the configuration with the daemon's side of the gate, as JSON. */}}
+{{- define "numaplace.gate.config" -}}
+{{- $root := index . 0 -}}
+{{- $config := deepCopy (index . 1) -}}
+{{- if include "numaplace.gate.enabled" $root -}}
+{{- $section := $config.gate | default dict -}}
+{{- $_ := set $section "serviceAccount" (printf "%s/%s" $root.Release.Namespace (include "numaplace.gate.name" $root)) -}}
+{{- if and $root.Values.gate.marker (not (kindIs "bool" $section.marker)) -}}{{- $_ := set $section "marker" true -}}{{- end -}}
+{{- $_ := set $config "gate" $section -}}
+{{- end -}}
+{{- $config | toJson -}}
+{{- end -}}
+
+{{- define "numaplace.problems.gate" -}}
+{{- $gate := include "numaplace.gate" . | fromJson }}
+{{- if $gate.enabled }}
+{{- range include "numaplace.daemonSets" . | fromJsonArray }}
+{{- if not (include "numaplace.port" .config) }}
+- gate.enabled: the gate cannot reach the daemons of {{ .name }}, since http.address is off. Set it to :9477.
+{{- end }}
+{{- if not (include "numaplace.cluster" .config) }}
+- gate.enabled: the daemons of {{ .name }} recognise the gate through the API server, and cluster.enabled is false. Set it to auto.
+{{- end }}
+{{- end }}
+{{- if and $gate.nomination (not $gate.denySchedulers) }}
+- gate.nomination: only denied pods are nominated, and gate.denySchedulers is empty. Name a scheduler, or set gate.nomination to false.
+{{- end }}
+{{- with $gate.tls }}
+{{- if and .certManager .existingSecret }}
+- gate.tls.existingSecret: gate.tls.certManager is true as well. Set only one of the two.
+{{- end }}
+{{- if and .issuerRef (not .certManager) }}
+- gate.tls.issuerRef: is only for cert-manager. Set gate.tls.certManager to true, or remove it.
+{{- end }}
+{{- if and .existingSecret (not (contains "-----BEGIN CERTIFICATE-----" (.caBundle | default ""))) }}
+- gate.tls.caBundle: the API server needs it to verify gate.tls.existingSecret. Set it to the authority's certificate in PEM, not base64.
+{{- else if and .caBundle (not .existingSecret) }}
+- gate.tls.caBundle: is only for gate.tls.existingSecret. Set that, or remove it.
+{{- end }}
+{{- end }}
+{{- else if $gate.marker }}
+- gate.marker: steers nothing without the gate. Set gate.enabled to true, or gate.marker to false.
+{{- end }}
+{{- end -}}
