@@ -20,7 +20,6 @@ from typing import Any
 
 import pytest
 from numaplace import __version__
-from numaplace.cli.fit import parse_request
 from yaml_text import read_yaml
 
 FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
@@ -567,7 +566,3 @@ def test_doctor_probes_the_binding_gate(plugin: Plugin, response: str, code: int
     assert (done.code, done.out) == (code, "fine\n")
     assert message in done.err
     assert json.loads((plugin.folder / "stdin").read_text())["target"] == {"name": "worker-2"}
-
-
-def test_the_marker_does_not_count_in_a_request():
-    assert parse_request("cpu=2,numaplace.io/numa=1") == {"cpu": 2}

@@ -15,6 +15,7 @@ from daemon_site import GPU, VF, Served, Site, http_anywhere
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.cli.console import Console
+from numaplace.cli.fit import parse_request
 from numaplace.cli.main import main
 from numaplace.daemon.runtime.http import Pages, may_read
 
@@ -172,3 +173,7 @@ async def test_no_other_daemon_answers(tmp_path: Path) -> None:
     code, out, err = await command("nodes", "--daemons", str(listed))
     assert (code, out) == (3, "")
     assert "no other daemon can be read: a: " in err
+
+
+def test_the_marker_does_not_count_in_a_request():
+    assert parse_request("cpu=2,numaplace.io/numa=1") == {"cpu": 2}
