@@ -54,7 +54,7 @@ def main() -> int:
             sys.stdout.writelines(f"{line}\n" for line in SITE["pods"])
             return 0
         case ["get", "validatingwebhookconfigurations"]:
-            sys.stdout.write("validatingwebhookconfiguration/np\n" if "binding" in SITE["said"] else "")
+            sys.stdout.write("np|gate.numaplace.io\n" if "binding" in SITE["said"] else "other|example.com\n")
             return 0
         case ["create", "--raw"] if words[2].endswith("?dryRun=All"):
             with open(f"{HERE}/stdin", "w") as received:
