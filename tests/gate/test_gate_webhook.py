@@ -158,18 +158,21 @@ async def test_a_daemon_that_stays_away_holds_no_pod_back(site, monkeypatch):
     assert await site.bind() == ""
 
 
-async def test_only_the_first_binding_waits_for_a_frozen_daemon(site):
+async def test_a_late_turn_is_retried_and_a_frozen_daemon_is_skipped(site, monkeypatch):
+    monkeypatch.setattr(daemons, "CHECK_SECONDS", 0.1)
     daemon = site.daemons["n1"]
     site.pod()
     daemon.running.clear()
-    assert await site.bind(seconds=2) == await site.bind() == ""
-    await until(lambda: daemon.abandoned)
+    checks = len(daemon.checks)
+    assert (await site.bind(seconds=2)).endswith("the daemon did not respond in time")
+    await until(lambda: daemon.abandoned and len(daemon.checks) >= checks + 2)
+    assert await site.bind() == ""
     assert len(daemon.turns) == 1
     assert await site.metric("failing_daemons") == 1
     daemon.running.set()
     await site.wait_metric("failing_daemons", 0)
     assert await site.bind() == ""
-    assert await site.metric("bindings_total") == {"error": 2, "steered": 1}
+    assert await site.metric("bindings_total") == {"denied": 1, "error": 1, "steered": 1}
 
 
 async def test_a_dropped_request_ends_the_turn(site):

@@ -48,12 +48,16 @@ class _Spec(msgspec.Struct, rename="camel"):
 
 @dataclass(slots=True)
 class Daemon:
-    """One node's daemon, across restarts. ``urls`` has its pods by UID, the newest last."""
+    """One node's daemon, across restarts. ``urls`` has its pods by UID, the newest last.
+
+    ``frozen``: a check timed out. A late turn alone does not prove that: the node may just be loaded.
+    """
 
     node: str
     urls: dict[str, str] = field(default_factory=dict)
     resources: frozenset[str] = frozenset()
     failure: PeerError | None = None
+    frozen: bool = False
     away_since: float = math.inf
     probe_at: float = 0.0
     waiting: int = 0
@@ -102,7 +106,7 @@ class Daemons:
     def set_urls(self, node: str, urls: dict[str, str]) -> None:
         daemon = self.by_node.setdefault(node, Daemon(node)) if urls else self.by_node.get(node)
         if daemon is not None and daemon.urls != urls:
-            daemon.urls, daemon.probe_at, daemon.failure = urls, 0.0, None
+            daemon.urls, daemon.probe_at, daemon.failure, daemon.frozen = urls, 0.0, None, False
             if not urls:
                 daemon.away_since = min(daemon.away_since, self._clock())
 
@@ -116,12 +120,13 @@ class Daemons:
         except PeerError as error:
             # Without its traceback: the frames hold the request.
             daemon.failure = PeerError(str(error), code=error.code)
+            daemon.frozen = error.code == SILENT and (daemon.frozen or request.check)
             if error.code == AWAY:
                 daemon.away_since = min(daemon.away_since, self._clock())
             daemon.probe_at = self._clock() + {SILENT: 0.0, AWAY: 1.0}.get(error.code, 10.0)
             raise
         daemon.resources, daemon.failure, daemon.away_since = frozenset(response.resources), None, math.inf
-        daemon.probe_at = self._clock() + REFRESH_SECONDS
+        daemon.frozen, daemon.probe_at = False, self._clock() + REFRESH_SECONDS
         return response
 
     async def check(self, daemon: Daemon, pod: PendingPod = EMPTY_POD) -> TurnResponse:

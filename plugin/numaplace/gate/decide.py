@@ -103,7 +103,7 @@ class Decider:
     async def _turn(
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_deny: bool
     ) -> TurnResponse:
-        if daemon.failure is not None and daemon.failure.code == SILENT:
+        if daemon.frozen:
             # Until a probe succeeds: otherwise each binding would wait for a frozen daemon.
             raise PeerError(f"the daemon does not respond: {daemon.failure}")
         seconds = deadline - self._clock() - 0.05
@@ -117,6 +117,8 @@ class Decider:
             request = TurnRequest(pod.for_daemon(), wait_seconds=wait_seconds, may_deny=may_deny)
             return await self._daemons.ask(daemon, request, seconds=seconds)
         except PeerError as error:
+            if error.code == SILENT and may_deny:
+                return TurnResponse(Verdict.BUSY, cause="the daemon did not respond in time")
             needed = ", ".join(sorted(pod.extended_resources & daemon.resources))
             if error.code == AWAY and needed and self._daemons.is_restarting(daemon):
                 return TurnResponse(
