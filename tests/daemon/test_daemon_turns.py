@@ -13,7 +13,7 @@ from daemon_site import GPU, PATIENT, SOURCES, VF, http_anywhere, pod, until
 from msgspec.structs import replace as replace_fields
 from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.config.schema import GateConfig
-from numaplace.daemon.steering.turns import MAX_WAITING
+from numaplace.daemon.steering.turns import MAX_WAITING, Turns
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.managers.admission import Scope
@@ -247,6 +247,23 @@ async def test_of_200_pods_a_bounded_number_waits_and_denied_ones_do_not_disturb
             one.cancel()
         await asyncio.wait(requests)
         await until(lambda: not hidden(site, GPU))
+
+
+async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatch):
+    site, queued, enter = steering_site(root), asyncio.Event(), Turns._enter
+
+    async def too_late(*_):
+        raise TimeoutError
+
+    async with gated(site) as served:
+        await steered_turn(site, served)
+        monkeypatch.setattr(Turns, "_prepare", too_late)
+        monkeypatch.setattr(Turns, "_enter", lambda *given: queued.set() or enter(*given))
+        third = asyncio.ensure_future(turn(served, spec("third"), mayDeny=True))
+        await queued.wait()
+        await site.kubelet.admit(spec("second"))
+        assert (await third)["verdict"] == "busy"
+        assert (await turn(served, spec("third"), mayDeny=True))["verdict"] == "allow"
 
 
 async def test_bad_requests_start_no_turn(root):

@@ -48,6 +48,7 @@ QUEUE_SHARE = 0.9
 """The part of a request's time in which its turn has to start."""
 
 _UNANNOUNCED = Refusal(Reason.UNANNOUNCED)
+_BUSY = TurnResponse(Verdict.BUSY, reason=Verdict.BUSY, cause="other pods are being admitted on the node")
 _K = TypeVar("_K")
 
 
@@ -119,17 +120,17 @@ class Turns:
         if self._active is not None and self._active.pod.uid == pod.uid and self._following is not None:
             # The former binding of this pod has failed.
             self._following.cancel()
+        # A pod that has spent its time in the queue gets a retry. Any other timeout means unknown state.
+        retry = may_deny and self._queue.locked()
         try:
             if await self._enter(wait_seconds * QUEUE_SHARE):
-                return await self._begin(pod, deadline=deadline, since_seconds=since_seconds)
+                return await self._begin(pod, deadline=deadline, since_seconds=since_seconds, retry=retry)
         except asyncio.CancelledError:
             self._passes_unannounced()
             raise
         if not may_deny:
             self._passes_unannounced()
-        return TurnResponse(
-            Verdict.BUSY, reason=Verdict.BUSY, cause="other pods are being admitted on the node"
-        )
+        return _BUSY
 
     async def _check(self, pod: Pod, wait_seconds: float) -> TurnResponse:
         try:
@@ -152,7 +153,7 @@ class Turns:
         finally:
             self._waiting -= 1
 
-    async def _begin(self, pod: Pod, *, deadline: float, since_seconds: float) -> TurnResponse:
+    async def _begin(self, pod: Pod, *, deadline: float, since_seconds: float, retry: bool) -> TurnResponse:
         """Prepare the node. The queue is released when the turn ends."""
         active = self._active = _Active(pod, grants=list(grants_of(pod.in_order, self._model)))
         try:
@@ -161,6 +162,8 @@ class Turns:
                 async with asyncio.timeout_at(deadline):
                     rejection = await self._prepare(active, since_seconds)
             except (PeerError, TimeoutError):
+                if retry:
+                    return _BUSY
                 self._give_up(active, Refusal(Reason.STATE_UNKNOWN, what="no prediction in time"))
             except NoSetError as error:
                 self._context.report.failed(error.reason, str(error))
