@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import aiohttp
 import pytest
 from gate.gate_site import PODS, REJECT, VF, gate_site, review, until
-from numaplace.gate import daemons, denials, nomination
+from numaplace.gate import daemons, denials, nomination, server
 from numaplace.gate.decide import MAX_WAITING_PER_NODE, PROBE_POD
 from numaplace.gate.server import MAX_CONNECTIONS, MAX_REVIEW_BYTES
 
@@ -33,6 +33,13 @@ async def test_the_daemon_gets_the_resources_of_the_stored_pod_and_no_secrets(si
     assert "secret" not in json.dumps(turn)
     assert 0 < turn["waitSeconds"] < 2.5
     assert await site.metric("bindings_total") == {"steered": 1}
+
+
+async def test_the_time_for_connecting_counts_against_the_timeout(site, monkeypatch):
+    monkeypatch.setattr(server._Connection, "setup_seconds", lambda *_: 4.0)
+    site.pod()
+    assert await site.bind(seconds=8) == ""
+    assert site.daemons["n1"].turns[0]["waitSeconds"] < 4
 
 
 async def test_a_guaranteed_pod_without_devices_takes_a_turn(site):
@@ -164,7 +171,7 @@ async def test_a_late_turn_is_retried_and_a_frozen_daemon_is_skipped(site, monke
     site.pod()
     daemon.running.clear()
     checks = len(daemon.checks)
-    assert (await site.bind(seconds=2)).endswith("the daemon did not respond in time")
+    assert (await site.bind(seconds=3)).endswith("the daemon did not respond in time")
     await until(lambda: daemon.abandoned and len(daemon.checks) >= checks + 2)
     assert await site.bind() == ""
     assert len(daemon.turns) == 1

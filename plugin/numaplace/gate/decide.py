@@ -23,7 +23,7 @@ MAX_WAITING_PER_NODE = 32
 MAX_WAITING = 80
 """Each waiting binding holds a seat of API Priority and Fairness, and one of 100 connections to daemons."""
 
-RESPONSE_SECONDS = 0.3
+RESPONSE_SECONDS = 0.5
 """The part of the time that is kept for a daemon's response to arrive."""
 
 PROBE_POD = "numaplace-gate-probe"

@@ -9,7 +9,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
@@ -26,8 +26,11 @@ MAX_CONNECTIONS = 128
 
 READ_SECONDS = 3.0
 DEFAULT_TIMEOUT_SECONDS, MAX_TIMEOUT_SECONDS = 3, 8
-MARGIN_SECONDS = 0.4
+MARGIN_SECONDS = 0.6
 """The gate responds this long before the API server would give up."""
+
+MAX_SETUP_SECONDS = 0.8
+"""The API server's timeout includes the TLS handshake. A longer time is that of an idle connection."""
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -46,6 +49,12 @@ class _Connection(web.RequestHandler):
         }
         super().__init__(server, loop=loop, logger=_MUTED, auto_decompress=False, **limits)
         self.lost = asyncio.Event()
+        self._accepted_at: float | None = loop.time()
+
+    def setup_seconds(self, now: float) -> float:
+        """Return the time that the client spent on connecting for this request: 0 after the first."""
+        accepted_at, self._accepted_at = self._accepted_at, None
+        return 0.0 if accepted_at is None else min(now - accepted_at, MAX_SETUP_SECONDS)
 
     def connection_lost(self, exc: BaseException | None) -> None:
         super().connection_lost(exc)
@@ -89,6 +98,7 @@ def webhook(decider: Decider, metrics: GateMetrics) -> Handler:
 
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         began = clock()
+        setup = cast(_Connection, request.protocol).setup_seconds(began)
         try:
             binding = read_review(await _body(request))
         except (ValueError, TimeoutError, HttpProcessingError, web.RequestPayloadError) as error:
@@ -96,7 +106,8 @@ def webhook(decider: Decider, metrics: GateMetrics) -> Handler:
             response = web.Response(status=400, text=f"not an AdmissionReview of a Binding: {error}\n")
             response.force_close()
             return response
-        decision = await decider.decide(binding, deadline=began + _timeout_seconds(request) - MARGIN_SECONDS)
+        deadline = began + _timeout_seconds(request) - setup - MARGIN_SECONDS
+        decision = await decider.decide(binding, deadline=deadline)
         metrics.bindings.at(decision.result).inc()
         metrics.duration.observe(clock() - began)
         return web.Response(body=write_review(binding, decision.denial), content_type="application/json")
