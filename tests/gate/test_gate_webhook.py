@@ -191,7 +191,7 @@ async def test_a_dropped_request_ends_the_turn(site):
     binding.cancel()
     await until(lambda: daemon.abandoned)
     assert await site.metric("waiting_bindings") == 0
-    assert await site.metric("bindings_total") == {}
+    assert await site.metric("bindings_total") == {"error": 1}
 
 
 async def test_bad_responses_allow_the_binding(site):

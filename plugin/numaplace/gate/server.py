@@ -17,7 +17,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 from numaplace.daemon.runtime.listener import Listener
 from numaplace.gate.decide import Decider
 from numaplace.gate.review import read_review, write_review
-from numaplace.metrics.gate import GateMetrics
+from numaplace.metrics.gate import BindingResult, GateMetrics
 
 WEBHOOK_PATH = "/validate"
 MAX_REVIEW_BYTES = 64 * 1024
@@ -107,7 +107,12 @@ def webhook(decider: Decider, metrics: GateMetrics) -> Handler:
             response.force_close()
             return response
         deadline = began + _timeout_seconds(request) - setup - MARGIN_SECONDS
-        decision = await decider.decide(binding, deadline=deadline)
+        try:
+            decision = await decider.decide(binding, deadline=deadline)
+        except asyncio.CancelledError:
+            # The API server has given up, and allows the binding.
+            metrics.bindings.at(BindingResult.ERROR).inc()
+            raise
         metrics.bindings.at(decision.result).inc()
         metrics.duration.observe(clock() - began)
         return web.Response(body=write_review(binding, decision.denial), content_type="application/json")
