@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cluster_site import attributes, created, env_of, free
 from daemon_site import GPU, MACHINE, VF, build_site, pod, until
 from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.cluster.fake import FakeApiServer
@@ -15,8 +16,6 @@ from numaplace.devices.host import parse_cpulist
 from numaplace.kubelet.emulator import ContainerSpec, KubeletEmulator, PodSpec
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.values import Container, Pod, Resources
-from test_daemon_cluster import created, env_of
-from test_daemon_node_resource_topology import attributes, free
 from turn_requests import turn
 
 ALL = frozenset(range(16))

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from effort import combinations_of
 from numaplace.engine.pod_overrides import PodOverride
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.scenario.records import Create
@@ -90,8 +91,7 @@ def masks(played):
 
 
 @pytest.mark.parametrize("strategy", ["least-allocated", "most-allocated"])
-@pytest.mark.parametrize("scope", ["container", "pod"])
-@pytest.mark.parametrize("policy", POLICIES)
+@pytest.mark.parametrize(("policy", "scope"), combinations_of(POLICIES, ["container", "pod"]))
 def test_mixed_histories_land_where_the_kep_puts_them(policy, scope, strategy):
     differs_from_stock = False
     for seed, weights in enumerate(["", "cpu=0", f"{VF}=5,memory=0"]):
@@ -101,7 +101,8 @@ def test_mixed_histories_land_where_the_kep_puts_them(policy, scope, strategy):
         # A pod that the KEP cannot align may fare better behind the gate, and the histories part.
         aligned = next((n for n, (_, fits, _) in enumerate(wanted) if not fits), len(wanted))
         assert places(scenario(steps, "gate", **settings))[:aligned] == wanted[:aligned]
-        differs_from_stock |= places(scenario(steps, "off", **settings))[:aligned] != wanted[:aligned]
+        if not differs_from_stock:
+            differs_from_stock = places(scenario(steps, "off", **settings))[:aligned] != wanted[:aligned]
     assert differs_from_stock
 
 
