@@ -101,7 +101,7 @@ def test_a_good_image_is_described_in_a_line(tmp_path: Path, capsys: pytest.Capt
         ({"settings": config(Env=["PATH=/usr/bin"])}, "numaplace is not first in PATH"),
         ({"settings": config(ExposedPorts={})}, "the port 9477 is not exposed"),
         ({"described": {}}, "opt/numaplace/sbom.cdx.json is missing"),
-        ({"described": bill(COMPONENTS[1:])}, "the bill lacks [('asyncinotify'"),
+        ({"described": bill(COMPONENTS[1:])}, "the bill lacks [('aiohappyeyeballs'"),
         ({"described": bill([*COMPONENTS, "pkg:pypi/pip@1"])}, "the bill has ['pip'], which are not locked"),
         ({"described": bill(COMPONENTS[:-2])}, "the bill has no packages of the base image"),
         ({"described": bill(COMPONENTS[:-1])}, "the bill has no interpreter"),
