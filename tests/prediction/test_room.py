@@ -93,6 +93,21 @@ def test_memory_of_two_numa_nodes_ties_them() -> None:
     assert leaving(found.leaving) == {"wide"}
 
 
+@pytest.mark.parametrize(
+    "request_", [{GPU: 6, CPU: 2}, {GPU: 6, MEMORY: GIB}, {CPU: 10}, {MEMORY: 40 * GIB}], ids=str
+)
+@pytest.mark.parametrize("policy", [PolicyName.NONE, PolicyName.BEST_EFFORT])
+def test_memory_of_one_numa_node_blocks_a_wide_request(request_, policy) -> None:
+    narrow = pod("narrow", memory=(MemoryBlock(MEMORY, GIB, (1,)),))
+    found = find_room(node(narrow, pod("other", "0a", cpus=(1,)), policy=policy), request_)
+    assert (found.mask, leaving(found.leaving)) == (0b11, {"narrow"})
+
+
+def test_tied_memory_blocks_exclusive_cpus_although_the_request_names_no_memory() -> None:
+    tied = pod("wide", memory=(MemoryBlock(MEMORY, 2 * GIB, (0, 1)),))
+    assert leaving(find_room(node(tied), {GPU: 1, CPU: 1}).leaving) == {"wide"}
+
+
 def test_what_no_manager_places_is_not_counted() -> None:
     found = find_room(node(pod("a", "0a"), managers=False), {GPU: 4, CPU: 16, MEMORY: 64 * GIB})
     assert (found.mask, found.uncounted) == (0b10, (CPU, MEMORY))

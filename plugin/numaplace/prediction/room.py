@@ -15,6 +15,7 @@ from math import comb
 from numaplace.engine.options import PolicyName
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.policy import NoneCpuPolicy
+from numaplace.managers.memory.static import StaticMemoryPolicy
 from numaplace.model.mask import is_subset, mask_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, MemoryBlock, PodUse
@@ -90,7 +91,7 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
     if mask := judge.mask(now):
         return Room(mask)
-    for leaving in _evictions(now, judge.total)[:MAX_TRIES]:
+    for leaving in _evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
     return Room(0, problem="no eviction was found that would make room")
@@ -109,13 +110,20 @@ class _Judge:
 
     def __init__(self, model: KubeletModel, wanted: Request) -> None:
         self.policy = model.policy
-        self.total = wanted.total
         self._refuses = model.refuses
         self._strict = model if model.refuses else replace(model, policy=PolicyName.RESTRICTED)
         self._lenient = replace(model, policy=PolicyName.BEST_EFFORT)
         self._wanted = wanted
         self._demand = demand_of(wanted, Scope.CONTAINER)
         self._best: Prediction | None = None
+        # A container with exclusive CPUs is Guaranteed, so it also has pinned memory if it names none.
+        pins_memory = isinstance(model.memory, StaticMemoryPolicy)
+        self.total = {**dict(self._demand.memory if pins_memory else ()), **wanted.total}
+
+    @property
+    def spreads(self) -> bool:
+        """Whether even the empty node has no NUMA nodes that all resources prefer."""
+        return self._best is not None
 
     def compare_with(self, empty: Snapshot) -> bool:
         """Use the empty node's result as the standard; return whether that node admits the request."""
@@ -188,11 +196,11 @@ Places = Mapping[ResourceName, int]
 """The mask of the NUMA nodes that a resource is to come from."""
 
 
-def _evictions(now: Snapshot, total: Amounts) -> list[tuple[PodKey, ...]]:
+def _evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
     """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
     weights = {pod.key: _weight(now, pod) for pod in now.pods}
     found = {}
-    for places in _places(now, total):
+    for places in _places(now, total, spread=spread):
         leaving = _leaving(now, total, places, weights)
         if leaving:
             found[tuple(sorted(leaving))] = sum(weights[key] for key in leaving)
@@ -218,24 +226,28 @@ def _leaving(
 def _ties_memory(now: Snapshot, pod: PodUse, places: Places) -> bool:
     """Return whether a pod has memory of a set of NUMA nodes that is not the wanted one.
 
-    The kubelet gives memory of these nodes only together until it has left (``policy_static.go``).
+    The kubelet gives memory of these nodes only as that set until it has left (``policy_static.go``).
     """
     return any(
-        mask & places[name] and mask != places[name] and width(mask) > 1
+        mask & places[name] and mask != places[name]
         for container in pod.containers
         for name, mask, _ in now.held(container)
         if is_memory(name) and name in places
     )
 
 
-def _places(now: Snapshot, total: Amounts) -> Iterator[Places]:
+def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
     """Yield where the resources may come from: each from as few NUMA nodes as have the capacity for it.
 
-    The narrower ones are among the nodes of the widest, where most is free.
+    The narrower ones are among the nodes of the widest, where most is free. With ``spread`` the Topology
+    Manager's affinity is the widest mask, and all resources come from it.
     """
     fitting = {name: _narrowest(now, name, amount) for name, amount in total.items()}
     widest = max(fitting.values(), key=lambda masks: width(masks[0]))
     for mask in widest:
+        if spread:
+            yield dict.fromkeys(total, mask)
+            continue
         inside = {name: [one for one in masks if is_subset(one, mask)] for name, masks in fitting.items()}
         if all(inside.values()):
             yield {
