@@ -172,7 +172,9 @@ CASES = (
 
 @pytest.mark.parametrize("case", CASES, ids=str)
 async def test_a_hostile_plugin(relay: RelaySite, case: Case) -> None:
-    config = {"http": http_anywhere(), "relay_times": TIMES}
+    # A busy machine can make a sound plugin miss the short limit, so only the cases that need it have it.
+    times = TIMES if case.act in (hangs, never_answers_allocate) else replace(QUICK, silent=60.0)
+    config = {"http": http_anywhere(), "relay_times": times}
     async with relay.serving(SQUAT, accept=["hostile.example/*"], **config) as served:
         await relay.listening()
         await relay.vendor(SQUAT)

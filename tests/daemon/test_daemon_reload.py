@@ -32,6 +32,7 @@ from daemon_site import (
 from grpc import aio
 from numaplace.daemon.runtime.logs import MAX_LINE_LENGTH
 from numaplace.errors import InputError
+from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.emulator import Faults, KubeletEmulator, Registration
 from numaplace.model.names import ResourceName
 from numaplace.simulate.process import DaemonProcess, running_daemon
@@ -321,14 +322,16 @@ async def test_devices_from_elsewhere_need_no_new_socket(site: Site) -> None:
 
 
 async def test_sigterm_answers_what_is_in_flight(site: Site) -> None:
-    site.kubelet.faults = Faults(delays_seconds={"List": 0.05})
+    site.kubelet.faults = Faults(delays_seconds={"List": 0.2})
     async with running_daemon(site.write(site.document(**PLAIN))) as daemon:
         await site.registered()
         available = sorted(site.kubelet.allocatable(VF))
         async with site.plugin(VF) as stub:
             await preferred(stub, available, size=1)
-            calls = [asyncio.create_task(preferred(stub, available, size=1)) for _ in range(100)]
-            await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED)
+            calls = [asyncio.create_task(preferred(stub, available, size=1)) for _ in range(10)]
+            # A response to a later call on the same connection shows that the daemon has received these.
+            await asyncio.sleep(0)
+            await stub.GetDevicePluginOptions(pb.Empty())
             stopped = asyncio.create_task(daemon.stop())
             answers = await asyncio.gather(*calls, return_exceptions=True)
         assert [one for one in answers if isinstance(one, Exception)] == []

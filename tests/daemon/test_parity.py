@@ -375,9 +375,7 @@ class Parity:
             - total(metrics, "numaplace_allocated", resource=name, numa_node=str(numa))
             for name, numa in keys
         }, "/metrics and inspect differ"
-        await until(
-            lambda: free_in_zones() == inspected, f"NodeResourceTopology with {inspected}", limit_seconds=20
-        )
+        await until(lambda: free_in_zones() == inspected, f"NodeResourceTopology with {inspected}")
         attributes = self.api.objects.by_path[f"{OBJECTS}/{NODE}"]["attributes"]
         assert {"name": "topologyManagerPolicy", "value": self.policy} in attributes
         assert listed["topologyManagerPolicy"] == self.policy

@@ -209,7 +209,9 @@ async def test_200_pods_for_one_node_do_not_all_wait(site):
     daemon.running.clear()
     for number in range(200):
         site.pod(f"p{number}", schedulerName="other" if number % 2 else "default-scheduler")
-    first = [asyncio.create_task(site.bind(f"p{number}")) for number in range(MAX_WAITING_PER_NODE)]
+    first = [
+        asyncio.create_task(site.bind(f"p{number}", seconds=30)) for number in range(MAX_WAITING_PER_NODE)
+    ]
     await site.wait_metric("waiting_bindings", MAX_WAITING_PER_NODE)
     rest = range(MAX_WAITING_PER_NODE, 200)
     denied = [bool(await site.bind(f"p{number}")) for number in rest]

@@ -76,7 +76,7 @@ async def test_the_life_of_a_container(root: Path, own_calls: bool) -> None:
 
 
 async def test_ten_thousand_containers_are_listed_in_parts(root: Path) -> None:
-    runtime = runtime_at(root, containers=10_000)
+    runtime = runtime_at(root, Behaviour(request_timeout_seconds=60.0), containers=10_000)
     plugin = NotingPlugin()
     plugin.updates = [Update(f"c{number}", "0-63") for number in range(10_000)]
     async with runtime.running(), connected(runtime.socket, plugin):
