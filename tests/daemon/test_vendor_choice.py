@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import combinations
 
 import pytest
-from daemon_site import GPU, MACHINE, VF, build_site, pod
+from daemon_site import GPU, MACHINE, PATIENT, VF, build_site, http_anywhere, pod
 from effort import combinations_of, part
 from in_memory import short_folder
 from nri_site import Node
@@ -19,6 +19,8 @@ from numaplace.model.device import Device
 from numaplace.nri.fake import FakeRuntime
 from personas import AMD, INTEL, NVIDIA, SRIOV, Persona
 from relay_site import relay_site
+from steering_site import GIB, home, quiet, reasons, steering, steering_site
+from turn_requests import turn
 
 from study.best_linked import best_linked
 
@@ -305,3 +307,22 @@ async def test_a_strict_placement_policy_confines_the_plugin(relay, root):
         main = ContainerSpec("main", {GPU: 2}, cpus=2, memory_bytes=1 << 30)
         await node.run_whole(pod("pair", containers=(main,)), 2)
     assert node.numa_nodes("pair") == {0}
+
+
+@pytest.mark.parametrize("gate", [False, True], ids=["at-rest", "in-a-turn"])
+@pytest.mark.parametrize(("chooser", "second"), [("vendor", {0}), ("numaplace", {1})])
+async def test_shares_that_the_vendor_chooses_are_not_steered(root, gate, chooser, second):
+    site = steering_site(root)
+    changes = {"gate": {"serviceAccount": "infra/gate"}, "http": http_anywhere()} if gate else {}
+    settings = steering(site, resources=[{"name": GPU, "relay": {"chooser": chooser}}], **changes)
+    times = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02)
+    async with site.kubelet, relay_site(site) as relay, relay.serving(times=times, **settings) as served:
+        await start(relay, NVIDIA, shares("GPU-{card}::{share}"))
+        for name, expected in (("first", {0}), ("second", second)):
+            await quiet(served)
+            spec = pod(name, containers=(ContainerSpec("main", {GPU: 1}, cpus=2, memory_bytes=2 * GIB),))
+            if gate:
+                await turn(served, spec)
+            assert home(site, await site.kubelet.admit(spec)) == expected
+        if not gate:
+            assert ("shared-cards" in reasons(served)) == (chooser == "vendor")

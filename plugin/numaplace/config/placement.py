@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from numaplace.config.schema import Config, SteeringMode
 from numaplace.decision.settings import Headroom, PlacementSettings
+from numaplace.model.names import Chooser
 from numaplace.prediction.request import Request
 from numaplace.reading.kinds import HIGHEST_CPU
 from numaplace.reading.names import parse_cpu_list
@@ -22,6 +23,11 @@ def placement_settings(config: Config) -> PlacementSettings:
         max_numa_nodes=config.max_allowable_numa_nodes,
         follow_cpus=config.follow_cpus,
         closeness=config.closeness,
+        vendor_chooses=frozenset(
+            resource.name
+            for resource in config.resources
+            if resource.relay is not None and resource.relay.chooser is Chooser.VENDOR
+        ),
         deadline_seconds=config.deadline_seconds,
         policy=config.placement.policy,
         scope=config.placement.scope,

@@ -86,9 +86,7 @@ def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettin
     settings = placement_settings(config)
     return {
         resource.name: ResourceSettings(
-            settings.for_resource(
-                resource.name, resource.relay.chooser if resource.relay else Chooser.NUMAPLACE
-            ),
+            settings.for_resource(resource.name),
             config.rescan_interval_seconds,
         )
         for resource in config.resources

@@ -30,7 +30,8 @@ class Headroom:
 class PlacementSettings:
     """The configuration's placement keys as values; ``config.placement`` builds them.
 
-    ``strategies`` overrides ``strategy`` per resource. ``chooser`` is set for a relayed resource only.
+    ``strategies`` overrides ``strategy`` per resource. ``vendor_chooses`` are the relayed resources whose
+    plugin chooses the devices; ``for_resource`` derives ``chooser`` from it.
     """
 
     strategy: Strategy = Strategy.NONE
@@ -41,6 +42,7 @@ class PlacementSettings:
     max_numa_nodes: int = DEFAULT_MAX_ALLOWABLE_NUMA_NODES
     follow_cpus: bool = True
     closeness: Closeness = CLOSENESS_AUTO
+    vendor_chooses: frozenset[ResourceName] = frozenset()
     chooser: Chooser = Chooser.NUMAPLACE
     deadline_seconds: float = 0.2
 
@@ -71,7 +73,8 @@ class PlacementSettings:
         """Whether ``policy`` rejects pods that cannot be aligned."""
         return self.policy is not PolicyName.BEST_EFFORT
 
-    def for_resource(self, resource: ResourceName, chooser: Chooser = Chooser.NUMAPLACE) -> PlacementSettings:
+    def for_resource(self, resource: ResourceName) -> PlacementSettings:
+        chooser = Chooser.VENDOR if resource in self.vendor_chooses else Chooser.NUMAPLACE
         return replace(self, strategy=self.strategies.get(resource, self.strategy), chooser=chooser)
 
     def strategies_of(self, resources: Collection[ResourceName]) -> set[Strategy]:

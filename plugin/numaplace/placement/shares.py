@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from numaplace.model.names import DeviceId
@@ -37,15 +37,25 @@ class Sharing:
 
 def sharing_of(masks: Mapping[DeviceId, int]) -> Sharing:
     """Classify a resource's ids, given with their NUMA masks."""
-    card = {
-        device: match[match.lastindex or 0] for device in masks if (match := _KNOWN_SHARE.fullmatch(device))
-    }
+    card = {device: name for device in masks if (name := _card_of(device))}
     capacity = Counter(card.values())
     if len(capacity) < len(card):
         return Sharing(card, capacity, whole=False)
     if all(device.startswith(_MIG_SLICE) for device in masks):
         return Sharing(unlinked=True)
     return Sharing(whole=not _may_be_shares(masks))
+
+
+def are_shares(ids: Iterable[DeviceId]) -> bool:
+    """Return whether the first id is a share in a known format, and its card has another one."""
+    cards = map(_card_of, ids)
+    first = next(cards, "")
+    return bool(first) and first in cards
+
+
+def _card_of(device: DeviceId) -> str:
+    match = _KNOWN_SHARE.fullmatch(device)
+    return match[match.lastindex or 0] if match else ""
 
 
 def _may_be_shares(masks: Mapping[DeviceId, int]) -> bool:

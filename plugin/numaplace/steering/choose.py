@@ -16,13 +16,14 @@ the same, at the price that KEP-6007 has too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.model.names import ResourceName, Strategy
+from numaplace.placement.shares import are_shares
 from numaplace.prediction.demand import Demand, demand_of
 from numaplace.prediction.forecast import Budget, Forecast, OutOfBudgetError
 from numaplace.prediction.model import KubeletModel
@@ -104,6 +105,19 @@ def node_refusal(node: KubeletModel) -> Refusal | None:
     return None
 
 
+def shares_refusal(
+    state: SteeringState, resources: Iterable[ResourceName], settings: PlacementSettings
+) -> Refusal | None:
+    """Refuse to steer shares that a vendor's plugin chooses: scores do not show a card's load."""
+    states = {} if state.snapshot is None else state.snapshot.device_states
+    shared = frozenset(
+        name
+        for name in settings.vendor_chooses.intersection(resources)
+        if name in states and are_shares(states[name].table.free)
+    )
+    return Refusal(Reason.SHARED_CARDS, shared) if shared else None
+
+
 def _has_memory_group(state: SteeringState) -> bool:
     return any(len(one.cells) > 1 for one in state.memory.machine.nodes.values())
 
@@ -182,6 +196,8 @@ class _Steering:
         return self._interchangeable.clash(demands)
 
     def _strategy_of(self, resources: AbstractSet[ResourceName]) -> Strategy | Refusal:
+        if shared := shares_refusal(self._states[0], resources, self._settings):
+            return shared
         strategies = self._settings.strategies_of(resources)
         concerned = frozenset(resources)
         if len(strategies) != 1:

@@ -24,6 +24,7 @@ class Reason(StrEnum):
     ONE_NODE = "one-numa-node"
     NOTHING_STEERABLE = "nothing-steerable"
     MIXED_STRATEGIES = "mixed-strategies"
+    SHARED_CARDS = "shared-cards"
     SEVERAL_SIZES = "several-sizes"
     REQUESTS_UNKNOWN = "requests-unknown"
     OTHERS_MAY_COME = "other-requests-may-come"

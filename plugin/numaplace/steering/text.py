@@ -97,6 +97,7 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.ONE_NODE: lambda _: "the machine has one NUMA node",
     Reason.NOTHING_STEERABLE: lambda _: "no known request is for one of numaplace's devices",
     Reason.MIXED_STRATEGIES: lambda _: "requests name resources of different strategies together",
+    Reason.SHARED_CARDS: lambda _: "steering could move a pod to a busier shared card",
     Reason.SEVERAL_SIZES: _several_sizes,
     Reason.REQUESTS_UNKNOWN: lambda _: "no request is known: declare steering.requests",
     Reason.OTHERS_MAY_COME: lambda _: (

@@ -27,7 +27,7 @@ from numaplace.prediction.predict import NOTHING_WITHHELD, LoadedKubelet, Withhe
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import DeviceGroup, StateUnknown, SteeringState
 from numaplace.prediction.whole_pod import PodPrediction, predict_pod, prediction_of
-from numaplace.steering.choose import node_refusal
+from numaplace.steering.choose import node_refusal, shares_refusal
 from numaplace.steering.decision import Reason, Refusal, RequestForecast, SteeringDecision
 from numaplace.steering.published_topology import published_devices, with_marker
 from numaplace.steering.search import Search
@@ -98,8 +98,11 @@ def plan_turn(
     if len(pod.in_order) > MAX_CONTAINERS:
         return Turn(refusal=Refusal(Reason.TOO_MANY, what=f"more than {MAX_CONTAINERS} containers"))
     stock = predict_pod(node, state, pod)
-    if refusal is None and not any(grants_of(pod.in_order, node)):
-        refusal = Refusal(Reason.NOTHING_STEERABLE)
+    requested = [resource for resource, _ in grants_of(pod.in_order, node)]
+    if refusal is None:
+        refusal = (
+            shares_refusal(state, requested, settings) if requested else Refusal(Reason.NOTHING_STEERABLE)
+        )
     if refusal is not None:
         return Turn(stock, refusal=refusal)
     admission = _SteeredAdmission(node, state, pod, settings)

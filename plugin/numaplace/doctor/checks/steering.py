@@ -41,6 +41,8 @@ LASTING = {
     Reason.NOTHING_STEERABLE: "name in steering.requests what this node's pods request of numaplace's "
     "resources",
     Reason.MIXED_STRATEGIES: "give the resources that pods ask for together one strategy",
+    Reason.SHARED_CARDS: "if the strategy matters more than the load of the cards, set the resource's "
+    "relay.chooser to numaplace",
     Reason.SEVERAL_SIZES: "name in steering.requests only requests that really occur; or set steering.mode: "
     "always, if spreading or packing matters more than room for large requests",
     Reason.REQUESTS_UNKNOWN: f"{_DECLARE}. Without it the pods seen on the node count: under restricted "

@@ -7,6 +7,7 @@ from the managers and the scenario here, complete and in time.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 
 from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, Resource, decide
 from numaplace.decision.settings import PlacementSettings
@@ -15,7 +16,7 @@ from numaplace.managers.devices import PreferredCall, natural_order
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.mask import mask_of
-from numaplace.model.names import Chooser, DeviceId, ResourceName
+from numaplace.model.names import DeviceId, ResourceName
 from numaplace.placement.index import DeviceIndex, index_devices
 from numaplace.placement.reasons import Asker, Placement
 from numaplace.prediction.cpus import cpus_ahead
@@ -38,7 +39,7 @@ class PreferredPlugin:
 
     def __init__(self, settings: PlacementSettings, vendors: Vendors) -> None:
         self.step = 0
-        self._settings = settings
+        self._settings = replace(settings, vendor_chooses=frozenset(vendors))
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
         self._advance: Advance | None = None
@@ -93,11 +94,9 @@ class PreferredPlugin:
         return decided.placement.ids
 
     def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:
-        relayed = name in self._vendors
         if name not in self._by_resource:
-            chooser = Chooser.VENDOR if relayed else Chooser.NUMAPLACE
-            self._by_resource[name] = self._settings.for_resource(name, chooser)
-        return Resource(self.index(node, name), self._by_resource[name], has_preference=relayed)
+            self._by_resource[name] = self._settings.for_resource(name)
+        return Resource(self.index(node, name), self._by_resource[name], has_preference=name in self._vendors)
 
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         return self._freed.get(resource, {})
