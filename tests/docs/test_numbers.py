@@ -14,7 +14,7 @@ def test_gpus_in_the_readme() -> None:
     for row, name in (
         ("the kubelet alone: random", "kubelet alone (random)"),
         ("NVIDIA's plugin: the best-linked set", "NVIDIA's plugin"),
-        ("numaplace, `most-allocated`", "numaplace most-allocated"),
+        ("NVIDIA's plugin behind numaplace, `most-allocated`", "numaplace most-allocated"),
     ):
         found = re.search(rf"^\| {re.escape(name)} \|(.*)\|$", study, re.MULTILINE)
         assert found
