@@ -55,7 +55,7 @@ READERS: dict[str, Read] = {
     "topology file": load_topology_file,
     "scenario": load_scenario,
     "kubelet": lambda file: look_at_kubelet(file=file, folder=None, procfs=Path("/nowhere")),
-    "relay memory": lambda file: VendorMemory(file, ()).read(),
+    "relay memory": lambda file: VendorMemory(file, (), file.parent, Path("/proc")).read(known_nodes=(0, 1)),
     "checkpoint": checkpoint,
     "CDI": cdi,
 }
