@@ -42,6 +42,7 @@ chart: $(STAMP)
 e2e: $(STAMP)
 	e2e/run.sh
 	e2e/cluster/run.sh --chaos
+	e2e/cluster/run.sh --gate
 
 # In emulated machines with real NUMA nodes and real VFs (e2e/guest/README.md).
 e2e-guest: $(STAMP)

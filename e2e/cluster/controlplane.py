@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -54,6 +55,14 @@ class ControlPlane:
         finally:
             self.start_api_server()
 
+    @contextlib.contextmanager
+    def scheduler_paused(self) -> Iterator[None]:
+        self._running["kube-scheduler"].signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._running["kube-scheduler"].signal(signal.SIGCONT)
+
     @property
     def api_server(self) -> Process:
         return self._running[_API_SERVER]
@@ -96,16 +105,18 @@ def control_plane(
     *,
     nodes: Sequence[str],
     controller_flags: Mapping[str, object] | None = None,
+    server_flags: Mapping[str, object] | None = None,
 ) -> Iterator[ControlPlane]:
     """Run a control plane for nodes of these names until the block ends.
 
-    ``controller_flags`` are further flags of the controller manager, with underscores.
+    ``controller_flags`` and ``server_flags`` are further flags of the controller manager and the API server,
+    with underscores.
     """
     folder.mkdir(parents=True)
     plane = ControlPlane(folder)
     _write_credentials(plane, nodes)
     try:
-        _start_servers(plane, binaries, etcd)
+        _start_servers(plane, binaries, etcd, server_flags or {})
         _start_controllers(plane, binaries, controller_flags or {})
         until(
             lambda: plane.api.exists("/api/v1/namespaces/default/serviceaccounts/default"),
@@ -117,7 +128,7 @@ def control_plane(
         plane.kill()
 
 
-def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path) -> None:
+def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path, flags: Mapping[str, object]) -> None:
     folder = plane.folder
     plane.run(
         etcd,
@@ -143,6 +154,7 @@ def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path) -> None:
         # As kubeadm and all distributions have it: vendors' DaemonSets need it.
         allow_privileged="true",
         v=1,
+        **flags,
     )
     plane.wait_ready()
 

@@ -60,14 +60,21 @@ class Kubelet:
     Without a ``plane`` it has no others.
     """
 
-    def __init__(self, space: Space, *, plane: ControlPlane | None, runtime_socket: Path) -> None:
+    def __init__(
+        self,
+        space: Space,
+        *,
+        plane: ControlPlane | None,
+        runtime_socket: Path,
+        settings: Mapping[str, object] | None = None,
+    ) -> None:
         self._space = space
         self._plane = plane
         folder = space.folder / "kubelet"
         folder.mkdir()
         self._log = folder / "kubelet.log"
         self._settings = _configuration(runtime_socket, folder, manifests=space.folder / "manifests")
-        self._settings["registerNode"] = plane is not None
+        self._settings |= {"registerNode": plane is not None, **(settings or {})}
         self._process: Process | None = None
 
     @property

@@ -4,6 +4,7 @@
 #   e2e/cluster/run.sh [pytest arguments]     builds what is missing, then runs the tests
 #   e2e/cluster/run.sh --prepare              only builds what is missing
 #   e2e/cluster/run.sh --chaos ...            test_chaos.py: it has a cluster of its own, and needs less
+#   e2e/cluster/run.sh --gate ...             test_gate.py: likewise
 #   e2e/cluster/run.sh --cluster kind ...     the same tests on kind, where there is docker (e2e/kind/README.md)
 #
 # Needs root and a .venv (`make e2e-cluster` makes it).
@@ -86,6 +87,10 @@ if [ "${1:-}" = --chaos ]; then
     shift
     tests=(--capture=no test_chaos.py)
     built=$(./build.sh kubelet pause etcd containerd controlplane) || die "the build failed"
+elif [ "${1:-}" = --gate ]; then
+    shift
+    tests=(--capture=no test_gate.py)
+    built=$(./build.sh kubelet etcd controlplane helm) || die "the build failed"
 else
     install_missing "$for_all_tests"
     built=$(./build.sh) || die "the build failed"

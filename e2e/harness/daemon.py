@@ -37,10 +37,16 @@ class Daemon:
     """One configuration; started, killed and started again at will."""
 
     def __init__(
-        self, folder: Path, config: Mapping[str, object], *, env: Mapping[str, str] | None = None
+        self,
+        folder: Path,
+        config: Mapping[str, object],
+        *,
+        env: Mapping[str, str] | None = None,
+        host: str = "127.0.0.1",
     ) -> None:
         self.config_file = folder / "numaplace.yaml"
         self._env = dict(env or {})
+        self._host = host
         self._port = free_ports(1)[0]
         self._process: Process | None = None
         self.strategy = str(config.get("strategy", "none"))
@@ -52,7 +58,7 @@ class Daemon:
 
     def configure(self, config: Mapping[str, object]) -> None:
         """Write another configuration; it counts from the next start, or reload, on."""
-        document = {"deadline": "1s", **config, "http": {"address": f"127.0.0.1:{self._port}"}}
+        document = {"deadline": "1s", **config, "http": {"address": f"{self._host}:{self._port}"}}
         self.config_file.write_text(yaml.safe_dump(document))
 
     def start(self) -> None:
@@ -83,6 +89,10 @@ class Daemon:
     def process(self) -> Process:
         assert self._process is not None
         return self._process
+
+    @property
+    def port(self) -> int:
+        return self._port
 
     @property
     def pid(self) -> int:

@@ -1,0 +1,321 @@
+"""A cluster with the binding gate: real control plane and kubelets, stub runtimes, and the rendered chart.
+
+The gate's replicas and the daemons are processes with the chart's service accounts. Pods that run nothing
+stand in for them at the API server, since they find and authenticate each other by their pods.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import signal
+import subprocess
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+import yaml
+from cluster.api import Json
+from cluster.controlplane import ControlPlane, control_plane
+from cluster.helm import CHART
+from cluster.kubelet import POD_RESOURCES, Kubelet
+from cluster.nodes import NodeSpec, Space, space
+from cluster.trees import simulated_hardware
+from harness import podresources
+from harness.cri import StubRuntime
+from harness.daemon import COMMAND, Daemon
+from harness.hardware import SOURCES, VF
+from harness.kubelet import KubeletOptions
+from harness.pages import get_page, samples_of
+from harness.pods import Pod
+from harness.process import Process
+from harness.waiters import until
+
+NUMA_NODES, CPUS_EACH, VFS_EACH = 4, 16, 8
+MARKER = "numaplace.io/numa"
+NAMESPACE = "numaplace"
+PODS = "/api/v1/namespaces/default/pods"
+LIMIT_SECONDS = 90.0
+
+_OWN_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
+_POD_ADDRESS = "192.0.2.1"
+"""The stub runtime reports it for every pod. It is added to the cluster's bridge."""
+
+_REPLICAS = ("10.88.0.21", "10.88.0.22")
+
+
+def _program(name: str) -> Path:
+    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
+
+
+def _run(*command: object, text: str = "") -> str:
+    done = subprocess.run(list(map(str, command)), input=text, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"{command}: {done.stderr}"
+    return done.stdout
+
+
+class Worker:
+    """A node with the static CPU and memory managers, and its daemon."""
+
+    def __init__(self, where: Space, kubelet: Kubelet, daemon: Daemon) -> None:
+        self.name = where.spec.name
+        self.kubelet = kubelet
+        self.daemon = daemon
+        self._where = where
+        self._numa_of = simulated_hardware(where.folder / "host").node_of
+
+    def held(self) -> dict[str, podresources.Held]:
+        """Return the resources of each test pod's container."""
+        listed = podresources.list_pods(self._where.outside(POD_RESOURCES))
+        return {pod: boxes["main"] for pod, boxes in listed.items() if not pod.startswith("daemon-")}
+
+    def numa_nodes(self) -> dict[str, list[int]]:
+        """Return the NUMA nodes of each pod's CPUs, memory and VFs together."""
+        return {
+            pod: sorted(
+                {cpu // CPUS_EACH for cpu in held.cpus}
+                | held.memory.get("memory", frozenset())
+                | {self._numa_of[one] for one in held.devices.get(VF, ())}
+            )
+            for pod, held in self.held().items()
+        }
+
+    def free(self) -> list[tuple[int, int]]:
+        """Return the free CPUs and VFs of each NUMA node. CPU 0 is reserved."""
+        held = self.held().values()
+        cpus = Counter(cpu // CPUS_EACH for one in held for cpu in one.cpus) + Counter([0])
+        vfs = Counter(self._numa_of[vf] for one in held for vf in one.devices.get(VF, ()))
+        return [(CPUS_EACH - cpus[n], VFS_EACH - vfs[n]) for n in range(NUMA_NODES)]
+
+    def arrivals(self) -> list[str]:
+        """Return the test pods in the order in which the kubelet received them."""
+        log = (self._where.folder / "kubelet/kubelet.log").read_text(errors="replace")
+        batches = re.findall(r'"SyncLoop ADD" source="api" pods=\[(.*)\]', log)
+        return [name for batch in batches for name in re.findall(r'default/([^",\s]+)', batch)]
+
+
+class GatedCluster:
+    """``workers`` have 4 NUMA nodes of 16 CPUs, 8 GiB and 8 VFs."""
+
+    def __init__(self, plane: ControlPlane) -> None:
+        self.plane = plane
+        self.api = plane.api
+        self.workers: list[Worker] = []
+        self.replicas: list[Process] = []
+        self.chart: list[Json] = []
+
+    def kubectl(self, *arguments: str, text: str = "") -> str:
+        return _run(
+            _program("KUBECTL"), "--kubeconfig", self.plane.kubeconfig("admin"), *arguments, text=text
+        )
+
+    def install(self, *, nomination: bool) -> None:
+        """Apply the chart without its workloads."""
+        values = {"image": {"repository": "none"}, "config": {"strategy": "least-allocated"}}
+        values["gate"] = {"enabled": True, "marker": True, "nomination": nomination}
+        helm = (_program("HELM"), "template", "numaplace", CHART, "--namespace", NAMESPACE, "--values", "-")
+        self.chart = [one for one in yaml.safe_load_all(_run(*helm, text=json.dumps(values))) if one]
+        objects = [one for one in self.chart if one["kind"] not in ("DaemonSet", "Deployment")]
+        self.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(objects))
+
+    def rendered(self, kind: str) -> Json:
+        return next(one for one in self.chart if one["kind"] == kind)
+
+    def kubeconfig(self, workload: str) -> str:
+        """Return a kubeconfig file for the service account of the chart's DaemonSet or Deployment."""
+        account = self.rendered(workload)["spec"]["template"]["spec"]["serviceAccountName"]
+        path = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/{account}/token"
+        token = self.api.create(path, {"spec": {"expirationSeconds": 86400}})["status"]["token"]
+        config = yaml.safe_load(self.plane.kubeconfig("admin").read_text())
+        config["users"][0]["user"]["token"] = token
+        self.plane.kubeconfig(account).write_text(yaml.safe_dump(config))
+        return str(self.plane.kubeconfig(account))
+
+    def stand_in(self, workload: str, name: str, *, ports: Sequence[Json] = (), **spec: object) -> None:
+        template, pod = self.rendered(workload)["spec"]["template"], Pod.of(name, {}).manifest()
+        pod["metadata"] = {"name": name, "labels": template["metadata"]["labels"]}
+        pod["spec"] |= {
+            "hostNetwork": False,
+            "serviceAccountName": template["spec"]["serviceAccountName"],
+            **spec,
+        }
+        pod["spec"]["containers"][0]["ports"] = list(ports)
+        self.api.create(_OWN_PODS, pod)
+
+    def start_gate(self, *, nomination: bool) -> None:
+        """Start both replicas anew, and wait until the API server reaches them and they reach the daemons."""
+        self.stop_gate()
+        self.install(nomination=nomination)
+        arguments = self.rendered("Deployment")["spec"]["template"]["spec"]["containers"][0]["args"]
+        env = {**os.environ, "KUBECONFIG": self.kubeconfig("Deployment")}
+        for number, address in enumerate(_REPLICAS):
+            command = [
+                str(COMMAND),
+                *arguments,
+                f"--listen={address}:10250",
+                f"--metrics-listen={address}:9402",
+            ]
+            self.replicas.append(Process(command, self.plane.folder / f"gate{number}.log", env=env))
+        count = len(_REPLICAS) * len(self.workers)
+        self.wait(lambda: self.metric("daemons").total() == count, "the gate to find the daemons")
+        for address in _REPLICAS:
+            url = f"http://{address}:9402/readyz"
+            self.wait(lambda url=url: get_page(url, limit_seconds=5)[0] == 200, "the gate to be ready")
+        self.wait(lambda: "reaches the binding gate" in self.doctor(), "the probe", detail=self.doctor)
+        self.wait(lambda: not self.metric("failing_daemons").total(), "the daemons to accept the gate")
+
+    def stop_gate(self) -> None:
+        while self.replicas:
+            self.replicas.pop().kill()
+
+    @contextlib.contextmanager
+    def frozen_gate(self) -> Iterator[None]:
+        for one in self.replicas:
+            one.signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for one in self.replicas:
+                one.signal(signal.SIGCONT)
+
+    def doctor(self) -> str:
+        """Return the standard error of ``kubectl numaplace doctor``. Its exec fails in a stub runtime."""
+        env = {"KUBECTL": str(_program("KUBECTL")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
+        command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "doctor", "n1"]
+        return subprocess.run(
+            command, env=os.environ | env, capture_output=True, text=True, check=False
+        ).stderr
+
+    def metric(self, name: str) -> Counter[str]:
+        """Return the sum of the replicas by label value."""
+        found: Counter[str] = Counter()
+        for address in _REPLICAS:
+            page = get_page(f"http://{address}:9402/metrics", limit_seconds=5)[1]
+            for labels, value in samples_of(page, f"numaplace_gate_{name}"):
+                found["".join(labels.values())] += int(value)
+        return +found
+
+    def wait(self, condition, what: str, **more):
+        return until(condition, what, limit_seconds=LIMIT_SECONDS, every_seconds=0.25, **more)
+
+    def create(self, name: str, limits: Mapping[str, str | int], *, node: str = "") -> None:
+        pod = Pod.of(name, limits).manifest()
+        pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node} if node else {}
+        self.api.create(PODS, pod)
+
+    def deploy(self, name: str, limits: Mapping[str, str | int], *, replicas: int, **spec: object) -> None:
+        labels = {"app": name}
+        template = {"metadata": {"labels": labels}, "spec": Pod.of(name, limits).manifest()["spec"] | spec}
+        body = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+        self.api.create(
+            "/apis/apps/v1/namespaces/default/deployments", {"metadata": {"name": name}, "spec": body}
+        )
+
+    def pods(self) -> dict[str, Json]:
+        return {one["metadata"]["name"]: one for one in self.api.items(PODS)}
+
+    def phases(self) -> Counter[str]:
+        return Counter(one["status"]["phase"] for one in self.pods().values())
+
+    def wait_running(self, count: int) -> None:
+        def running() -> bool:
+            phases = self.phases()
+            assert not phases["Failed"], [one["status"].get("message") for one in self.pods().values()]
+            return phases["Running"] == count
+
+        self.wait(running, f"{count} pods to run", detail=self.phases)
+
+    def clear(self) -> None:
+        self.api.delete("/apis/apps/v1/namespaces/default/deployments")
+        self.api.delete("/apis/apps/v1/namespaces/default/replicasets")
+
+        def gone() -> bool:
+            self.api.delete(PODS, grace_seconds=0)
+            return not self.pods() and not any(one.held() for one in self.workers)
+
+        self.wait(gone, "all pods to be gone")
+
+
+@contextlib.contextmanager
+def gated_cluster(scratch: Path, *, nodes: int, policy: str, strategy: str) -> Iterator[GatedCluster]:
+    """Run the cluster until the block ends. The gate is not started yet."""
+    names = [f"n{number}" for number in range(1, nodes + 1)]
+    for address in (_POD_ADDRESS, *_REPLICAS):
+        _run("ip", "address", "add", f"{address}/32", "dev", "nodes")
+    with contextlib.ExitStack() as stack:
+        plane = stack.enter_context(
+            control_plane(
+                _program("CONTROLPLANE"),
+                _program("ETCD"),
+                scratch / "plane",
+                nodes=names,
+                # There is no kube-proxy: the API server picks an endpoint of the webhook's Service itself.
+                server_flags={"enable_aggregator_routing": "true"},
+            )
+        )
+        cluster = GatedCluster(plane)
+        stack.callback(cluster.stop_gate)
+        plane.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
+        cluster.install(nomination=False)
+        _announce_gate(cluster)
+        for number, name in enumerate(names, 1):
+            spec = NodeSpec(name, number, NUMA_NODES, CPUS_EACH, _program("KUBELET"))
+            where = stack.enter_context(space(spec, scratch))
+            cluster.workers.append(_worker(stack, cluster, where, policy=policy, strategy=strategy))
+
+        def registered() -> bool:
+            allocatable = [one["status"]["allocatable"] for one in plane.api.items("/api/v1/nodes")]
+            return all(one.get(name, "0") != "0" for one in allocatable for name in (VF, MARKER))
+
+        cluster.wait(registered, "the nodes to have their devices", detail=cluster.workers[0].daemon.tail)
+        yield cluster
+
+
+def _announce_gate(cluster: GatedCluster) -> None:
+    cluster.stand_in("Deployment", "gate", schedulerName="none")
+    cluster.api.patch(f"{_OWN_PODS}/gate/status", {"status": {"phase": "Running", "podIP": _POD_ADDRESS}})
+    service = cluster.rendered("ValidatingWebhookConfiguration")["webhooks"][0]["clientConfig"]["service"]
+    cluster.api.create(
+        f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices",
+        {
+            "metadata": {"name": "replicas", "labels": {"kubernetes.io/service-name": service["name"]}},
+            "addressType": "IPv4",
+            "ports": [{"name": "webhook", "port": 10250}],
+            "endpoints": [{"addresses": [one], "conditions": {"ready": True}} for one in _REPLICAS],
+        },
+    )
+
+
+def _worker(
+    stack: contextlib.ExitStack, cluster: GatedCluster, where: Space, *, policy: str, strategy: str
+) -> Worker:
+    name, host = where.spec.name, where.folder / "host"
+    runtime = StubRuntime(where.folder / "cri.sock")
+    stack.callback(runtime.stop)
+    options = KubeletOptions(
+        policy, static_cpu_manager=True, static_memory_manager=True, extra={"maxPods": 250}
+    )
+    kubelet = Kubelet(
+        where, plane=cluster.plane, runtime_socket=runtime.socket, settings=options.configuration()
+    )
+    stack.callback(kubelet.kill)
+    kubelet.start()
+    (rendered,) = cluster.rendered("ConfigMap")["data"].values()
+    configuration = {
+        "strategy": strategy,
+        "gate": yaml.safe_load(rendered)["gate"],
+        "resources": [{"name": VF, **SOURCES[VF]}],
+        "kubelet": kubelet.paths,
+        "host": {f"{tree}fs": str(host / tree) for tree in ("sys", "proc", "dev")}
+        | {"deviceInfoDirectory": str(host / "devinfo")},
+        "cluster": {"enabled": True},
+    }
+    env = {"KUBECONFIG": cluster.kubeconfig("DaemonSet"), "NODE_NAME": name}
+    daemon = Daemon(where.folder / "daemon", configuration, env=env, host="")
+    stack.callback(daemon.kill)
+    daemon.start()
+    ports = [{"name": "http", "containerPort": daemon.port}]
+    cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, nodeName=name)
+    return Worker(where, kubelet, daemon)
