@@ -13,7 +13,6 @@ from typing import cast
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
 from numaplace.daemon.preference.request import PreferredRequest
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.decide import Resource
 from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.api import podresources_pb2 as pb
@@ -30,6 +29,7 @@ from numaplace.model.topology import NumaTopology
 from numaplace.placement.index import index_devices
 from numaplace.placement.reasons import Placement
 from numaplace.prediction.model import KubeletModel
+from numaplace.process.logs import EventLog
 from numaplace.state.attribution import NO_SPECS
 
 from bench.stats import Row, middle_round

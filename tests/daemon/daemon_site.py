@@ -28,7 +28,6 @@ from numaplace.config.schema import Config
 from numaplace.daemon.node import Node
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.resources.published import PublishedTopology
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.steering.controller import SteeringController
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.times import Times
@@ -48,6 +47,7 @@ from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
 from numaplace.model.topology import NumaTopology
+from numaplace.process.logs import EventLog
 from prometheus_client.parser import text_string_to_metric_families
 from waiting import LIMIT_SECONDS, until
 from yaml_text import write_yaml

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from daemon_site import fetch, until
 from numaplace.daemon.runtime.http import Pages, serve_http
-from numaplace.daemon.runtime.listener import MAX_CONNECTIONS, MAX_OF_ONE_ADDRESS, share_of
+from numaplace.process.listener import MAX_CONNECTIONS, MAX_OF_ONE_ADDRESS, share_of
 
 HERE = ("127.0.0.1", 0)
 LISTENING = "0A"

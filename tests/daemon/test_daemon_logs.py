@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 from daemon_site import RecordedLog
-from numaplace.daemon.runtime.logs import MAX_LINE_LENGTH, EventLog, ThreadedHandler, logging_to
-from numaplace.daemon.runtime.stderr import own_stderr
-from numaplace.daemon.runtime.trouble_log import TroubleLog
+from numaplace.process.logs import MAX_LINE_LENGTH, EventLog, ThreadedHandler, logging_to
+from numaplace.process.stderr import own_stderr
+from numaplace.process.trouble_log import TroubleLog
 
 
 @pytest.fixture

@@ -30,11 +30,11 @@ from daemon_site import (
     until,
 )
 from grpc import aio
-from numaplace.daemon.runtime.logs import MAX_LINE_LENGTH
 from numaplace.errors import InputError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.emulator import Faults, KubeletEmulator, Registration
 from numaplace.model.names import ResourceName
+from numaplace.process.logs import MAX_LINE_LENGTH
 from numaplace.simulate.process import DaemonProcess, running_daemon
 
 PLAIN = {"weights": "cpu=0,memory=0"}

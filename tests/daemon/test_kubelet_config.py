@@ -21,7 +21,6 @@ from numaplace.config.schema import Config
 from numaplace.daemon.cluster.connect import cluster_part
 from numaplace.daemon.cluster.part import ClusterPart
 from numaplace.daemon.kubelet_probe import KnownKubelet, find_kubelet, find_version, steering_node
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.host import read_topology
 from numaplace.engine.options import PolicyName
@@ -39,6 +38,7 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import MEMORY, ResourceName, Strategy
 from numaplace.model.podresources import Allocatable, MemoryBlock
 from numaplace.model.topology import NumaTopology
+from numaplace.process.logs import EventLog
 from steering_world import World
 
 TOPOLOGY = NumaTopology(NODES, {node: frozenset(range(8 * node, 8 * node + 8)) for node in NODES})

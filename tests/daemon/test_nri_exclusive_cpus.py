@@ -18,7 +18,6 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.report import NriReport
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.settings import PlacementSettings
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PeerError
@@ -28,6 +27,7 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.observation import Observation
 from numaplace.model.topology import NumaTopology
 from numaplace.nri.values import Container, ContainerState, Pod, Resources, Runtime, Update
+from numaplace.process.logs import EventLog
 from numaplace.state.attribution import NO_SPECS
 
 CPUS = frozenset(range(16))

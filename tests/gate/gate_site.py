@@ -10,11 +10,11 @@ import aiohttp
 from aiohttp import web
 from cluster.cluster_tools import client_of, pod_json
 from numaplace.cluster.fake import FakeApiServer
-from numaplace.daemon.runtime.listener import listen_on
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.gate.app import Gate, Settings
 from numaplace.gate.certificates import DirectoryCertificate, self_signed
 from numaplace.gate.server import serve
+from numaplace.process.listener import listen_on
+from numaplace.process.logs import EventLog
 from prometheus_client.parser import text_string_to_metric_families
 
 VF, HOST, PODS = "intel.com/vf", "gate.numaplace.svc", "/api/v1/namespaces/default/pods"

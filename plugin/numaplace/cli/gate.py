@@ -14,9 +14,9 @@ from numaplace import __version__
 from numaplace.cli.console import Console, command_parser
 from numaplace.cluster.client import ApiClient
 from numaplace.cluster.credentials import Credentials, find_credentials
-from numaplace.daemon.runtime.listener import listen_on
-from numaplace.daemon.runtime.logs import logging_to
 from numaplace.errors import InputError
+from numaplace.process.listener import listen_on
+from numaplace.process.logs import logging_to
 from numaplace.reading.names import HTTP_ADDRESS
 
 

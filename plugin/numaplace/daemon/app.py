@@ -23,11 +23,11 @@ from numaplace import __version__
 from numaplace.config.load import Loaded
 from numaplace.daemon.node import Node
 from numaplace.daemon.reload_plan import import_parts
-from numaplace.daemon.runtime.logs import EventLog, logging_to
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.errors import InputError
 from numaplace.metrics.labels import ReloadResult
 from numaplace.metrics.metrics import Metrics
+from numaplace.process.logs import EventLog, logging_to
 from numaplace.threads import in_thread
 
 HANDOVER_SECONDS = 10.0

@@ -19,8 +19,6 @@ from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.resources.marker import MarkerSupply
 from numaplace.daemon.resources.sources import check_source
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.supplies import supplies_of
 from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.directories import DirectoryWatch
@@ -28,6 +26,8 @@ from numaplace.kubelet.plugin.server import socket_path
 from numaplace.kubelet.plugin.watch import SocketWatch
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import MARKER, ResourceName
+from numaplace.process.logs import EventLog
+from numaplace.process.supervise import end_tasks, supervise
 
 if TYPE_CHECKING:
     from numaplace.daemon.relay.relay import Relay

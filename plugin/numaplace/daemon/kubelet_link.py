@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from numaplace.config.schema import Config
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.kubelet.calls import TOO_LARGE
 from numaplace.kubelet.checkpoint import Checkpoint
 from numaplace.kubelet.plugin.watch import SocketWatch
@@ -15,6 +13,8 @@ from numaplace.kubelet.podresources.poller import Poller, PollerTimes
 from numaplace.kubelet.sockets import SocketIdentity
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.observation import Observation
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 
 OUTAGE = "PodResources List fails; decisions use the last known state"
 OUTAGE_QUIET_SECONDS = 60.0

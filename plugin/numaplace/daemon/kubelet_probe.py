@@ -12,8 +12,6 @@ from typing import Any, Protocol
 
 from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.errors import PeerError
 from numaplace.kubelet.config.model import KnownKubelet, steering_node
@@ -28,6 +26,8 @@ from numaplace.model.pacing import Backoff
 from numaplace.model.podresources import Allocatable, MemoryBlock
 from numaplace.model.topology import NumaTopology
 from numaplace.prediction.model import KubeletModel
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.threads import in_thread
 
 LOOKUP_SECONDS = 30.0

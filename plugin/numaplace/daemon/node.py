@@ -28,8 +28,6 @@ from numaplace.daemon.resources.context import ResourceContext
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.sources import roots_of
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import end_tasks, supervise
 from numaplace.daemon.steering.build import make_steering
 from numaplace.daemon.steering.context import SteeringContext
 from numaplace.daemon.steering.controller import SteeringController
@@ -50,6 +48,8 @@ from numaplace.model.names import MARKER, DeviceId, ResourceName
 from numaplace.model.observation import Observation
 from numaplace.placement.pairs import container_pairs
 from numaplace.placement.reasons import Placement
+from numaplace.process.logs import EventLog
+from numaplace.process.supervise import end_tasks, supervise
 from numaplace.state.node_state import NodeState
 from numaplace.state.view import NodeView
 from numaplace.steering.text import steered_text

@@ -20,12 +20,12 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.places.page import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.runtime.http import HttpServer, Pages, Post
-from numaplace.daemon.runtime.listener import listen_on
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.steering.page import SteeringView, steering_response
 from numaplace.devices.memory import read_memory
 from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
+from numaplace.process.listener import listen_on
+from numaplace.process.logs import EventLog
 from numaplace.state.attribution import Specs
 from numaplace.state.view import NodeView
 from numaplace.steering.decision import NOTHING_TO_DO, Reason

@@ -10,13 +10,13 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from typing import Protocol
 
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError
 from numaplace.kubelet.calls import CallObserver
 from numaplace.kubelet.podsapi.client import NOT_SERVED, STARTING, PodsApi
 from numaplace.kubelet.podsapi.reader import PodsReader
 from numaplace.model.names import PodKey
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.state.attribution import NO_SPECS, Specs
 from numaplace.state.list_change import ListChange
 

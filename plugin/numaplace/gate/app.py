@@ -13,9 +13,6 @@ from datetime import UTC, datetime
 from numaplace import __version__
 from numaplace.cluster.client import CONFLICT, ApiClient
 from numaplace.cluster.watch import PodWatch, Selection, WatchObserver, WatchTimes
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import end_tasks, supervise
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError
 from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
 from numaplace.gate.daemons import Daemons
@@ -24,6 +21,9 @@ from numaplace.gate.denials import Denials
 from numaplace.gate.nomination import Nominator
 from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
 from numaplace.metrics.gate import GateMetrics, Problem
+from numaplace.process.logs import EventLog
+from numaplace.process.supervise import end_tasks, supervise
+from numaplace.process.trouble_log import TroubleLog
 
 _WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0)
 """Shorter than a daemon's: there are few replicas, and each binding depends on this watch."""

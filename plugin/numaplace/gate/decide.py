@@ -9,8 +9,6 @@ from dataclasses import dataclass
 
 from numaplace.api.turn import TurnRequest, TurnResponse, Verdict
 from numaplace.cluster.client import ApiClient
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError, cut
 from numaplace.gate.daemons import AWAY, SILENT, Daemon, Daemons
 from numaplace.gate.denials import Denials
@@ -18,6 +16,8 @@ from numaplace.gate.nomination import Nominator
 from numaplace.gate.pod import DENIAL_PREFIX, PendingPod, read_pod
 from numaplace.gate.review import Binding
 from numaplace.metrics.gate import BindingResult, GateMetrics
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 
 MAX_WAITING_PER_NODE = 32
 MAX_WAITING = 80

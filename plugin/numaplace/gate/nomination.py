@@ -9,15 +9,15 @@ from contextlib import suppress
 
 from numaplace.api.turn import Verdict
 from numaplace.cluster.client import CONFLICT, MERGE_PATCH, ApiClient
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import end_tasks
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError
 from numaplace.gate.daemons import Daemons
 from numaplace.gate.denials import History
 from numaplace.gate.pod import PendingPod, read_pod
 from numaplace.gate.review import Binding
 from numaplace.metrics.gate import GateMetrics, NominationResult
+from numaplace.process.logs import EventLog
+from numaplace.process.supervise import end_tasks
+from numaplace.process.trouble_log import TroubleLog
 
 MAX_AT_ONCE = 16
 MAX_NODES = 8

@@ -14,10 +14,10 @@ from typing import Any, cast
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from numaplace.daemon.runtime.listener import Listener
 from numaplace.gate.decide import Decider
 from numaplace.gate.review import read_review, write_review
 from numaplace.metrics.gate import BindingResult, GateMetrics
+from numaplace.process.listener import Listener
 
 WEBHOOK_PATH = "/validate"
 MAX_REVIEW_BYTES = 64 * 1024

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from numaplace import __version__
 from numaplace.cluster.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.config.schema import ClusterConfig, ClusterMode
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.errors import InputError
 from numaplace.metrics.metrics import Metrics
+from numaplace.process.logs import EventLog
 
 if TYPE_CHECKING:
     from numaplace.daemon.cluster.part import ClusterPart

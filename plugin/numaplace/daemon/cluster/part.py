@@ -23,14 +23,14 @@ from numaplace.daemon.cluster.event_texts import (
     notes_of,
     override_note,
 )
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.runtime.paced import Paced
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.engine.pod_overrides import PodOverride
 from numaplace.errors import PeerError
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import PodKey, ResourceName
 from numaplace.placement.reasons import Placement
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.state.attribution import Specs
 from numaplace.state.node_state import NodeState
 from numaplace.state.placed_pods import PlacedPodsLog

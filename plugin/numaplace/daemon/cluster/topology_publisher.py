@@ -30,8 +30,6 @@ from numaplace.config.schema import Config
 from numaplace.daemon.cluster.part import ClusterPart
 from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.memory import read_memory
 from numaplace.errors import PeerError
 from numaplace.kubelet.config.model import KnownKubelet
@@ -40,6 +38,8 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import Amounts
 from numaplace.model.observation import Observation
 from numaplace.model.pacing import Backoff
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.slices import in_slices
 from numaplace.state.pods_fingerprint import counted_pods, fingerprint
 from numaplace.state.unaccounted import is_unaccounted

@@ -20,7 +20,6 @@ from numaplace.daemon.nri.follow import FollowDevices
 from numaplace.daemon.nri.host import HostLook, read_allocator
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.preference.decider import Planner, Pods
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError
 from numaplace.metrics.nri import NriMetrics
@@ -30,6 +29,7 @@ from numaplace.model.pacing import Backoff
 from numaplace.model.ranges import ranges
 from numaplace.nri.connection import serve
 from numaplace.nri.plugin import Identity, Plugin
+from numaplace.process.logs import EventLog
 from numaplace.state.view import NodeView
 
 IDENTITY = Identity("numaplace", "95")

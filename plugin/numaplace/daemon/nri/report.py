@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from numaplace.allocation.follow import LeftAlone
 from numaplace.allocation.restore import Conflict
 from numaplace.cluster.events import Note
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.metrics.nri import PINNED, NriMetrics
 from numaplace.model.mask import mask_of, nodes_of
 from numaplace.model.names import PodKey, Strategy
 from numaplace.model.ranges import ranges
 from numaplace.nri.values import Pod, Runtime
 from numaplace.placement.text import numa_text
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 
 EVENT = "NUMAPinned"
 REPEAT_SECONDS = 3600.0

@@ -10,13 +10,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.devices.functions_by_id import find_places
 from numaplace.devices.places import topology_file_problems
 from numaplace.devices.roots import HostRoots
 from numaplace.model.located import Located, LocatedResources
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pci import DeviceKind, site_of
+from numaplace.process.logs import EventLog
 from numaplace.state.node_state import NodeState
 from numaplace.threads import in_thread
 

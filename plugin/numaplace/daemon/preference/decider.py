@@ -20,7 +20,6 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.cpus import where_cpus_will_be
 from numaplace.daemon.preference.decision_line import decision_line
 from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.decide import Advance, Decided, DeviceRequest, NodeFacts, decide
 from numaplace.decision.settings import PlacementSettings
 from numaplace.decision.vendor import Response
@@ -36,6 +35,7 @@ from numaplace.placement.candidates import Fitting, fitting_masks
 from numaplace.placement.pairs import pairs_of
 from numaplace.placement.reasons import Asker, Placement, VendorChoice
 from numaplace.prediction.model import KubeletModel
+from numaplace.process.logs import EventLog
 from numaplace.state.attribution import Specs
 from numaplace.state.question import NOBODY, Question, Requester
 

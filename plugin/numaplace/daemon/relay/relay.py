@@ -17,9 +17,6 @@ from numaplace.daemon.relay.rules import RelayRules
 from numaplace.daemon.relay.supply import RelaySupply
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.relay.vendor import VendorContext
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.supervise import end_tasks, supervise
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.vendor_numa import NumaLookup
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
@@ -33,6 +30,9 @@ from numaplace.kubelet.vendors.registration_server import (
 )
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
+from numaplace.process.logs import EventLog
+from numaplace.process.supervise import end_tasks, supervise
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.threads import in_thread
 
 MAX_ACCEPTED = 64

@@ -9,13 +9,13 @@ from pathlib import Path
 
 from numaplace.daemon.relay.memory import Recalled
 from numaplace.daemon.relay.vendor import Vendor
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.errors import PeerError, cut
 from numaplace.metrics.labels import VendorRegistrationResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import TokenBucket
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 
 LINES_AT_ONCE = 32
 LINES_PER_SECOND = 0.1

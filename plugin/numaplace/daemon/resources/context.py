@@ -9,12 +9,12 @@ from typing import Protocol
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
 from numaplace.daemon.resources.other_plugin import OtherPlugins
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.decision.settings import PlacementSettings
 from numaplace.kubelet.checkpoint import Checkpoint
 from numaplace.kubelet.directories import DirectoryWatch
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import DeviceId, ResourceName
+from numaplace.process.logs import EventLog
 
 
 class ResourceSteering(Protocol):

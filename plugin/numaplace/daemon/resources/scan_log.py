@@ -6,13 +6,13 @@ import time
 from collections.abc import Collection, Set
 
 from numaplace.daemon.resources.host_look import Look
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.inventory import InventoryChange
 from numaplace.devices.scan import LeftOut, Scan
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.device import Device
 from numaplace.model.names import ResourceName
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 
 
 class ScanLog:

@@ -10,11 +10,11 @@ from functools import partial
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.host_supply import HostSupply
 from numaplace.daemon.resources.supply import allocated_ids
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.devices.scan import Source
 from numaplace.devices.sriov.device_info import DeviceInfoFiles, why_not_writable
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.model.names import Ids, ResourceName
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.threads import in_thread
 
 FILES_SECONDS = 1.0

@@ -1,1 +1,1 @@
-"""What every part of the daemon uses: supervision, logs, HTTP pages."""
+"""What every part of the daemon uses: the HTTP server, rendering of pages, paced work."""

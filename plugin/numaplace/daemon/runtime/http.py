@@ -18,9 +18,9 @@ import h11
 
 from numaplace.api.codec import encode
 from numaplace.api.turn import MAX_REQUEST_BYTES
-from numaplace.daemon.runtime.listener import Listener, listen_on
 from numaplace.daemon.runtime.rendering import Rendering
 from numaplace.errors import InputError
+from numaplace.process.listener import Listener, listen_on
 from numaplace.threads import in_thread
 
 MAX_HEAD_BYTES: Final = 8 * 1024

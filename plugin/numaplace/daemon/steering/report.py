@@ -6,13 +6,13 @@ import time
 from collections.abc import Collection
 from enum import StrEnum
 
-from numaplace.daemon.runtime.logs import EventLog
-from numaplace.daemon.runtime.trouble_log import TroubleLog
 from numaplace.metrics.labels import SteeredEffect, SteeringFailure
 from numaplace.metrics.steering import SteeringMetrics
 from numaplace.model.device import natural_key
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import DeviceId, PodKey, ResourceName, Strategy
+from numaplace.process.logs import EventLog
+from numaplace.process.trouble_log import TroubleLog
 from numaplace.steering.decision import Reason, SteeringDecision, WithoutSteering
 from numaplace.steering.text import decision_lines, refusal_text, steered_text
 

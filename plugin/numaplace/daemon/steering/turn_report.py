@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator
 from numaplace.api.steering import GateUse
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.cluster.events import Note
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.daemon.steering.effects import Granted, SteeredGrants
 from numaplace.daemon.steering.report import SteeringReport
 from numaplace.managers.pod import Pod
 from numaplace.metrics.labels import TurnEnd, TurnOutcome
 from numaplace.model.mask import union_of
 from numaplace.model.names import MARKER
+from numaplace.process.logs import EventLog
 from numaplace.state.node_state import NodeState
 from numaplace.state.snapshot import Snapshot
 from numaplace.steering.decision import NOTHING_TO_DO, Refusal, WithoutSteering

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 
 from numaplace.cancelling import being_cancelled
-from numaplace.daemon.runtime.logs import EventLog
 from numaplace.model.pacing import Backoff
+from numaplace.process.logs import EventLog
 
 FIRST_BACKOFF_SECONDS = 0.5
 LONGEST_BACKOFF_SECONDS = 30.0

@@ -16,8 +16,8 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import TextIO
 
-from numaplace.daemon.runtime.stderr import own_stderr
 from numaplace.errors import cut
+from numaplace.process.stderr import own_stderr
 
 _FIELDS = "numaplace_fields"
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName", _FIELDS}

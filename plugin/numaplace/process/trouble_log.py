@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-from numaplace.daemon.runtime.logs import EventLog
+from numaplace.process.logs import EventLog
 
 
 class TroubleLog:
