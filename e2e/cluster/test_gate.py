@@ -106,9 +106,8 @@ def test_mixed_pods_land_where_the_kep_puts_them(cluster: GatedCluster, tmp_path
             steps.append({"create": {"name": name, "containers": [{"name": "main", **limits}]}})
     print("bindings:", dict(cluster.metric("bindings_total")), dict(cluster.metric("denials_total")))
     expected = _by_the_kep(steps, tmp_path)
-    print(
-        f"{sum(landed[name] == expected[name] for name in landed)} of {MIXED} pods are where the KEP puts them"
-    )
+    equal = sum(landed[name] == expected[name] for name in landed)
+    print(f"{equal} of {MIXED} pods are where the KEP puts them")
     print(
         *(line for line in worker.daemon.metrics().splitlines() if line.startswith("numaplace_turn")),
         sep="\n",
