@@ -82,3 +82,12 @@ async def test_a_plugin_that_restarts_still_chooses(relay):
         await settled()
         plugin.start()
         assert len(await choosing) == 2
+
+
+async def test_a_response_for_no_container_is_not_a_failure(relay):
+    """HAMi responds so if the GPU that its scheduler has booked is not offered."""
+    async with relay.serving(NVIDIA, http=http_anywhere()):
+        plugin, resource, ids = await connected(relay)
+        plugin.service.vendor = replace(NVIDIA, prefer=None)
+        assert await resource.preferred(ids, (), 1) == []
+        assert await troubles(relay) == {}

@@ -14,7 +14,6 @@ from typing import TypeVar, cast
 from google.protobuf.message import Message
 from grpc import aio
 
-from numaplace.errors import PeerError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.calls import parsed, serialise, too_large
 from numaplace.kubelet.channel import answer_of, open_channel
@@ -84,7 +83,7 @@ class VendorConnection:
         *,
         timeout_seconds: float,
     ) -> Sequence[DeviceId]:
-        """Return the vendor's choice, whatever it is; ``PeerError`` if there is none."""
+        """Return the vendor's choice, whatever it is; ``PeerError`` if the call fails."""
         request = pb.PreferredAllocationRequest(
             container_requests=[
                 pb.ContainerPreferredAllocationRequest(
@@ -99,7 +98,8 @@ class VendorConnection:
             timeout_seconds=timeout_seconds,
         )
         if not answer.container_responses:
-            raise PeerError("GetPreferredAllocation: an answer for no container", code="DECODE")
+            # No preference, as for the kubelet (``callGetPreferredAllocationIfAvailable``).
+            return []
         return cast(list[DeviceId], list(answer.container_responses[0].deviceIDs))
 
     async def _call(self, method: str, request: Message, answer: _M, *, timeout_seconds: float) -> _M:
