@@ -227,9 +227,12 @@ async def test_an_offer_of_partitions_is_never_narrowed(relay, ids):
         assert await admit(relay, "p", {GPU: 1}) == ids[-1:]
 
 
-async def test_shares_of_a_plugin_without_a_preference_are_spread(relay):
+@pytest.mark.parametrize(
+    "form", ["nvidia{card}/vgpu{share}", "accel{card}-{share}", "wq-user-shared-wq{card}.0-{share}"]
+)
+async def test_shares_of_a_plugin_without_a_preference_are_spread(relay, form):
     async with relay.serving(SRIOV, strategy="most-allocated"):
-        await start(relay, SRIOV, shares("nvidia{card}/vgpu{share}"))
+        await start(relay, SRIOV, shares(form))
         given = [await admit(relay, f"p{n}", {SRIOV.resource: 2}, SRIOV.resource) for n in range(4)]
     assert len({card_of(device) for ids in given for device in ids}) == 8
 

@@ -13,7 +13,7 @@ _KNOWN_SHARE = re.compile(
     r"(.+)::\d+"  # NVIDIA: time slicing and MPS
     r"|(.+)/vgpu\d+"  # GKE
     r"|(GPU-.+?)(?:-_)?-\d{1,6}"  # HAMi, Volcano, Aliyun
-    r"|(card\d+)-\d+"  # Intel
+    r"|(card\d+|accel\d+|wq-\w+-shared-wq\d+\.\d+)-\d+"  # Intel: GPU, NPU, work queues of DSA and IAA
 )
 _NUMBERED = re.compile(r"(.*[^\W_])[^a-zA-Z0-9.]+[a-z]*\d{1,6}")
 _AMD_PARTITION = "amdgpu_xcp_"
