@@ -175,7 +175,7 @@ def test_shares_and_partitions_have_the_path_of_their_gpu(host):
     uuid = host.gpu("nvidia", GPU, numa=0, uuid="GPU-8f6e2c1a-0b1c-4d2e-8f3a-123456789012")
     host.gpu("amd", "0000:c1:00.0", numa=1, partitions=2)
     host.gpu("amd", "0000:c2:00.0", numa=1, partitions=2, partition_mark=".")
-    nvidia = [uuid, f"{uuid}::12", f"{uuid}-0", f"{uuid}-10"]
+    nvidia = [uuid, f"{uuid}::12", f"{uuid}-0", f"{uuid}-10", f"{uuid}-_-3"]
     gke = ["nvidia1", "nvidia1/vgpu3", "nvidia1/gi13", "nvidia1/gi0/vgpu1"]
     unknown = ["nvidia10", "nvidia1x", "nvidiactl", f"{uuid}0", f"MIG-{uuid[4:]}", "1", "amdgpu_xcp_9"]
     found = find_places(host.roots, [*nvidia, *gke, "amdgpu_xcp_0", "amdgpu_xcp.0", *unknown])

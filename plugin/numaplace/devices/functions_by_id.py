@@ -21,8 +21,9 @@ _ADDRESS = re.compile(rf"(?<![0-9a-f:.])0*({PCI_ADDRESS.pattern})(?![0-9a-f])")
 _SHARE = re.compile(r"(card[0-9]{1,4})-[0-9]{1,4}")
 # NVIDIA's plugin lists UUIDs under every deviceIDStrategy, and numbers replicas after this.
 _REPLICA = "::"
-# HAMi's shares, GPU-<uuid>-3; GKE's MIG instances and shares, nvidia0/gi1/vgpu0. MIG UUIDs name no GPU.
-_NVIDIA_PART = re.compile(r"(GPU-.+)-\d{1,6}|(nvidia\d+)(?:/gi\d+)?(?:/vgpu\d+)?", re.ASCII)
+# HAMi's and Aliyun's shares, GPU-<uuid>-3 and GPU-<uuid>-_-3; GKE's MIG instances and shares,
+# nvidia0/gi1/vgpu0. MIG UUIDs name no GPU.
+_NVIDIA_PART = re.compile(r"(GPU-.+?)(?:-_)?-\d{1,6}|(nvidia\d+)(?:/gi\d+)?(?:/vgpu\d+)?", re.ASCII)
 # RDMA and network devices by their names, such as mlx5_0 and ens1f0.
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,31}", re.ASCII)
 
