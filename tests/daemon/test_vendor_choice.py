@@ -7,6 +7,7 @@ import random
 from collections import Counter
 from dataclasses import replace
 from itertools import combinations
+from operator import ge
 
 import pytest
 from daemon_site import GPU, MACHINE, PATIENT, VF, build_site, http_anywhere, pod
@@ -147,11 +148,15 @@ async def test_no_pod_gets_worse_devices_than_from_the_plugin_alone(relay, plugi
                     await twin.kubelet.remove(("default", name))
                 busy = Counter(card_of(device) for ids in running.values() for device in ids)
                 amounts = {vendor.resource: size} | ({VF: 1} if rng.random() < 0.4 else {})
-                alone = await twin.would_give(size)
                 relayed = running[f"p{step}"] = await admit(relay, f"p{step}", amounts, vendor.resource)
+                # Where two divisions of the GPUs tie, the kubelet's random order decides the pod's links.
+                for _ in range(20 if devices is GPUS else 1):
+                    alone = await twin.would_give(size)
+                    if all(map(ge, quality(relayed, busy), quality(alone, busy))):
+                        break
+                else:
+                    pytest.fail(f"{relayed} instead of {alone}, beside {running}")
                 await twin.give(f"p{step}", relayed)
-                pairs = zip(quality(relayed, busy), quality(alone, busy), strict=True)
-                assert all(ours >= theirs for ours, theirs in pairs), (step, relayed, alone, running)
                 compared += sum(map(len, running.values())) < len(devices)
     assert compared >= part(60) // 3, "the plugin has to have a choice"
 
