@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from numaplace.config.schema import Config
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.devices.cpu_topology import read_cpu_topology
+from numaplace.engine.options import PolicyName
 from numaplace.errors import PeerError
 from numaplace.kubelet.config.model import KnownKubelet, steering_node
 from numaplace.kubelet.config.read import look_at_kubelet, settings_of
@@ -156,6 +157,13 @@ class KubeletProbe:
         for listener in self._listeners:
             listener()
         return True
+
+    @property
+    def aligns(self) -> bool:
+        """Whether the kubelet is known to have an aligning policy; cheaper than asking ``model``."""
+        cached = self._model
+        model = cached[1] if cached is not None and cached[0][0] == self._generation else self.model
+        return model.policy not in (None, PolicyName.NONE)
 
     @property
     def model(self) -> KubeletModel:

@@ -148,7 +148,7 @@ class SteeringController:
     @property
     def acts(self) -> bool:
         """Whether there may be something to withhold: without that, there is nothing to decide at all."""
-        return self._settings.on and self._suspension.off(self._settings) is None
+        return self._settings.on and self._probe.aligns and self._suspension.off(self._settings) is None
 
     def granted(self, resource: ResourceName, ids: Collection[DeviceId]) -> None:
         self._quiescence.active()
