@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
 # The cluster tests: a real control plane, kubelet and containerd, the chart and the image (e2e/cluster/README.md).
 #
-#   e2e/cluster/run.sh [pytest arguments]     builds what is missing, then runs the tests
-#   e2e/cluster/run.sh --prepare              only builds what is missing
-#   e2e/cluster/run.sh --chaos ...            test_chaos.py: it has a cluster of its own, and needs less
-#   e2e/cluster/run.sh --gate ...             test_gate.py: likewise
+#   e2e/cluster/run.sh [pytest arguments]     builds what the named test files need (none: those of pytest.ini), runs them
+#   e2e/cluster/run.sh --prepare ...          only builds
+#   e2e/cluster/run.sh --NAME ...             test_NAME.py with its output shown, such as --chaos or --gate
 #   e2e/cluster/run.sh --cluster kind ...     the same tests on kind, where there is docker (e2e/kind/README.md)
 #
 # Needs root and a .venv (`make e2e-cluster` makes it).
@@ -17,11 +16,17 @@ say() { printf 'cluster: %s\n' "$*"; }
 die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 
 . ../debian.sh
+# What each test file needs: names of build.sh, "image" and "shellcheck". A file without a row uses the fixture `site`.
+site="kubelet older_kubelet pause etcd containerd controlplane helm image"
+declare -A needs=(
+    [test_chaos.py]="kubelet pause etcd containerd controlplane"
+    [test_crio.py]="kubelet pause crio pinns"
+    [test_gate.py]="kubelet etcd controlplane helm"
+    [test_offline.py]="kind helm shellcheck"
+    [test_runtimes.py]="kubelet pause containerd crio pinns"
+    [test_scheduler.py]="$site scheduler"
+)
 # Command and Debian package.
-for_all_tests="debootstrap debootstrap
-buildah buildah
-conmon conmon
-shellcheck shellcheck"
 needed="runc runc
 ip iproute2
 unshare util-linux
@@ -82,23 +87,23 @@ esac
 [ "$(id -u)" = 0 ] || die "must run as root"
 [ -x "$python" ] || die "there is no .venv: run 'make e2e-cluster' in the repository root"
 install_missing "$needed"
-tests=()
-if [ "${1:-}" = --chaos ]; then
-    shift
-    tests=(--capture=no test_chaos.py)
-    built=$(./build.sh kubelet pause etcd containerd controlplane) || die "the build failed"
-elif [ "${1:-}" = --gate ]; then
-    shift
-    tests=(--capture=no test_gate.py)
-    built=$(./build.sh kubelet etcd controlplane helm) || die "the build failed"
-else
-    install_missing "$for_all_tests"
-    built=$(./build.sh) || die "the build failed"
+prepare=
+[ "${1:-}" != --prepare ] || { prepare=1; shift; }
+if [[ ${1:-} == --* && -f test_${1#--}.py ]]; then set -- --capture=no "test_${1#--}.py" "${@:2}"; fi
+files=$(printf '%s\n' "$@" | sed -n 's/^\([^-].*\/\)\?\(test_\w*\.py\)\(::.*\)\?$/\2/p')
+wanted=" "
+for file in ${files:-$(sed -n 's/^testpaths = //p' pytest.ini)}; do wanted+="${needs[$file]:-$site} "; done
+[[ $wanted != *" shellcheck "* ]] || install_missing "shellcheck shellcheck"
+[[ $wanted != *" crio "* ]] || install_missing "conmon conmon"
+built=$(./build.sh "$wanted") || die "the build failed"
+if [[ $wanted == *" image "* ]]; then
+    [ -n "${NUMAPLACE_IMAGE:-}" ] || install_missing $'debootstrap debootstrap\nbuildah buildah'
     built+=$'\n'image=${NUMAPLACE_IMAGE:-$(./image.sh)}
 fi
 while IFS='=' read -r name path; do export "NUMAPLACE_CLUSTER_${name^^}=$path"; done <<<"$built"
+[[ $wanted != *" controlplane "* ]] || export NUMAPLACE_CLUSTER_KUBECTL=$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl
 cri=$(../cri.sh)
-[ "${1:-}" != --prepare ] || exit 0
+[ -z "$prepare" ] || exit 0
 
 scratch=$(mktemp -d /tmp/npc.XXXXXX)
 group=$(basename "$scratch")
@@ -112,7 +117,7 @@ rm -rf "${logs:?}"/*
 logs=$(realpath "$logs")
 make_cgroups
 
-env NUMAPLACE_CLUSTER_CRI="$cri" NUMAPLACE_CLUSTER_KUBECTL="$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl" \
+env NUMAPLACE_CLUSTER_CRI="$cri" \
     NUMAPLACE_CLUSTER_SCRATCH="$scratch" NUMAPLACE_CLUSTER_LOGS="$logs" PYTHONDONTWRITEBYTECODE=1 \
     bash -c '
         for folder in "${@:4}"; do
@@ -123,7 +128,7 @@ env NUMAPLACE_CLUSTER_CRI="$cri" NUMAPLACE_CLUSTER_KUBECTL="$NUMAPLACE_CLUSTER_C
         exec unshare --mount --net --pid --ipc --uts --cgroup --fork --kill-child --mount-proc \
             "$1/machine.sh" "$2" "$3" "${@:5}"' \
     join "$here" "$scratch" "$logs" "${cgroups[@]}" -- \
-    nice "$python" -m pytest -c "$here/pytest.ini" "${tests[@]}" "$@" &
+    nice "$python" -m pytest -c "$here/pytest.ini" "$@" &
 pid=$!
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
     # Version 2: this process would keep the group from sharing out its controllers. It has its namespaces by now.
