@@ -92,7 +92,13 @@ def test_the_daemon_accepts_its_configuration_without_a_warning(file: Path, tmp_
         configmap["data"]["config.yaml"] = text
         loaded = load(configmap, folder)
         assert loaded.warnings == ()
-        assert loaded.config.resources or loaded.config.relay.accept
+
+
+@pytest.mark.parametrize("config", [{}, {"nri": {"mode": "follow"}}, {"nri": {"mode": "exclusive"}}])
+def test_a_daemon_needs_no_resource(config: dict[str, Any], tmp_path: Path) -> None:
+    chart = render({"image": MINIMAL["image"], "config": config}, tmp_path)
+    (name,) = chart.of("DaemonSet")
+    assert ("nri" in {volume["name"] for volume in chart.pod(name)["volumes"]}) == bool(config)
 
 
 @every_values
@@ -574,7 +580,7 @@ def test_notes_name_the_daemonsets_and_what_they_serve(file: Path) -> None:
             assert served in notes
     configs = [read_yaml(chart.config_text(name)) for name in chart.of("DaemonSet")]
     named = all((config.get("kubelet") or {}).get("configFile") for config in configs)
-    assert ("set config.kubelet.configFile" in notes) is not named
+    assert ("set config.kubelet.configFile" in notes) is (not named and file.stem != "no-resources")
 
 
 def test_notes_say_which_vendors_plugins_to_stop_and_what_the_others_have_to_mount() -> None:

@@ -5,12 +5,16 @@ from __future__ import annotations
 import asyncio
 import io
 import json
+from types import SimpleNamespace
 
 import pytest
 from daemon.daemon_site import http_anywhere
 from doctor_site import Patient
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
+from numaplace.config.load import load_config
+from numaplace.config.schema import Config
+from numaplace.doctor.checks.configuration import configuration
 from numaplace.doctor.checks.table import CHECKS
 from numaplace.doctor.findings import Level
 
@@ -85,9 +89,20 @@ def test_the_configuration_comes_from_the_environment_too(patient: Patient) -> N
     assert "resources: intel.com/vf, nvidia.com/gpu; strategy: most-allocated" in out.out.getvalue()
 
 
-async def test_without_resources_it_asks_for_the_configuration(running: Patient) -> None:
-    report = await running.examine(resources=[])
-    assert "--config FILE" in report.warning("configuration", "no resources are configured").advice
+def test_without_a_file_it_asks_for_the_configuration() -> None:
+    facts = SimpleNamespace(config=Config(), config_warnings=load_config(None, env={}, flags={}).warnings)
+    (finding,) = configuration(facts)
+    assert "--config FILE" in finding.advice
+
+
+@pytest.mark.parametrize(
+    ("mode", "summary"), [("off", "only observes"), ("exclusive", "strategy: least-allocated")]
+)
+async def test_no_resources_are_a_whole_configuration(running: Patient, mode: str, summary: str) -> None:
+    report = await running.examine(resources=[], strategy="least-allocated", nri={"mode": mode})
+    report.one("configuration", Level.OK, summary)
+    report.one("steering", Level.OK, "no resource is served")
+    assert not [one for one in report.findings if "--config FILE" in one.advice]
 
 
 async def test_what_vendors_plugins_supply_counts_as_resources(running: Patient) -> None:

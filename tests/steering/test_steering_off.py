@@ -47,7 +47,7 @@ def test_it_steers_here_if_nothing_stands_against_it():
         ({"cpu": None}, Reason.POLICY_UNKNOWN),
         ({"memory": None}, Reason.POLICY_UNKNOWN),
         ({"options": PolicyOptions(strategy=Strategy.LEAST_ALLOCATED)}, Reason.KUBELET_STRATEGY),
-        ({"steerable": frozenset()}, Reason.NO_STRATEGY),
+        ({"steerable": frozenset()}, Reason.NO_RESOURCE),
         ({"topology": NumaTopology((0,))}, Reason.ONE_NODE),
     ],
 )

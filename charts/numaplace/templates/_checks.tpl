@@ -14,9 +14,6 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- if not .Values.image.repository }}
 - image.repository: is not set, and there is no published image yet. Build and push one (docs/install-helm.md), and set its name here.
 {{- end }}
-{{- if not (include "numaplace.daemonSets" . | fromJsonArray) }}
-- config.resources: no resource is named, and config.relay.accept is empty, so there is nothing to serve. Name at least one resource, for example {name: nvidia.com/gpu, gpu: {vendor: nvidia}}.
-{{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" "config" "own" .Values.config "config" .Values.config) }}
 {{- if and .Values.rbac.create (include "numaplace.anyCluster" .) (not .Values.serviceAccount.create) (not .Values.serviceAccount.name) }}
 - serviceAccount.name: is not set, and rbac.create would give the namespace's account "default", and so every pod that uses it, the right to read pods. Set serviceAccount.name to an account of its own, or serviceAccount.create to true.
@@ -194,9 +191,6 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- $own := .config | default dict }}
 {{- $config := mergeOverwrite (deepCopy $.Values.config) (deepCopy $own) }}
-{{- if not (or (include "numaplace.serves" $config) (include "numaplace.gate.enabled" $)) }}
-- {{ $place }}.config.resources: no resource is named, here or in config, and relay.accept is empty. Name at least one, or remove the entry and keep its nodes away with nodeSelector or affinity.
-{{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" (printf "%s.config" $place) "own" $own "config" $config) }}
 {{- end }}
 {{- end -}}

@@ -17,8 +17,8 @@ the daemon. The defaults here are the daemon's own; a test compares them.
 
 {{/*
 The DaemonSets to make, as JSON: [{name, component, config, nodeLabel, others}]. `others` are the labels of the
-entries that come before, which keep a node to one DaemonSet. Without resources of its own `config` is only what
-the entries go over.
+entries that come before, which keep a node to one DaemonSet. With entries, a `config` that has neither resources nor
+nri.mode is only their base.
 */}}
 {{- define "numaplace.daemonSets" -}}
 {{- $full := include "numaplace.fullname" . -}}
@@ -30,8 +30,7 @@ the entries go over.
 {{- $found = append $found (dict "name" (printf "%s-%s" $full .name) "component" .name "config" $config "nodeLabel" .nodeLabel "others" $others) -}}
 {{- $others = append $others .nodeLabel -}}
 {{- end -}}
-{{/* With the gate, a daemon without resources still checks pods, and may serve the marker. */}}
-{{- if or (include "numaplace.serves" .Values.config) (and (include "numaplace.gate.enabled" .) (not .Values.nodeConfigs)) -}}
+{{- if or (not .Values.nodeConfigs) (include "numaplace.serves" .Values.config) (include "numaplace.nri" .Values.config) -}}
 {{- $config := include "numaplace.gate.config" (list . .Values.config) | fromJson -}}
 {{- $found = append $found (dict "name" $full "component" "default" "config" $config "nodeLabel" (include "numaplace.nodeLabel" . | fromJson) "others" $others) -}}
 {{- end -}}
@@ -67,9 +66,14 @@ the entries go over.
 {{- concat $found (include "numaplace.accept" . | fromJsonArray) | toJson -}}
 {{- end -}}
 
+{{/* CONFIG -> "true" if nri.mode is set, else nothing. */}}
+{{- define "numaplace.nri" -}}
+{{- if not (has (include "numaplace.get" (list . "nri" "mode" "off")) (list "false" "off")) -}}true{{- end -}}
+{{- end -}}
+
 {{/* CONFIG -> "true" if it names anything to serve, else nothing. */}}
 {{- define "numaplace.serves" -}}
-{{- if or .resources (include "numaplace.accept" . | fromJsonArray) -}}true{{- end -}}
+{{- if or .resources (include "numaplace.accept" . | fromJsonArray) (.gate).marker -}}true{{- end -}}
 {{- end -}}
 
 {{/* CONFIG -> where vendors' plugins register with the daemon. */}}
@@ -152,7 +156,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- if and (include "numaplace.relayed" . | fromJsonArray) (ne $relay $plugins) -}}
 {{- $mounts = append $mounts (dict "name" "relay" "hostPath" $relay "mountPath" $relay "readOnly" false "create" true) -}}
 {{- end -}}
-{{- if not (has (include "numaplace.get" (list . "nri" "mode" "off")) (list "false" "off")) -}}
+{{- if include "numaplace.nri" . -}}
 {{- $runtime := include "numaplace.get" (list . "nri" "socket" "/var/run/nri/nri.sock") | clean | dir -}}
 {{- $mounts = append $mounts (dict "name" "nri" "hostPath" $runtime "mountPath" $runtime "readOnly" true "create" true) -}}
 {{- end -}}
@@ -203,7 +207,8 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $mounts = append $mounts (dict "name" "device-info" "hostPath" (clean $info) "mountPath" (clean $info) "readOnly" false "create" true) -}}
 {{- end -}}
 {{- end -}}
-{{- if or $nvidia $uuids -}}
+{{/* With nri.memory, the NUMA nodes of GPU memory are read there. */}}
+{{- if or $nvidia $uuids (and (include "numaplace.nri" .) (.nri).memory) -}}
 {{- $path := printf "%s/driver" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}
 {{/* Its folder nvidia comes only when the driver is loaded, which may be later. */}}
 {{- $mounts = append $mounts (dict "name" "proc-driver" "hostPath" "/proc/driver" "mountPath" $path "readOnly" true "create" false) -}}

@@ -89,7 +89,8 @@ def hints(config: Config) -> Iterator[str]:
     # Declared requests show that an aligning policy is meant; restricted needs the most.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
     own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
-    steers = config.strategies - {Strategy.NONE} and not own_strategy
+    acts = config.serves or config.gate.service_account
+    steers = acts and config.strategies - {Strategy.NONE} and not own_strategy
     if steers and policy and policy != PolicyName.NONE and (cause := obstacle(config, policy)):
         problem = f"the strategy cannot choose the NUMA node under policy {policy}"
         yield f"{problem}: {cause}; {advice(config, policy)}"

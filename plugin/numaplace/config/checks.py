@@ -136,8 +136,9 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
         )
 
 
-def warnings_of(config: Config, top: Section) -> Iterator[str]:
-    if not config.resources and not config.relays and not config.gate.marker:
+def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]:
+    """``written``: a file with settings was read, so the lack of resources is intended."""
+    if not config.serves and config.nri.mode is NriMode.OFF and not written:
         yield f"{top.where}: {NO_RESOURCES}"
     strategies = {config.strategy, *(one.strategy for one in config.resources if one.strategy is not None)}
     if strategies == {Strategy.NONE} and "weights" in top.entries and config.weights.text:

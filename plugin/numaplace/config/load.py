@@ -56,4 +56,5 @@ def load_config(
         found.extend(missing)
     if config is None or found:
         raise ConfigError(found)
-    return Loaded(config, (*unknown_environment(env), *missing, *warnings_of(config, top)), empty)
+    warnings = warnings_of(config, top, written=file is not None and not empty)
+    return Loaded(config, (*unknown_environment(env), *missing, *warnings), empty)

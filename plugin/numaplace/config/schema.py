@@ -411,9 +411,13 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     def strategies(self) -> frozenset[Strategy]:
         """Those in use: of each resource, and the top one for ``relay.accept`` and the gate's pods."""
         found = {self.strategy if one.strategy is None else one.strategy for one in self.resources}
-        return frozenset(
-            found | ({self.strategy} if self.relay.accept or self.gate.service_account else set())
-        )
+        top_counts = not found or self.relay.accept or self.gate.service_account
+        return frozenset(found | ({self.strategy} if top_counts else set()))
+
+    @property
+    def serves(self) -> bool:
+        """Whether the daemon registers any resource with the kubelet."""
+        return bool(self.resources or self.relay.accept or self.gate.marker)
 
     @property
     def relays(self) -> bool:

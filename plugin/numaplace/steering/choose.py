@@ -72,6 +72,8 @@ def _off(
     requests: Sequence[Request],
     settings: PlacementSettings,
 ) -> Refusal | None:
+    if not node.steerable:
+        return Refusal(Reason.NO_RESOURCE)
     if settings.strategies_of(node.steerable) <= {Strategy.NONE}:
         return Refusal(Reason.NO_STRATEGY)
     if (refusal := node_refusal(node)) is not None:

@@ -19,6 +19,7 @@ class Reason(StrEnum):
     POLICY_UNKNOWN = "policy-unknown"
     STATE_UNKNOWN = "state-unknown"
     NO_STRATEGY = "no-strategy"
+    NO_RESOURCE = "no-resource"
     KUBELET_STRATEGY = "kubelet-has-a-strategy"
     KUBELET_UNTESTED = "kubelet-not-tested"
     ONE_NODE = "one-numa-node"
@@ -46,6 +47,7 @@ NOTHING_TO_DO = frozenset(
     {
         Reason.POLICY_NONE,
         Reason.NO_STRATEGY,
+        Reason.NO_RESOURCE,
         Reason.KUBELET_STRATEGY,
         Reason.ONE_NODE,
         Reason.NOTHING_STEERABLE,

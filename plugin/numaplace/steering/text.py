@@ -92,6 +92,7 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.POLICY_UNKNOWN: lambda one: one.what,
     Reason.STATE_UNKNOWN: lambda one: f"the node's state is not known: {one.what}",
     Reason.NO_STRATEGY: lambda _: "no strategy is set",
+    Reason.NO_RESOURCE: lambda _: "no resource with NUMA topology is served",
     Reason.KUBELET_STRATEGY: lambda _: "the kubelet applies a strategy itself",
     Reason.KUBELET_UNTESTED: lambda one: one.what,
     Reason.ONE_NODE: lambda _: "the machine has one NUMA node",

@@ -1,17 +1,11 @@
 # Values that fail the rendering, over minimal.yaml as Helm merges them, and words of what is said.
 # `daemon: true`: the daemon refuses this configuration as well.
-- id: no resource
-  values: {config: {resources: []}}
-  says: ["config.resources: no resource is named", "Name at least one"]
 - id: no image
   values: {image: {repository: ""}}
   says: ["image.repository: is not set", "docs/install-helm.md"]
 - id: all problems at once
-  values: {image: {repository: ""}, config: {resources: []}}
-  says: ["image.repository:", "config.resources:"]
-- id: no resource, and nothing that may register
-  values: {config: {resources: [], relay: {accept: [], directory: /data/numaplace/plugins}}}
-  says: ["config.resources: no resource is named, and config.relay.accept is empty"]
+  values: {image: {repository: ""}, config: {weights: cpu}}
+  says: ["image.repository:", "config.weights:"]
 - id: unknown strategy
   daemon: true
   values: {config: {strategy: packed}}
@@ -178,9 +172,6 @@
 - id: a node label that all nodes have to have
   values: {nodeSelector: {pool: a}, nodeConfigs: [{name: b, nodeLabel: {pool: b}, config: {}}]}
   says: ["nodeConfigs[0].nodeLabel: pool is also in nodeSelector"]
-- id: a node configuration without resources
-  values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {resources: []}}]}
-  says: ["nodeConfigs[0].config.resources: no resource is named"]
 - id: a wrong setting in a node configuration
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {weights: cpu, http: {address: "localhost:1"}}}]}
   says: ['nodeConfigs[0].config.weights: "cpu" is not a weight', "nodeConfigs[0].config.http.address: is localhost:1"]

@@ -147,7 +147,7 @@ class Suspension:
 
     def _off_for_turns(self, settings: Settings) -> Decided | None:
         choice = settings.choice
-        strategies = choice.strategies_of(self._context.resources())
+        strategies = choice.strategies_of(self._context.resources()) or {choice.strategy}
         if strategies <= {Strategy.NONE} and PodOverride.STRATEGY not in choice.pod_overrides:
             return refused(Reason.NO_STRATEGY)
         refusal = node_refusal(self._probe.model)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.config.checks import NO_RESOURCES
+from numaplace.config.schema import NriMode
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 
@@ -12,16 +13,18 @@ from numaplace.doctor.findings import Finding, Level
 def configuration(facts: Facts) -> Iterator[Finding]:
     config = facts.config
     names = [*(resource.name for resource in config.resources), *config.relay.accept]
-    if not names:
+    if any(warning.endswith(NO_RESOURCES) for warning in facts.config_warnings):
         yield Finding(
             Level.WARNING,
             "no resources are configured, so no devices are served",
-            "the configuration that was read has no entry in resources",
+            "no configuration file is named, or it is empty",
             "name the daemon's configuration with --config FILE (in the daemon's pod: "
             "/etc/numaplace/config.yaml)",
         )
+    elif not config.serves and config.nri.mode is NriMode.OFF and not config.gate.service_account:
+        yield Finding(Level.OK, "the daemon only observes: it serves no resource and pins no container")
     else:
-        yield Finding(Level.OK, f"resources: {', '.join(names)}; strategy: {config.strategy}")
+        yield Finding(Level.OK, f"resources: {', '.join(names) or 'none'}; strategy: {config.strategy}")
     for warning in facts.config_warnings:
         if not warning.endswith(NO_RESOURCES):
             yield Finding(

@@ -18,7 +18,7 @@ STATIC = "static"
 
 def cpus_beside_devices(config: Config, settings: KubeletSettings) -> Iterator[Finding]:
     """Yield what a static CPU manager without alignment means for this configuration."""
-    if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC:
+    if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
         return
     yield _apart(config)
     if Strategy.LEAST_ALLOCATED in config.strategies:

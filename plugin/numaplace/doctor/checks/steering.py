@@ -120,6 +120,8 @@ def _off(facts: Facts) -> Finding | None:
     settings = facts.kubelet.settings
     if facts.config.strategies <= {Strategy.NONE}:
         return Finding(Level.OK, "steering has nothing to do: no strategy is set")
+    if not facts.config.serves and not facts.config.gate.service_account:
+        return Finding(Level.OK, "steering has nothing to do: no resource is served")
     if len(facts.topology.nodes) < 2:
         return Finding(Level.OK, "steering has nothing to do: there is one NUMA node")
     if settings is not None and settings.policy == PolicyName.NONE:

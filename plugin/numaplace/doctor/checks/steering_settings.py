@@ -15,7 +15,7 @@ def obstacle(config: Config, policy: str) -> str:
     if steering.mode is SteeringMode.OFF:
         return "steering.mode is off"
     if config.gate.service_account:
-        return "" if _serves(config) else "no resource is served, and gate.marker is false"
+        return "" if config.serves else "no resource is served, and gate.marker is false"
     if policy == PolicyName.BEST_EFFORT or (steering.requests and steering.trust_requests):
         return ""
     untrusted = "steering.trustRequests is false" if steering.requests else "steering.requests is empty"
@@ -26,10 +26,6 @@ def obstacle(config: Config, policy: str) -> str:
     if not steering.requests and config.cluster.enabled is ClusterMode.OFF:
         return f"{untrusted}, and requests are learnt only from the API server"
     return ""
-
-
-def _serves(config: Config) -> bool:
-    return bool(config.resources or config.relays or config.gate.marker)
 
 
 def advice(config: Config, policy: str, *, file: str = "") -> str:
@@ -55,7 +51,7 @@ def advice(config: Config, policy: str, *, file: str = "") -> str:
         keys.append("mode: auto")
     sections = [f"`kubelet: {{configFile: {file}}}`"] if file else []
     sections += [f"`steering: {{{', '.join(keys)}}}`"] if keys else []
-    sections += ["`gate: {marker: true}`"] if gated and not _serves(config) else []
+    sections += ["`gate: {marker: true}`"] if gated and not config.serves else []
     if not sections:
         return ""
     if not gated and keys not in ([], ["mode: auto"]):
