@@ -89,7 +89,7 @@ def test_schema_of_values_is_a_schema() -> None:
 
 
 def test_every_value_has_a_schema_and_the_reverse() -> None:
-    assert {*DEFAULTS, "global"} == SCHEMA["properties"].keys()
+    assert {*DEFAULTS, "global", "enabled"} == SCHEMA["properties"].keys()
     for key, value in DEFAULTS.items():
         known = SCHEMA["properties"][key].get("properties")
         if known and key != "config":

@@ -225,7 +225,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 config.yaml: |
 {{ toYaml .config | indent 2 }}
 {{- range $name, $content := merge (dict) (.root.Values.declaredFiles | default dict) (.root.Values.numaFiles | default dict) }}
-{{ $name }}: |
+{{ $name | quote }}: |
 {{ toYaml $content | indent 2 }}
 {{- end }}
 {{- end -}}

@@ -16,7 +16,7 @@
 {{- define "numaplace.endpoint" -}}
 port: http
 path: /metrics
-interval: {{ .interval }}
+interval: {{ .interval | quote }}
 relabelings:
   - sourceLabels: [__meta_kubernetes_pod_node_name]
     targetLabel: node

@@ -10,8 +10,8 @@
 {{- end -}}
 
 {{- define "numaplace.selectorLabels" -}}
-app.kubernetes.io/name: {{ include "numaplace.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "numaplace.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "numaplace.labels" -}}
@@ -33,8 +33,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- printf "%s-%s" .Release.Namespace (include "numaplace.fullname" .) -}}
 {{- end -}}
 
+{{/* A parent chart's global.imageRegistry applies only if the values of this chart name no registry. */}}
 {{- define "numaplace.image" -}}
-{{- $name := empty .Values.image.registry | ternary .Values.image.repository (printf "%s/%s" .Values.image.registry .Values.image.repository) -}}
+{{- $name := .Values.image.repository -}}
+{{- $global := regexMatch "^([^/]*[.:][^/]*|localhost)/" $name | ternary "" (.Values.global).imageRegistry -}}
+{{- with .Values.image.registry | default $global -}}{{- $name = printf "%s/%s" . $name -}}{{- end -}}
 {{- $tagged := printf "%s:%s" $name (default .Chart.AppVersion .Values.image.tag) -}}
 {{- empty .Values.image.digest | ternary $tagged (printf "%s@%s" $tagged .Values.image.digest) -}}
 {{- end -}}

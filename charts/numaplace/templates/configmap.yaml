@@ -3,11 +3,11 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .name }}
-  namespace: {{ $.Release.Namespace }}
+  name: {{ .name | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .component }}
+    app.kubernetes.io/component: {{ .component | quote }}
 data:
   {{- include "numaplace.files" (dict "root" $ "config" .config) | nindent 2 }}
 {{- end }}

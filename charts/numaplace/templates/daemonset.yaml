@@ -6,29 +6,29 @@
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  name: {{ .name }}
-  namespace: {{ $.Release.Namespace }}
+  name: {{ .name | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .component }}
+    app.kubernetes.io/component: {{ .component | quote }}
   {{- with $.Values.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   {{- if not (kindIs "invalid" $.Values.revisionHistoryLimit) }}
-  revisionHistoryLimit: {{ $.Values.revisionHistoryLimit }}
+  revisionHistoryLimit: {{ $.Values.revisionHistoryLimit | int64 }}
   {{- end }}
   selector:
     matchLabels:
       {{- include "numaplace.selectorLabels" $ | nindent 6 }}
-      app.kubernetes.io/component: {{ .component }}
+      app.kubernetes.io/component: {{ .component | quote }}
   updateStrategy:
     {{- toYaml $.Values.updateStrategy | nindent 4 }}
   template:
     metadata:
       annotations:
-        checksum/config: {{ include "numaplace.files" (dict "root" $ "config" .config) | sha256sum }}
+        checksum/config: {{ include "numaplace.files" (dict "root" $ "config" .config) | sha256sum | quote }}
         {{- with $.Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -37,9 +37,9 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- include "numaplace.selectorLabels" $ | nindent 8 }}
-        app.kubernetes.io/component: {{ .component }}
+        app.kubernetes.io/component: {{ .component | quote }}
     spec:
-      serviceAccountName: {{ include "numaplace.serviceAccountName" $ }}
+      serviceAccountName: {{ include "numaplace.serviceAccountName" $ | quote }}
       automountServiceAccountToken: {{ include "numaplace.cluster" .config | eq "true" }}
       enableServiceLinks: false
       {{- with $.Values.imagePullSecrets }}
@@ -47,10 +47,10 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with $.Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ . | quote }}
       {{- end }}
       {{- with $.Values.runtimeClassName }}
-      runtimeClassName: {{ . }}
+      runtimeClassName: {{ . | quote }}
       {{- end }}
       terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
       {{- with merge (dict) .nodeLabel $.Values.nodeSelector }}
@@ -80,7 +80,7 @@ spec:
         {{- end }}
       containers:
         - name: numaplace
-          image: {{ include "numaplace.image" $ }}
+          image: {{ include "numaplace.image" $ | quote }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           args:
             - run
@@ -131,8 +131,8 @@ spec:
               mountPath: /etc/numaplace
               readOnly: true
             {{- range $mounts }}
-            - name: {{ .name }}
-              mountPath: {{ .mountPath }}
+            - name: {{ .name | quote }}
+              mountPath: {{ .mountPath | quote }}
               {{- if .readOnly }}
               readOnly: true
               {{- end }}
@@ -143,11 +143,11 @@ spec:
       volumes:
         - name: config
           configMap:
-            name: {{ .name }}
+            name: {{ .name | quote }}
         {{- range $mounts }}
-        - name: {{ .name }}
+        - name: {{ .name | quote }}
           hostPath:
-            path: {{ .hostPath }}
+            path: {{ .hostPath | quote }}
             type: {{ if .file }}File{{ else }}{{ ternary "DirectoryOrCreate" "Directory" .create }}{{ end }}
         {{- end }}
         {{- with $.Values.extraVolumes }}

@@ -3,8 +3,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "numaplace.fullname" $ }}-dashboard
-  namespace: {{ .namespace | default $.Release.Namespace }}
+  name: {{ printf "%s-dashboard" (include "numaplace.fullname" $) | quote }}
+  namespace: {{ .namespace | default $.Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" $ | nindent 4 }}
     {{- toYaml .labels | nindent 4 }}

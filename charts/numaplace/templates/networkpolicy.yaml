@@ -2,8 +2,8 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "numaplace.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "numaplace.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
 spec:

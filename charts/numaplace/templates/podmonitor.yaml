@@ -2,8 +2,8 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ include "numaplace.fullname" . }}
-  namespace: {{ .Values.podMonitor.namespace | default .Release.Namespace }}
+  name: {{ include "numaplace.fullname" . | quote }}
+  namespace: {{ .Values.podMonitor.namespace | default .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
     {{- with .Values.podMonitor.labels }}
@@ -12,7 +12,7 @@ metadata:
 spec:
   {{- with .Values.podMonitor.namespace }}
   namespaceSelector:
-    matchNames: [{{ $.Release.Namespace }}]
+    matchNames: [{{ $.Release.Namespace | quote }}]
   {{- end }}
   selector:
     matchLabels:

@@ -11,8 +11,8 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "numaplace.fullname" $ }}
-  namespace: {{ $.Release.Namespace }}
+  name: {{ include "numaplace.fullname" $ | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" $ | nindent 4 }}
     {{- with .labels }}

@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "numaplace.serviceAccountName" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "numaplace.serviceAccountName" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
   {{- with .Values.serviceAccount.annotations }}

@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "numaplace.metricsName" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "numaplace.metricsName" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
     app.kubernetes.io/component: metrics
@@ -23,8 +23,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "numaplace.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "numaplace.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}

@@ -4,8 +4,8 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "numaplace.fullname" . }}-user
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-user" (include "numaplace.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
 rules:
