@@ -93,6 +93,22 @@ def parse_document(
     error messages are shorter. Raises ``ConfigError`` with file, line and column where the text is not YAML,
     or not a mapping.
     """
+    documents, problems = parse_documents(text, source=source, large=large)
+    tops = documents or (Scalar(source, "", "null"),)
+    if len(tops) > 1 and not several_key:
+        raise ConfigError((f"{tops[1].where}: a second document begins here, after ---: one is allowed",))
+    top = tops[0] if len(tops) == 1 else Section(source, {several_key: Items(source, tops)})
+    if isinstance(top, Items) and list_key:
+        top = Section(top.where, {list_key: top})
+    if isinstance(top, Scalar) and top.null:
+        top = Section(source)
+    if not isinstance(top, Section):
+        raise ConfigError((f"{top.where}: the file has to be a mapping of keys, it is {kind_name(top)}",))
+    return top, problems
+
+
+def parse_documents(text: str, *, source: str, large: bool = False) -> tuple[tuple[Node, ...], Problems]:
+    """Return the documents that are not empty, of whatever kind; otherwise as ``parse_document``."""
     converter = _Converter(source)
     if text.lstrip()[:1] in ("{", "["):
         text = text.replace("\t", " ")  # JSON may be indented with tabs, YAML may not
@@ -100,7 +116,7 @@ def parse_document(
     try:
         check_size(text, loader=loader)
         nodes = [node for node in yaml.compose_all(text, Loader=loader) if not _is_empty(node)]
-        tops = [converter.convert(node, path="") for node in nodes] or [Scalar(source, "", "null")]
+        return tuple(converter.convert(node, path="") for node in nodes), converter.problems
     except TooLargeError as error:
         raise ConfigError((f"{source}:{error.line}: {error.problem}",)) from error
     except yaml.MarkedYAMLError as error:
@@ -110,16 +126,6 @@ def parse_document(
         raise ConfigError((f"{source}: is not YAML: {reason}",)) from error
     except RecursionError as error:
         raise ConfigError((f"{source}: is nested too deeply",)) from error
-    if len(tops) > 1 and not several_key:
-        raise ConfigError((f"{tops[1].where}: a second document begins here, after ---: one is allowed",))
-    top = tops[0] if len(tops) == 1 else Section(source, {several_key: Items(source, tuple(tops))})
-    if isinstance(top, Items) and list_key:
-        top = Section(top.where, {list_key: top})
-    if isinstance(top, Scalar) and top.null:
-        top = Section(source)
-    if not isinstance(top, Section):
-        raise ConfigError((f"{top.where}: the file has to be a mapping of keys, it is {kind_name(top)}",))
-    return top, converter.problems
 
 
 def _is_empty(node: yaml.Node) -> bool:

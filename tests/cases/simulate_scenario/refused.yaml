@@ -19,7 +19,7 @@
   problems:
     - 's.yaml:3: unknown key "kublet": allowed are node, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
     - 's.yaml:5: steps[0].create.containers[0]: unknown key "nvidia.com/gpu/x": allowed are name, resources, requests, limits, cpu, memory, hugepages-<size>, or domain/name'
-    - 's.yaml:5: steps[0].create: unknown key "containres": allowed are metadata, spec, name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
+    - 's.yaml:5: steps[0].create: unknown key "containres": allowed are name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
 - id: NUMA nodes
   text: |
     node:
@@ -131,7 +131,7 @@
       - create: {name: q}
       - create: {name: r, containers: [{name: c, cpu: 1, limits: {cpu: 1}}]}
       - create: {name: s, containers: [{name: c, requests: {cpu: 2, example.com/gpu: 1}, limits: {cpu: 1}}]}
-      - create: {name: t, initContainers: [{name: i, restartPolicy: Never}], containers: [{name: c}]}
+      - create: {name: t, initContainers: [{name: i, restartPolicy: always}], containers: [{name: c}]}
   problems:
     - 's.yaml:3: steps[0].create.name: "P" is not allowed'
     - 's.yaml:3: steps[0].create.containers[0].cpu: "-1" is not allowed'
@@ -142,7 +142,7 @@
     - 's.yaml:6: steps[3].create.containers[0].cpu: amounts stand either in the container or in "limits", not in both'
     - 's.yaml:7: steps[4].create.containers[0].requests: cpu: the request is above the limit'
     - 's.yaml:7: steps[4].create.containers[0].requests: example.com/gpu: devices need a limit, and a request equal to it'
-    - 's.yaml:8: steps[5].create.initContainers[0].restartPolicy: "Never" is not allowed: allowed is Always'
+    - 's.yaml:8: steps[5].create.initContainers[0].restartPolicy: "always" is not allowed: allowed is Always'
 - id: steps
   text: |
     node:
@@ -290,12 +290,12 @@
     - 's.yaml:17: steps[1].delete: several pods are named "q": write a/q or another namespace'
     - 's.yaml:18: steps[2].delete: no pod named "p" was created before'
     - "s.yaml:19: steps[3].delete: \"A\" is not allowed: allowed is a pod's name, or namespace/name"
-- id: a Deployment
+- id: too many replicas
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
     steps:
       - create:
           kind: Deployment
           metadata: {name: a}
-          spec: {replicas: 2, template: {spec: {containers: [{name: c}]}}}
-  problems: ['s.yaml:4: steps[0].create.kind: unsupported kind "Deployment": expected Pod']
+          spec: {replicas: 2000, template: {spec: {containers: [{name: c}]}}}
+  problems: ['s.yaml:4: steps[0].create: 2000 replicas are too many for one node']

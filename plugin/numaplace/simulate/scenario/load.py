@@ -7,16 +7,15 @@ from pathlib import Path
 
 from numaplace.engine.pod_overrides import for_pod
 from numaplace.errors import ConfigError, ScenarioError
-from numaplace.reading.document import parse_document, read_text
+from numaplace.reading.document import Section, kind_name, parse_documents, read_text
 from numaplace.reading.keys import Keys
 from numaplace.simulate.scenario.kubelet import read_kubelet
+from numaplace.simulate.scenario.manifests import MAX_FILE_BYTES, objects_of
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.placement import read_shares, with_placement
 from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, Scenario
 from numaplace.simulate.scenario.running import read_running
 from numaplace.simulate.scenario.steps import read_steps
-
-MAX_FILE_BYTES = 64 * 1024 * 1024
 
 
 def load_scenario(file: Path) -> Scenario:
@@ -31,16 +30,25 @@ def load_scenario(file: Path) -> Scenario:
 def parse_scenario(text: str, *, source: str) -> Scenario:
     """Return the scenario of a text; ``source`` is its name in messages. Raises ``ScenarioError``."""
     try:
-        top, problems = parse_document(text, source=source, large=True)
+        documents, problems = parse_documents(text, source=source, large=True)
     except ConfigError as error:
         raise ScenarioError(error.problems) from error
-    scenario = _read(Keys(top, "", problems))
+    first, *others = documents or (Section(source),)
+    if not isinstance(first, Section):
+        raise ScenarioError(
+            (f"{first.where}: the file has to be a mapping of keys, it is {kind_name(first)}",)
+        )
+    keys = Keys(first, "", problems)
+    if "kind" in first.entries and "node" not in first.entries:
+        advice = 'a scenario begins with "node"; manifests may follow it, after ---'
+        raise ScenarioError((f"{first.where}: this is a Kubernetes object: {advice}",))
+    scenario = _read(keys, tuple(objects_of(others, problems)))
     if problems:
         raise ScenarioError(problems)
     return scenario
 
 
-def _read(keys: Keys) -> Scenario:
+def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
     machine, settings = Machine(()), KubeletSettings()
     kind_notes: tuple[str, ...] = ()
     node = keys.mapping("node", required="a mapping that describes the hardware")
@@ -55,7 +63,7 @@ def _read(keys: Keys) -> Scenario:
         scenario = with_placement(scenario, section)
     running = tuple(read_running(keys, machine))
     shares = tuple(read_shares(keys, machine.ids))
-    steps = read_steps(keys, machine.devices, running=running)
+    steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
     keys.refuse_rest()
     placement = scenario.placement
     ignored = dict.fromkeys(
@@ -64,7 +72,7 @@ def _read(keys: Keys) -> Scenario:
         if isinstance(step, Create)
         for reason in for_pod(placement.options, step.pod.annotations, placement.pod_overrides).ignored
     )
-    notes = (*filter(None, [settings.note]), *scenario.notes, *ignored)
+    notes = (*filter(None, [settings.note]), *scenario.notes, *step_notes, *ignored)
     if placement.closeness.stated is None:  # Stated pairs need no kind.
         notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)

@@ -1,18 +1,17 @@
-"""Pods as scenario files write them: a manifest, or its fields without the levels between, in short.
+"""A pod's spec as users write it: as in a manifest, or in short, without the levels between.
 
 What Kubernetes knows and the kubelet's managers do not read is passed over.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 
-from numaplace.engine.pod_overrides import PodOverride
+from numaplace.engine.pod_overrides import PREFIX
 from numaplace.managers.device_manager import ContainerKind, PodUid
-from numaplace.managers.pod import Container, Pod
-from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, ResourceName
-from numaplace.reading.document import Scalar
+from numaplace.managers.pod import Container, Pod, init_kind
+from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, PodKey, ResourceName
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import TEXT, choice, matching
 from numaplace.reading.kubernetes_fields import CONTAINER, POD_SPEC
@@ -25,57 +24,68 @@ NAME = matching(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?", "a name of lower-case l
 
 class _Restart(StrEnum):
     ALWAYS = "Always"
+    ON_FAILURE = "OnFailure"
+    NEVER = "Never"
 
 
-def read_pod(keys: Keys, *, index: int) -> Pod:
-    """Return the pod of the create step ``index``; a pod created again is another pod."""
-    metadata, spec = keys.mapping("metadata"), keys.mapping("spec")
-    named = keys if spec is None or metadata is None else metadata
-    name, namespace = named.required("name", NAME, ""), named.value("namespace", NAME, DEFAULT_NAMESPACE)
-    annotations = _read_annotations(named)
-    if spec is None:
-        spec = keys
-    else:
-        kind = keys.take("kind")
-        if isinstance(kind, Scalar) and kind.text != "Pod":
-            advice = "write the pod of its template, a step for each replica"
-            keys.problem(f'unsupported kind "{kind.text}": expected Pod; {advice}', name="kind")
-            return Pod(uid=PodUid(f"{name}-{index}"), namespace=namespace, name=name, containers=())
-        for other in ("apiVersion", "status"):
-            keys.take(other)
-        keys.refuse_rest()
-    init = tuple(_read_containers(spec, "initContainers"))
-    containers = tuple(_read_containers(spec, "containers"))
-    if not containers and "containers" in spec.known:
+def read_short_pod(keys: Keys) -> Pod:
+    """Return a pod whose name, namespace and annotations stand beside its containers."""
+    name, namespace = keys.required("name", NAME, ""), keys.value("namespace", NAME, DEFAULT_NAMESPACE)
+    return read_spec(keys, (namespace, name), annotations=read_annotations(keys))
+
+
+def read_spec(spec: Keys, key: PodKey, *, annotations: Mapping[str, str], stored: bool = False) -> Pod:
+    """Return the pod of a PodSpec, without a UID.
+
+    ``stored``: an API server has validated the spec, so unknown fields are those of another version.
+    """
+    init = tuple(_read_containers(spec, "initContainers", stored=stored))
+    containers = tuple(_read_containers(spec, "containers", stored=stored))
+    if not containers:
         spec.problem('a pod needs "containers": a list such as [{name: main, cpu: 2, memory: 4Gi}]')
-    resources = spec.mapping("resources")
-    requests, limits = ({}, {}) if resources is None else _read_amounts(resources)
+    pod_level, pod_requests = _read_pod_resources(spec, (*init, *containers))
     overhead = spec.mapping("overhead")
-    spec.pass_over(POD_SPEC)
+    spec.pass_over(frozenset(spec.section.entries) if stored else POD_SPEC)
     spec.refuse_rest()
-    _check_names(spec, [one.name for one in (*init, *containers)])
+    _check_names(spec, [container.name for container in (*init, *containers)])
     return Pod(
-        uid=PodUid(f"{name}-{index}"),
-        namespace=namespace,
-        name=name,
+        uid=PodUid(""),
+        namespace=key[0],
+        name=key[1],
         containers=containers,
         init_containers=init,
-        pod_level=resources is not None,
-        pod_requests=requests or limits,
+        pod_level=pod_level,
+        pod_requests=pod_requests,
         overhead={} if overhead is None else read_amounts(overhead, ignored=IGNORED),
         annotations=annotations,
     )
 
 
-def _read_annotations(keys: Keys) -> dict[str, str]:
-    """Return the annotations that affect placement; all others may hold anything."""
+def read_annotations(keys: Keys) -> dict[str, str]:
+    """Return numaplace's annotations; all others may hold anything."""
     annotations = keys.mapping("annotations")
     if annotations is None:
         return {}
-    names = [
-        override.annotation for override in PodOverride if override.annotation in annotations.section.entries
-    ]
+    names = [name for name in annotations.section.entries if name.startswith(PREFIX)]
     return {name: annotations.value(name, TEXT, "") for name in names}
+
+
+def _read_pod_resources(
+    spec: Keys, containers: tuple[Container, ...]
+) -> tuple[bool, dict[ResourceName, int]]:
+    """Return whether the pod has resources of its own (``IsPodLevelResourcesSet``), and its requests.
+
+    A missing CPU or memory request is the limit only if no container requests the resource
+    (``defaultPodRequests``).
+    """
+    resources = spec.mapping("resources")
+    if resources is None:
+        return False, {}
+    requests, limits = _read_amounts(resources)
+    of_containers = {name for container in containers for name in container.requests} & {CPU, MEMORY}
+    summed = of_containers - requests.keys()
+    defaults = {name: amount for name, amount in limits.items() if name not in summed}
+    return bool(requests or limits), defaults | requests
 
 
 def _check_names(keys: Keys, names: list[str]) -> None:
@@ -84,27 +94,26 @@ def _check_names(keys: Keys, names: list[str]) -> None:
             keys.problem(f'two containers are named "{name}"')
 
 
-def _read_containers(keys: Keys, list_name: str) -> Iterator[Container]:
+def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Container]:
     init = list_name == "initContainers"
     for one in keys.mappings(list_name):
         name = one.required("name", NAME, "")
-        kind = ContainerKind.INIT if init else ContainerKind.APP
-        if init and one.take("restartPolicy") is not None:
-            one.value("restartPolicy", choice(_Restart), _Restart.ALWAYS)
-            kind = ContainerKind.SIDECAR
+        kind = ContainerKind.APP
+        if init:
+            kind = init_kind(one.value("restartPolicy", choice(_Restart), _Restart.NEVER))
         resources = one.mapping("resources")
-        one.pass_over(CONTAINER)
+        one.pass_over(frozenset(one.section.entries) if stored and resources is not None else CONTAINER)
         requests, limits = _read_amounts(one)
         if resources is not None:
             if requests or limits:
                 one.problem('amounts stand either in the container or in "resources", not in both')
             resources.take("claims")
             requests, limits = _read_amounts(resources)
-        yield Container(name, requests, limits, kind)
+        yield Container(name, limits | requests, limits, kind)
 
 
 def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceName, int]]:
-    """Return requests and limits; an amount without a request is requested as much as it is limited to."""
+    """Return requests and limits as they are written; an amount of the short form is both."""
     explicit = [name for name in ("requests", "limits") if name in keys.section.entries]
     asked, limited = keys.mapping("requests"), keys.mapping("limits")
     requests = {} if asked is None else read_amounts(asked, ignored=IGNORED)
@@ -115,7 +124,6 @@ def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceNam
     if short:
         first = next(iter(short))
         keys.problem(f'amounts stand either in the container or in "{explicit[0]}", not in both', name=first)
-    requests = {**limits, **requests}
     for resource, amount in requests.items():
         _check_amount(keys, resource, amount, limits.get(resource))
     return requests, limits

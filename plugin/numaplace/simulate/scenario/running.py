@@ -15,8 +15,9 @@ from numaplace.reading.keys import Keys
 from numaplace.reading.names import CPU_LIST, DEVICE_ID, RESOURCE_NAME
 from numaplace.reading.readers import ListOf
 from numaplace.simulate.scenario.amounts import read_amounts
+from numaplace.simulate.scenario.manifests import is_manifest, read_pod_manifest
 from numaplace.simulate.scenario.node import NO_CPUS, read_nodes
-from numaplace.simulate.scenario.pods import NAME, read_pod
+from numaplace.simulate.scenario.pods import NAME, read_short_pod
 from numaplace.simulate.scenario.records import Held, Machine, Running
 
 
@@ -26,8 +27,11 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
     seen: set[PodKey] = set()
     for number, one in enumerate(keys.mappings("running")):
         holds = tuple(one.mappings("holds"))
+        pod = read_pod_manifest(one) if is_manifest(one) else read_short_pod(one)
+        if pod is None:
+            continue
         # A slash is in no name: no pod of a step has this uid.
-        pod = replace(read_pod(one, index=number), uid=PodUid(f"running/{number}"))
+        pod = replace(pod, uid=PodUid(f"running/{number}"))
         if pod.name and pod.key in seen:
             one.problem(f'a pod named "{pod.name}" runs already', name="name")
         seen.add(pod.key)

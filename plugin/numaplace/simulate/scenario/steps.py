@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 
+from numaplace.managers.device_manager import PodUid
+from numaplace.managers.pod import Pod
 from numaplace.model.device import Device
 from numaplace.model.names import PodKey, ResourceName
-from numaplace.reading.document import Node
+from numaplace.reading.document import Items, Node, Section
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import Kind
 from numaplace.reading.names import DEVICE_ID, RESOURCE_NAME
 from numaplace.reading.readers import Leaf
-from numaplace.simulate.scenario.pods import NAME, read_pod
+from numaplace.simulate.scenario.manifests import is_manifest, read_manifests
+from numaplace.simulate.scenario.pods import NAME, read_short_pod
 from numaplace.simulate.scenario.records import (
     DEFAULT_NAMESPACE,
     Create,
@@ -22,6 +27,7 @@ from numaplace.simulate.scenario.records import (
 )
 
 KINDS = ("create", "delete", "unhealthy", "healthy")
+MAX_REPLICAS = 1000
 
 Devices = Mapping[ResourceName, tuple[Device, ...]]
 
@@ -35,70 +41,110 @@ def _parse_pod(text: str) -> tuple[str, str]:
 _POD: Kind[tuple[str, str]] = Kind("a pod's name, or namespace/name", _parse_pod)
 
 
-def read_steps(keys: Keys, devices: Devices, *, running: Sequence[Running]) -> tuple[Step, ...]:
-    """Return the steps; a name is created once before it is deleted, and deleted after it was created.
+def read_steps(
+    keys: Keys, devices: Devices, *, running: Sequence[Running], manifests: Iterable[Keys] = ()
+) -> tuple[tuple[Step, ...], tuple[str, ...]]:
+    """Return the steps, then one for each pod of ``manifests``; and notes about what creates no pod.
 
-    The pods that run from the start were created before.
+    A name is created once before it is deleted, and deleted after it was created. The pods that run from the
+    start were created before.
     """
-    ids = {resource: frozenset(one.id for one in found) for resource, found in devices.items()}
-    steps: list[Step] = []
-    created: dict[PodKey, str] = {one.pod.key: "the start" for one in running}
-    for number, one in enumerate(keys.mappings("steps")):
-        step = _read_step(one, ids, created, number=number)
-        if step is None:
-            continue
-        steps.append(step)
-        match step:
-            case Create(pod) if pod.name:
-                if pod.key in created:
-                    one.problem(
-                        f'a pod named "{pod.name}" was created at {created[pod.key]} and not deleted since',
-                        name="create",
-                    )
-                created[pod.key] = one.place("create")
-            case Delete(name, namespace) if name and created.pop((namespace, name), None) is None:
-                one.problem(f'no pod named "{name}" was created before', name="delete")
-            case _:
-                pass
-    return tuple(steps)
+    history = _History(devices, running)
+    if isinstance(keys.section.entries.get("steps"), Section):
+        manifests = (*filter(None, [keys.mapping("steps")]), *manifests)
+    else:
+        for step in keys.mappings("steps"):
+            history.read(step)
+    history.create(tuple(manifests))
+    return tuple(history.steps), tuple(history.notes)
 
 
-def _read_step(
-    keys: Keys,
-    ids: Mapping[ResourceName, frozenset[str]],
-    created: Mapping[PodKey, str],
-    *,
-    number: int,
-) -> Step | None:
-    nodes = {kind: node for kind in KINDS if (node := keys.take(kind)) is not None}
-    keys.refuse_rest()
-    if len(nodes) != 1:
-        keys.problem(f"a step has exactly one of {', '.join(KINDS)}")
-        return None
-    kind, node = next(iter(nodes.items()))
-    if kind == "delete":
-        return _read_delete(keys, node, created)
-    opened = keys.open(kind, node)
-    if opened is None:
-        return None
-    if kind == "create":
-        return Create(read_pod(opened, index=number))
-    return _read_health(opened, ids, healthy=kind == "healthy")
+class _History:
+    """The steps so far, and the pods that exist after them."""
 
+    def __init__(self, devices: Devices, running: Sequence[Running]) -> None:
+        self.steps: list[Step] = []
+        self.notes: list[str] = []
+        self._ids = {name: frozenset(device.id for device in found) for name, found in devices.items()}
+        self._created: dict[PodKey, str] = {entry.pod.key: "the start" for entry in running}
+        self._replicas: dict[PodKey, list[PodKey]] = {}
 
-def _read_delete(keys: Keys, node: Node, created: Mapping[PodKey, str]) -> Delete:
-    """Return the step; a name alone means the pod of that name, in whatever namespace it is."""
-    namespace, name = keys.read(Leaf(_POD), node, name="delete", default=("", ""))
-    if not namespace:
-        namespaces = sorted(where for where, other in created if other == name)
-        namespace = namespaces[0] if len(namespaces) == 1 else DEFAULT_NAMESPACE
-        if len(namespaces) > 1 and namespace not in namespaces:
-            keys.problem(
-                f'several pods are named "{name}": write {namespaces[0]}/{name} or another namespace',
-                name="delete",
+    def read(self, keys: Keys) -> None:
+        if is_manifest(keys):
+            self.create([keys])
+            return
+        nodes = {kind: node for kind in KINDS if (node := keys.take(kind)) is not None}
+        keys.refuse_rest()
+        if len(nodes) != 1:
+            keys.problem(f"a step has exactly one of {', '.join(KINDS)}")
+            return
+        kind, node = next(iter(nodes.items()))
+        if kind == "delete":
+            self._delete(keys, node)
+        elif kind == "create" and isinstance(node, Items):
+            self.create(tuple(keys.mappings(kind)))
+        elif (opened := keys.open(kind, node)) is None:
+            return
+        elif kind != "create":
+            self.steps.append(_read_health(opened, self._ids, healthy=kind == "healthy"))
+        elif is_manifest(opened):
+            self.create([opened])
+        else:
+            self._add(read_short_pod(opened), partial(keys.problem, name=kind), where=keys.place(kind))
+
+    def create(self, objects: Sequence[Keys]) -> None:
+        manifests = read_manifests(objects)
+        self.notes += manifests.notes
+        for workload in manifests.workloads:
+            keys = workload.keys
+            if workload.replicas > MAX_REPLICAS:
+                keys.problem(
+                    f"{workload.replicas} replicas are too many for one node: at most {MAX_REPLICAS}"
+                )
+                continue
+            if not workload.replicas:
+                self.notes.append(f"{keys.where}: {workload.kind} {workload.pod.name} has no replicas")
+            pods = tuple(workload.pods())
+            if workload.kind != "Pod":
+                self._replicas[workload.pod.key] = [pod.key for pod in pods]
+            for pod in pods:
+                self._add(pod, keys.problem, where=keys.where)
+        nodes = sorted({workload.node for workload in manifests.workloads} - {""})
+        if len(nodes) > 1:
+            self.notes.append(
+                f"{objects[0].where}: pods of {len(nodes)} nodes are created on this one: select them with "
+                f"kubectl get pods --field-selector spec.nodeName={nodes[0]}"
             )
-            return Delete("")
-    return Delete(name, namespace)
+
+    def _add(self, pod: Pod, problem: Callable[[str], None], *, where: str) -> None:
+        """Append the step. Its number is part of the UID: a pod that is created again is another pod."""
+        if pod.name and pod.key in self._created:
+            problem(f'a pod named "{pod.name}" was created at {self._created[pod.key]} and not deleted since')
+        self._created[pod.key] = where
+        self.steps.append(Create(replace(pod, uid=PodUid(f"{pod.name}-{len(self.steps)}"))))
+
+    def _delete(self, keys: Keys, node: Node) -> None:
+        """Delete a pod, or the pods of a workload. A name alone is looked for in all namespaces."""
+        namespace, name = keys.read(Leaf(_POD), node, name="delete", default=("", ""))
+        if not name:
+            return
+        if not namespace:
+            namespaces = sorted(
+                {where for where, other in (*self._created, *self._replicas) if other == name}
+            )
+            namespace = namespaces[0] if len(namespaces) == 1 else DEFAULT_NAMESPACE
+            if len(namespaces) > 1 and namespace not in namespaces:
+                keys.problem(
+                    f'several pods are named "{name}": write {namespaces[0]}/{name} or another namespace',
+                    name="delete",
+                )
+                return
+        key = (namespace, name)
+        named = [key] if key in self._created else self._replicas.pop(key, [])
+        pods = [pod for pod in named if self._created.pop(pod, None) is not None]
+        if not pods:
+            keys.problem(f'no pod named "{name}" was created before', name="delete")
+        self.steps += (Delete(pod_name, namespace) for _, pod_name in pods)
 
 
 def _read_health(keys: Keys, ids: Mapping[ResourceName, frozenset[str]], *, healthy: bool) -> Health:

@@ -1,0 +1,242 @@
+"""Pods of Kubernetes manifests: Pods, workloads with a pod template, and Lists of them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from numaplace.errors import ConfigError, Problems
+from numaplace.managers.device_manager import PodUid
+from numaplace.managers.pod import Pod
+from numaplace.reading.document import Items, Node, Scalar, Section, kind_name, parse_documents, read_text
+from numaplace.reading.keys import Keys
+from numaplace.reading.kinds import integer
+from numaplace.reading.readers import did_you_mean
+from numaplace.simulate.scenario.pods import NAME, read_annotations, read_spec
+from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
+
+MAX_FILE_BYTES = 64 * 1024 * 1024
+
+_REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "DeploymentConfig")
+KINDS = ("Pod", *_REPLICATED, "DaemonSet", "Job", "CronJob")
+_EXPECTED = f"expected {', '.join(KINDS)}, or a List of them"
+_COUNT = integer(0, 2**31 - 1)
+_OWNER_PATHS = {"Pod": (), "CronJob": ("spec", "jobTemplate", "spec")}
+"""Where the mapping with the template and its count is, if not in ``spec``."""
+
+_ObjectKey = tuple[str, str, str]
+"""Kind, namespace and name."""
+
+
+class ManifestError(ConfigError):
+    """A file of Kubernetes objects is invalid, or has no pod."""
+
+    subject = "the manifest"
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """An object that has pods. ``pod`` is its template under the object's name, or the Pod itself.
+
+    ``replicas`` is the number of pods that run at a time; one for a DaemonSet. ``node`` is ``spec.nodeName``.
+    ``keys`` is the object in its file.
+    """
+
+    kind: str
+    pod: Pod
+    keys: Keys = field(compare=False, repr=False)
+    replicas: int = 1
+    first_ordinal: int = 0
+    node: str = ""
+
+    def pods(self) -> Iterator[Pod]:
+        """Yield a Pod itself, and the replicas of another kind as ``name-0``, ``name-1`` and so on."""
+        if self.kind == "Pod":
+            yield self.pod
+            return
+        for ordinal in range(self.first_ordinal, self.first_ordinal + self.replicas):
+            yield replace(
+                self.pod, name=f"{self.pod.name}-{ordinal}", uid=PodUid(f"{self.pod.uid}-{ordinal}")
+            )
+
+
+@dataclass(frozen=True, slots=True)
+class Manifests:
+    """The workloads of a file, in its order. ``notes`` name the objects with pods that were left out."""
+
+    workloads: tuple[Workload, ...]
+    notes: tuple[str, ...] = ()
+
+
+def load_manifests(file: Path, *, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
+    """Read a file as ``kubectl apply -f`` takes it, or ``kubectl get -o yaml`` prints it; ``-`` is stdin.
+
+    ``namespace`` is for objects without one. Raises ``ConfigError``, also if the file has no workload.
+    """
+    return parse_manifests(read_text(file, max_bytes=MAX_FILE_BYTES), source=str(file), namespace=namespace)
+
+
+def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
+    """Return the workloads of a text, as ``load_manifests`` does; ``source`` is its name in messages."""
+    try:
+        documents, problems = parse_documents(text, source=source, large=True)
+    except ConfigError as error:
+        raise ManifestError(error.problems) from error
+    manifests = read_manifests(tuple(objects_of(documents, problems)), namespace=namespace)
+    if not problems and not manifests.workloads:
+        problems.extend((f"{source}: has no pod: {_EXPECTED}", *manifests.notes))
+    if problems:
+        raise ManifestError(problems)
+    return manifests
+
+
+def objects_of(documents: Iterable[Node], problems: Problems) -> Iterator[Keys]:
+    """Yield each document, and each item of a document that is a bare list."""
+    for document in documents:
+        for node in document.items if isinstance(document, Items) else (document,):
+            if isinstance(node, Section):
+                yield Keys(node, "", problems)
+            else:
+                problems.append(f"{node.where}: expected a Kubernetes object, found {kind_name(node)}")
+
+
+def is_manifest(keys: Keys) -> bool:
+    """Return whether a mapping is a Kubernetes object rather than a scenario's short form."""
+    return any(name in keys.section.entries for name in ("kind", "spec", "items"))
+
+
+def read_manifests(objects: Sequence[Keys], *, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
+    """Return the workloads of the objects; problems are added to those of the file.
+
+    Objects without pods, such as Services, are skipped if a workload is beside them. Of several objects,
+    pods that have ended are left out, and so is an owner whose pods or ReplicaSets are there themselves.
+    """
+    found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
+    owners = {owner for _, keys in found for owner in _owners(keys.section, namespace)}
+    any_workload = any(kind in KINDS for kind, _ in found)
+    workloads: list[Workload] = []
+    notes: list[str] = []
+    for kind, keys in found:
+        name = _text(keys.section, "metadata", "name")
+        own_namespace = _text(keys.section, "metadata", "namespace") or namespace
+        if kind not in KINDS:
+            if not any_workload or kind.casefold() in map(str.casefold, KINDS):
+                keys.problem(
+                    f'unsupported kind "{kind}": {_EXPECTED}{did_you_mean(kind, KINDS)}', name="kind"
+                )
+            elif _has_containers(_at(keys.section, "spec")):
+                notes.append(f"{keys.where}: ignoring {kind} {name}: unsupported kind")
+        elif (kind, own_namespace, name) in owners:
+            continue
+        elif len(found) > 1 and _has_ended(keys.section):
+            notes.append(f"{keys.where}: ignoring {kind} {name}: it has ended")
+        elif (workload := _read_workload(kind, keys, namespace=namespace)) is not None:
+            workloads.append(workload)
+    return Manifests(tuple(workloads), tuple(notes))
+
+
+def read_pod_manifest(keys: Keys) -> Pod | None:
+    """Return the pod of a Pod; ``None``, with a problem added, for anything else."""
+    kind = _text(keys.section, "kind") or "Pod"
+    if kind != "Pod":
+        keys.problem(f'unsupported kind "{kind}": expected Pod', name="kind")
+        return None
+    workload = _read_workload(kind, keys, namespace=DEFAULT_NAMESPACE)
+    return None if workload is None else workload.pod
+
+
+def _items(keys: Keys, *, default_kind: str) -> Iterator[tuple[str, Keys]]:
+    """Yield kind and object. The API server leaves out the kind of a PodList's items."""
+    kind = _text(keys.section, "kind")
+    if "items" in keys.section.entries and (not kind or kind.endswith("List")):
+        for item in keys.mappings("items"):
+            yield from _items(item, default_kind=kind.removesuffix("List") or "Pod")
+    else:
+        yield kind or default_kind, keys
+
+
+def _read_workload(kind: str, keys: Keys, *, namespace: str) -> Workload | None:
+    metadata = keys.mapping("metadata") or keys
+    prefix = _text(metadata.section, "generateName").rstrip("-.")
+    name = metadata.value("name", NAME, prefix) if prefix else metadata.required("name", NAME, "")
+    if _text(metadata.section, "namespace"):
+        namespace = metadata.value("namespace", NAME, namespace)
+    stored = bool(_text(metadata.section, "uid") or _text(metadata.section, "resourceVersion"))
+    owner = _below(keys, *_OWNER_PATHS.get(kind, ("spec",)))
+    template = owner if kind == "Pod" else _below(owner, "template")
+    spec = _below(template, "spec")
+    if owner is None or template is None or spec is None:
+        return None
+    annotated = metadata if kind == "Pod" else template.mapping("metadata")
+    annotations = {} if annotated is None else read_annotations(annotated)
+    for other in ("apiVersion", "kind", "status"):
+        keys.take(other)
+    keys.refuse_rest()
+    pod = read_spec(spec, (namespace, name), annotations=annotations, stored=stored)
+    ordinals = owner.mapping("ordinals") if kind == "StatefulSet" else None
+    return Workload(
+        kind,
+        replace(pod, uid=PodUid(_text(metadata.section, "uid") or f"{kind}/{namespace}/{name}")),
+        keys,
+        replicas=_replicas(kind, owner),
+        first_ordinal=0 if ordinals is None else ordinals.value("start", _COUNT, 0),
+        node=_text(spec.section, "nodeName"),
+    )
+
+
+def _replicas(kind: str, spec: Keys) -> int:
+    if kind in ("Job", "CronJob"):
+        parallelism = spec.value("parallelism", _COUNT, 1)
+        return min(parallelism, spec.value("completions", _COUNT, parallelism))
+    return spec.value("replicas", _COUNT, 1) if kind in _REPLICATED else 1
+
+
+def _owners(item: Section, namespace: str) -> Iterator[_ObjectKey]:
+    """Yield an object's owners, and the Deployment of a pod, which its ReplicaSet's name tells."""
+    namespace = _text(item, "metadata", "namespace") or namespace
+    references = _at(item, "metadata", "ownerReferences")
+    suffix = "-" + _text(item, "metadata", "labels", "pod-template-hash")
+    for reference in references.items if isinstance(references, Items) else ():
+        kind, name = _text(reference, "kind"), _text(reference, "name")
+        if kind != "Pod":  # A pod that owns another one still runs.
+            yield kind, namespace, name
+        if kind == "ReplicaSet" and name.endswith(suffix):
+            yield "Deployment", namespace, name.removesuffix(suffix)
+
+
+def _has_ended(item: Section) -> bool:
+    """Return whether a pod or Job ran and ended. A pod that the kubelet rejected never ran."""
+    phase, reason = _text(item, "status", "phase"), _text(item, "status", "reason")
+    rejected = reason.endswith("Error") or reason.startswith("OutOf")
+    return (
+        phase == "Succeeded"
+        or (phase == "Failed" and not rejected)
+        or bool(_text(item, "status", "completionTime"))
+    )
+
+
+def _has_containers(node: Node | None) -> bool:
+    if isinstance(node, Section):
+        own = isinstance(node.entries.get("containers"), Items)
+        return own or any(map(_has_containers, node.entries.values()))
+    return isinstance(node, Items) and any(map(_has_containers, node.items))
+
+
+def _below(keys: Keys | None, *names: str) -> Keys | None:
+    """Return a required mapping; ``None``, with a problem added, if it is missing."""
+    for name in names:
+        keys = None if keys is None else keys.mapping(name, required="a mapping")
+    return keys
+
+
+def _at(node: Node | None, *names: str) -> Node | None:
+    for name in names:
+        node = node.entries.get(name) if isinstance(node, Section) else None
+    return node
+
+
+def _text(node: Node, *names: str) -> str:
+    """Return an optional text; empty for anything else."""
+    found = _at(node, *names)
+    return found.text if isinstance(found, Scalar) and not found.null else ""
