@@ -91,7 +91,7 @@ class OptionError(InputError):
 
 
 class PodRefusedError(NumaplaceError):
-    """A pod is refused because the configuration asks for it (``placement.policy``). The message says why."""
+    """A pod is refused because the configuration asks for it; the message names the setting and the cause."""
 
 
 NO_PEER_ANSWERS = "NO_PEER_ANSWERS"

@@ -9,13 +9,13 @@ from pathlib import Path
 
 from numaplace.model.pacing import Backoff
 from numaplace.nri.connection import serve
-from numaplace.nri.plugin import Identity
+from numaplace.nri.plugin import Identity, Plugin
 from numaplace.nri.values import Container, Created, Pod, Resources, Runtime, Update
 
 IDENTITY = Identity("numaplace", "95")
 
 
-class NotingPlugin:
+class NotingPlugin(Plugin):
     """``created`` and ``updates`` are the answers; ``hangs`` and ``breaks`` are methods that do."""
 
     def __init__(self) -> None:

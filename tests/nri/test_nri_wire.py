@@ -52,7 +52,7 @@ async def test_a_registration_is_what_the_runtime_has_accepted() -> None:
 
 
 def test_answers_are_what_the_runtime_has_decoded() -> None:
-    assert SUBSCRIBED == 0x68C | 0x40, "those of the recorded answer, and PostStartContainer"
+    assert SUBSCRIBED == 0x68C | 0x42, "those of the recorded answer, PostStartContainer and StopPodSandbox"
     assert pb.ConfigureResponse(events=0x68C).SerializeToString().hex() == "108c0d"
     created = created_message(Created(Adjustment(cpus="0-7,16-23", mems="0")))
     assert created.SerializeToString().hex() == "0a1432121210120e3209302d372c31362d32333a0130"

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from google.protobuf.message import DecodeError, Message
 
-from numaplace.errors import PeerError
+from numaplace.errors import PeerError, PodRefusedError
 from numaplace.nri.api import nri_pb2 as pb
 from numaplace.nri.convert import (
     container_of,
@@ -23,7 +23,7 @@ from numaplace.nri.convert import (
 )
 from numaplace.nri.plugin import SUBSCRIBED, Event, Observer, Plugin
 from numaplace.nri.starting import RepeatedUpdates
-from numaplace.nri.ttrpc import UNIMPLEMENTED, Call, StatusError
+from numaplace.nri.ttrpc import FAILED_PRECONDITION, UNIMPLEMENTED, Call, StatusError
 from numaplace.nri.values import Container, ContainerState, Pod, Runtime, Update
 from numaplace.slices import in_slices
 
@@ -57,6 +57,7 @@ class Answers:
             "UpdateContainer": self._update_container,
             "StopContainer": self._stop_container,
             "RemoveContainer": self._remove_container,
+            "StopPodSandbox": self._stop_pod,
             "RemovePodSandbox": self._remove_pod,
             "StateChange": self._state_change,
         }
@@ -72,7 +73,11 @@ class Answers:
             return _NOTHING
         clock = asyncio.get_running_loop().time
         began = clock()
-        answer, outcome = await self._in_time(call, method)
+        try:
+            answer, outcome = await self._in_time(call, method)
+        except PodRefusedError as error:
+            self._observer.answered(call.method, "rejected", clock() - began)
+            raise StatusError(FAILED_PRECONDITION, str(error)) from error
         self._observer.answered(call.method, outcome, clock() - began)
         if call.method == "Synchronize" and outcome != "ok":
             # The plugin would take for free what others have. Only a new connection brings another list.
@@ -89,6 +94,8 @@ class Answers:
             return _NOTHING, "late"
         except DecodeError:
             return _NOTHING, "undecodable"
+        except PodRefusedError:
+            raise
         except Exception as error:  # noqa: BLE001 - the pod is not to suffer for it
             self._observer.failed(call.method, error)
             return _NOTHING, "failed"
@@ -128,11 +135,20 @@ class Answers:
     async def _create_container(self, payload: bytes) -> Message:
         pod, container, _ = _subject(payload)
         self.repeated.starting(container.id)
-        created = await self._plugin.create_container(pod, container)
+        try:
+            created = await self._plugin.create_container(pod, container)
+        except PodRefusedError:
+            self.repeated.forget(container.id)
+            raise
         return created_message(replace(created, updates=self.repeated.with_due(created.updates)))
 
     async def _post_start_container(self, payload: bytes) -> None:
-        self.repeated.started(pb.ContainerRequest.FromString(payload).container.id)
+        pod, container, _ = _subject(payload)
+        await self._started(pod, container)
+
+    async def _started(self, pod: Pod, container: Container) -> None:
+        self.repeated.started(container.id)
+        await self._plugin.start_container(pod, container)
 
     async def _update_container(self, payload: bytes) -> Message:
         pod, container, request = _subject(payload)
@@ -158,6 +174,9 @@ class Answers:
         self.repeated.forget(container.id)
         await self._plugin.remove_container(pod, container)
 
+    async def _stop_pod(self, payload: bytes) -> None:
+        await self._plugin.stop_pod(_subject(payload)[0])
+
     async def _remove_pod(self, payload: bytes) -> None:
         await self._plugin.remove_pod(_subject(payload)[0])
 
@@ -165,9 +184,11 @@ class Answers:
         """Take an event that has had a call of its own since NRI v0.12."""
         change = pb.StateChangeEvent.FromString(payload)
         if change.event == Event.POST_START_CONTAINER:
-            self.repeated.started(change.container.id)
+            await self._started(pod_of(change.pod), container_of(change.container))
         elif change.event == Event.REMOVE_CONTAINER:
             await self._removed(pod_of(change.pod), container_of(change.container))
+        elif change.event == Event.STOP_POD:
+            await self._plugin.stop_pod(pod_of(change.pod))
         elif change.event == Event.REMOVE_POD:
             await self._plugin.remove_pod(pod_of(change.pod))
 

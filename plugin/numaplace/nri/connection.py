@@ -63,6 +63,7 @@ class _Session:
     """One connection, from the first byte to the last."""
 
     def __init__(self, plugin: Plugin, observer: Observer) -> None:
+        self._plugin = plugin
         self._answers = Answers(plugin, observer)
 
     @property
@@ -82,6 +83,7 @@ class _Session:
                 # The runtime may send its first call before it answers this one.
                 await _register(client, identity)
                 await self._answers.synchronized.wait()
+                group.create_task(self._plugin.reconcile(self._answers.repeated.push))
                 if takes_unasked_updates(self._answers.runtime):
                     await self._answers.repeated.send_unasked(partial(_update, client))
         except* PeerError as errors:

@@ -16,6 +16,7 @@ def pod_of(message: pb.PodSandbox) -> Pod:
         uid=message.uid,
         annotations=dict(message.annotations),
         cgroup_parent=message.linux.cgroup_parent,
+        cpu_shares=message.linux.pod_resources.cpu.shares.value,
     )
 
 
@@ -40,6 +41,7 @@ def resources_of(message: pb.LinuxResources) -> Resources:
         memory_limit_bytes=message.memory.limit.value,
         cpus=cpu.cpus,
         mems=cpu.mems,
+        hugepages={pages.page_size: pages.limit for pages in message.hugepage_limits if pages.limit},
     )
 
 
@@ -73,7 +75,10 @@ def pod_message(pod: Pod) -> pb.PodSandbox:
         uid=pod.uid,
         namespace=pod.namespace,
         annotations=pod.annotations,
-        linux=pb.LinuxPodSandbox(cgroup_parent=pod.cgroup_parent),
+        linux=pb.LinuxPodSandbox(
+            cgroup_parent=pod.cgroup_parent,
+            pod_resources=resources_message(Resources(pod.cpu_shares)) if pod.cpu_shares else None,
+        ),
     )
 
 
@@ -100,6 +105,9 @@ def resources_message(resources: Resources) -> pb.LinuxResources:
             cpus=resources.cpus,
             mems=resources.mems,
         ),
+        hugepage_limits=[
+            pb.HugepageLimit(page_size=size, limit=limit) for size, limit in resources.hugepages.items()
+        ],
     )
 
 

@@ -128,6 +128,16 @@ class FakeRuntime:
             self._apply(pb.UpdatesResponse.FromString(answer).update)
             await self._tell(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
 
+    async def stop_pod(self, id_: str) -> None:
+        """Stop a sandbox; no StopContainer is sent for a container that never ran."""
+        for container in [*self.containers.values()]:
+            if container.pod_id == id_ and container.state == ContainerState.RUNNING:
+                await self.stop_container(container.id)
+            elif container.pod_id == id_:
+                self.containers[container.id] = replace(container, state=ContainerState.STOPPED)
+        async with self._events:
+            await self._tell(Event.STOP_POD, "StopPodSandbox", None, id_)
+
     async def remove_pod(self, id_: str) -> None:
         async with self._events:
             await self._tell(Event.REMOVE_POD, "RemovePodSandbox", None, id_)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Protocol
@@ -18,6 +18,7 @@ _INDEX = re.compile(r"[0-9]{2}")
 class Event(IntEnum):
     """Upstream's numbers of the events that a plugin gets here. Runtimes know more."""
 
+    STOP_POD = 2
     REMOVE_POD = 3
     CREATE_CONTAINER = 4
     POST_START_CONTAINER = 7
@@ -49,7 +50,8 @@ class Identity:
 class Plugin(Protocol):
     """Runs on the event loop. The runtime waits for each answer, and starts no other container meanwhile.
 
-    An exception, or an answer that is late, is answered for the plugin with "no change".
+    An exception, or an answer that is late, is answered for the plugin with "no change". Only
+    ``PodRefusedError`` fails the runtime's operation.
     """
 
     async def synchronize(
@@ -58,6 +60,10 @@ class Plugin(Protocol):
         """Take the state of a runtime that is connected from now on: everything that exists."""
 
     async def create_container(self, pod: Pod, container: Container) -> Created: ...
+
+    async def start_container(self, pod: Pod, container: Container) -> None:
+        """Note that a container has started. Its creation may have been missed."""
+        del pod, container
 
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
@@ -69,7 +75,18 @@ class Plugin(Protocol):
 
     async def remove_container(self, pod: Pod, container: Container) -> None: ...
 
+    async def stop_pod(self, pod: Pod) -> None:
+        """Note that a sandbox has stopped: its pod has terminated, or gets another sandbox."""
+        del pod
+
     async def remove_pod(self, pod: Pod) -> None: ...
+
+    async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
+        """Run from ``synchronize`` until the connection ends.
+
+        Updates passed to ``push`` are sent at once if the runtime allows it, else with the next response.
+        """
+        del push
 
 
 class Observer(Protocol):
@@ -82,7 +99,7 @@ class Observer(Protocol):
         """Note the end of a connection, or of an attempt to get one."""
 
     def answered(self, method: str, outcome: str, seconds: float) -> None:
-        """Note an answer: ``ok``, ``late``, ``failed``, ``undecodable`` or ``unknown``."""
+        """Note an answer: ``ok``, ``rejected``, ``late``, ``failed``, ``undecodable`` or ``unknown``."""
 
     def failed(self, method: str, error: Exception) -> None:
         """Note an exception of the plugin."""

@@ -35,7 +35,14 @@ class RepeatedUpdates:
 
     def started(self, container: str) -> None:
         if (missed := self._unsure.pop(container, None)) is not None:
-            self._due[container] = missed
+            pushed = self._due.get(container)
+            self._due[container] = missed if pushed is None else _on_top(missed, pushed)
+            self._any_due.set()
+
+    def push(self, updates: Iterable[Update]) -> None:
+        """Make updates due that no call of the runtime has caused."""
+        for update in updates:
+            self._due[update.container_id] = _on_top(self._due.get(update.container_id), update)
             self._any_due.set()
 
     def forget(self, container: str) -> None:

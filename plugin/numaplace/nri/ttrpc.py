@@ -17,7 +17,7 @@ from numaplace.nri.api import ttrpc_pb2 as pb
 from numaplace.nri.messages import MAX_DATA_BYTES, REQUEST, RESPONSE, Assembler, Message
 from numaplace.nri.mux import Sender
 
-INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNIMPLEMENTED = 3, 8, 12
+INVALID_ARGUMENT, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED = 3, 8, 9, 12
 _NANO = 10**9
 
 MAX_CALLS = 64

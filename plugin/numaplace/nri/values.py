@@ -40,7 +40,10 @@ class Runtime:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """A pod's sandbox. ``cgroup_parent`` names its QoS class where the kubelet made it."""
+    """A pod's sandbox. ``cgroup_parent`` names its QoS class where the kubelet made it.
+
+    ``cpu_shares`` are those of the whole pod when the sandbox was created; 0 if the runtime does not say.
+    """
 
     id: str
     namespace: str
@@ -48,6 +51,7 @@ class Pod:
     uid: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
     cgroup_parent: str = ""
+    cpu_shares: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +59,7 @@ class Resources:
     """A container's limits in the kernel's units; 0 where nothing is said, and for no memory limit.
 
     ``cpu_quota`` is microseconds of CPU time in ``cpu_period`` microseconds, negative for no limit.
+    ``hugepages`` are limits in bytes by page size, such as ``2MB``.
     """
 
     cpu_shares: int = 0
@@ -63,6 +68,7 @@ class Resources:
     memory_limit_bytes: int = 0
     cpus: str = ""
     mems: str = ""
+    hugepages: Mapping[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,6 +46,7 @@ from numaplace.managers.cpu.bits import bits_of, cpu_list, cpus_of
 from numaplace.managers.device_manager import PodUid
 from numaplace.model.mask import mask_of
 from numaplace.model.names import PodKey
+from numaplace.nri.plugin import Plugin
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
 from numaplace.state.view import NodeView
 
@@ -58,7 +59,7 @@ SPEC_SECONDS = 0.2
 """How long the creation of a container waits for its pod's spec."""
 
 
-class ExclusiveCpus:
+class ExclusiveCpus(Plugin):
     """The NRI plugin. The runtime's calls do not overlap.
 
     ``sysfs`` is the host's. While ``others_pin`` returns a reason, the kubelet manages cpusets and this

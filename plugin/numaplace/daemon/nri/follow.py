@@ -16,6 +16,7 @@ from numaplace.daemon.nri.starts import FailedStarts, Key, with_their_pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.mask import nodes_of
 from numaplace.model.ranges import ranges
+from numaplace.nri.plugin import Plugin
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
 
 WHY = "beside its devices"
@@ -44,7 +45,7 @@ class _Follower:
         )
 
 
-class FollowDevices:
+class FollowDevices(Plugin):
     """The plugin. The runtime makes its calls one after the other."""
 
     def __init__(self, devices: DeviceNodes, host: HostLook, report: NriReport) -> None:

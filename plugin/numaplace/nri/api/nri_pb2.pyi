@@ -421,16 +421,20 @@ Global___PodSandbox: _TypeAlias = PodSandbox  # noqa: Y015
 class LinuxPodSandbox(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    POD_RESOURCES_FIELD_NUMBER: _builtins.int
     CGROUP_PARENT_FIELD_NUMBER: _builtins.int
     cgroup_parent: _builtins.str
+    @_builtins.property
+    def pod_resources(self) -> Global___LinuxResources: ...
     def __init__(
         self,
         *,
+        pod_resources: Global___LinuxResources | None = ...,
         cgroup_parent: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["pod_resources", b"pod_resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cgroup_parent", b"cgroup_parent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cgroup_parent", b"cgroup_parent", "pod_resources", b"pod_resources"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -522,23 +526,49 @@ class LinuxResources(_message.Message):
 
     MEMORY_FIELD_NUMBER: _builtins.int
     CPU_FIELD_NUMBER: _builtins.int
+    HUGEPAGE_LIMITS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def memory(self) -> Global___LinuxMemory: ...
     @_builtins.property
     def cpu(self) -> Global___LinuxCPU: ...
+    @_builtins.property
+    def hugepage_limits(self) -> _containers.RepeatedCompositeFieldContainer[Global___HugepageLimit]: ...
     def __init__(
         self,
         *,
         memory: Global___LinuxMemory | None = ...,
         cpu: Global___LinuxCPU | None = ...,
+        hugepage_limits: _abc.Iterable[Global___HugepageLimit] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["cpu", b"cpu", "memory", b"memory"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu", b"cpu", "memory", b"memory"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu", b"cpu", "hugepage_limits", b"hugepage_limits", "memory", b"memory"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___LinuxResources: _TypeAlias = LinuxResources  # noqa: Y015
+
+@_typing.final
+class HugepageLimit(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    LIMIT_FIELD_NUMBER: _builtins.int
+    page_size: _builtins.str
+    limit: _builtins.int
+    def __init__(
+        self,
+        *,
+        page_size: _builtins.str = ...,
+        limit: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["limit", b"limit", "page_size", b"page_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___HugepageLimit: _TypeAlias = HugepageLimit  # noqa: Y015
 
 @_typing.final
 class LinuxMemory(_message.Message):
