@@ -38,7 +38,7 @@ def test_amounts_and_kinds_of_containers() -> None:
     limits = {"cpu": "2", "memory": "1Gi", "hugepages-2Mi": "4Mi", "a.com/x": "3"}
     page = read_page(text(pod_json("p", limits, **spec)))
     assert page.version == "7"
-    setup, proxy, main = specs(*page.pods)["p"].in_order
+    setup, proxy, main = specs(*page.items)["p"].in_order
     assert (setup.kind, proxy.kind, main.kind) == (
         ContainerKind.INIT,
         ContainerKind.SIDECAR,
@@ -52,7 +52,7 @@ def test_amounts_and_kinds_of_containers() -> None:
 def test_overhead_and_pod_level_requests_count() -> None:
     spec = {"overhead": {"cpu": "2"}, "resources": {"requests": {"cpu": "8"}, "limits": {"cpu": "9"}}}
     page = read_page(text(pod_json("p", {"memory": "1Gi"}, **spec)))
-    assert specs(*page.pods)["p"].effective_requests == {"cpu": 10_000, "memory": 1 << 30}
+    assert specs(*page.items)["p"].effective_requests == {"cpu": 10_000, "memory": 1 << 30}
 
 
 @pytest.mark.parametrize(
@@ -68,19 +68,19 @@ def test_overhead_and_pod_level_requests_count() -> None:
     ],
 )
 def test_what_may_be_left_out(changes: dict[str, Any]) -> None:
-    assert set(specs(*read_page(text({**pod_json("p"), **changes})).pods)) == {"p"}
+    assert set(specs(*read_page(text({**pod_json("p"), **changes})).items)) == {"p"}
 
 
 def test_a_pod_with_an_amount_that_is_none_is_left_out() -> None:
     page = read_page(text(pod_json("bad", {"a.com/x": "two"}), pod_json("good")))
-    assert set(specs(*page.pods)) == {"good"}
+    assert set(specs(*page.items)) == {"good"}
 
 
 def test_a_bookmark_has_a_version_and_no_containers() -> None:
     """As kube-apiserver 1.37 sends it: an empty pod, written out."""
     item = {"metadata": {"resourceVersion": "9"}, "spec": {"containers": None}, "status": {}}
     change = read_change(event("BOOKMARK", item))
-    assert (change.version, change.pod, change.error) == ("9", None, 0)
+    assert (change.version, change.item, change.error) == ("9", None, 0)
 
 
 @pytest.mark.parametrize("line", [b"", b"[]", b'{"type": "ADDED"}', b'{"type":"ADDED","object":3}', b"\xff"])
@@ -144,7 +144,7 @@ def test_of_ended_pods_nothing_is_kept_and_nothing_is_told() -> None:
     for phase in ("Succeeded", "Succeeded", "Failed"):
         told.see("MODIFIED", pod_json("p", phase=phase))
     assert (told.changes, told.names) == (2, set())
-    told.store.replace(read_page(text(pod_json("p", phase="Failed"), pod_json("q"))).pods)
+    told.store.replace(read_page(text(pod_json("p", phase="Failed"), pod_json("q"))).items)
     assert told.names == {"q"}
 
 
@@ -155,7 +155,7 @@ def test_a_refused_pod_is_told_once() -> None:
     told.see("ADDED", pod_json("p"))
     for _ in range(3):
         told.see("MODIFIED", refused)
-        told.store.replace(read_page(text(refused)).pods)
+        told.store.replace(read_page(text(refused)).items)
     assert told.refused == ["p"]
 
 
@@ -179,3 +179,29 @@ def test_all_pods_together_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None
     told.see("DELETED", pod_json("a"))
     told.see("ADDED", pod_json("f"))
     assert told.names == {"b", "c", "f"}
+
+
+def test_claims_are_resolved_by_container_and_again_when_the_status_names_them():
+    containers = [
+        {"name": "a", "resources": {"claims": [{"name": "gpu", "request": "first"}]}},
+        {"name": "b", "resources": {"claims": [{"name": "gpu"}]}},
+    ]
+    declared = [{"name": "gpu"}, {"name": "nic", "resourceClaimName": "shared"}, {"name": "unneeded"}]
+    pod, store = pod_json("p", containers=containers, resourceClaims=declared), PodStore()
+    store.apply(read_change(event("ADDED", pod)))
+    assert [ref.claim for ref in store.specs.pods["default", "p"].claims] == ["", "", "shared", ""]
+
+    pod["status"] |= {
+        "resourceClaimStatuses": [{"name": "gpu", "resourceClaimName": "p-gpu"}, {"name": "unneeded"}],
+        "extendedResourceClaimStatus": {
+            "resourceClaimName": "p-extended",
+            "requestMappings": [{"containerName": "b", "resourceName": "a.com/x", "requestName": "r0"}],
+        },
+    }
+    store.apply(read_change(event("MODIFIED", pod)))
+    assert [(ref.claim, ref.request, ref.container) for ref in store.specs.pods["default", "p"].claims] == [
+        ("p-extended", "r0", "b"),
+        ("p-gpu", "first", "a"),
+        ("p-gpu", "", "b"),
+        ("shared", "", ""),
+    ]

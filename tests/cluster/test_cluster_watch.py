@@ -10,7 +10,7 @@ from cluster_tools import NODE, client_of, pod_json
 from numaplace.cluster.client import ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.pods import PodStore
-from numaplace.cluster.watch import PodWatch, Selection, WatchObserver, WatchTimes
+from numaplace.cluster.watch import Selection, Watch, WatchObserver, WatchTimes
 from numaplace.errors import PeerError
 from waiting import until
 
@@ -39,7 +39,7 @@ async def watching(client: ApiClient, times: WatchTimes | None = None) -> AsyncI
         seen.pauses.append(seconds)
         await asyncio.sleep(0.002)
 
-    watch = PodWatch(
+    watch = Watch(
         client,
         Selection.on_node(NODE),
         store=seen.store,

@@ -49,7 +49,7 @@ def specs_of(case):
             {"metadata": {"namespace": "ns", "name": name}, "spec": spec, "status": {"phase": phase}}
         )
     store = PodStore()
-    store.replace(read_page(json.dumps({"metadata": {}, "items": items}).encode()).pods)
+    store.replace(read_page(json.dumps({"metadata": {}, "items": items}).encode()).items)
     return store.specs
 
 

@@ -1,4 +1,4 @@
-"""A small API server for tests and demos: lists and watches pods, takes Events and objects; on a free port.
+"""A small API server for tests and demos: lists and watches pods and DRA objects, takes Events and objects.
 
 It behaves as the real one where clients depend on it: one growing resource version, field selectors on the
 node's name, chunked watch streams of one JSON object per line, bookmarks, 410 Gone for versions that it has
@@ -22,18 +22,27 @@ from numaplace.cluster.fake_objects import FakeObjects, Object
 
 Selects = Callable[[Object], bool]
 
+_DRA_PATH = re.compile(r"/apis/resource\.k8s\.io/v1(?:/namespaces/([^/]+))?/(\w+)(?:/([^/]+))?")
+_DRA_KINDS = {
+    "resourceslices": "ResourceSlice",
+    "resourceclaims": "ResourceClaim",
+    "deviceclasses": "DeviceClass",
+}
+
 
 class FakeApiServer:
     """State and switches; any thread may call the methods. ``requests`` are (method, path, query) so far.
 
     ``kubelets`` are the configurations of the nodes' kubelets. ``refuse`` has a status per refused call:
-    ``list``, ``watch``, ``events``, ``configz``, ``objects``; ``refuse_once``: for the
-    next one only. ``retry_after`` is the header of these responses. ``connections`` are the open ones.
+    ``list``, ``watch``, ``events``, ``configz``, ``objects``, or a DRA resource such as
+    ``resourceslices``; ``refuse_once``: for the next one only. ``retry_after`` is the header of these
+    responses. ``connections`` are the open ones.
     """
 
     def __init__(self) -> None:
         self.changed = threading.Condition()
         self.pods: dict[tuple[str, str], Object] = {}
+        self.by_kind = {"Pod": self.pods, **{kind: {} for kind in _DRA_KINDS.values()}}
         self.events: dict[tuple[str, str], Object] = {}
         self.requests: list[tuple[str, str, dict[str, str]]] = []
         self.authorizations: list[str | None] = []
@@ -50,15 +59,16 @@ class FakeApiServer:
         self._era = 0
         self._closed = False
 
-    def put(self, pod: Object) -> None:
+    def put(self, item: Object) -> None:
+        """Create or replace a DRA object or, if it has no ``kind``, a pod."""
         with self.changed:
-            key = (pod["metadata"]["namespace"], pod["metadata"]["name"])
-            kind = "MODIFIED" if key in self.pods else "ADDED"
-            self.pods[key] = self._logged(kind, pod)
+            key = (item["metadata"].get("namespace", ""), item["metadata"]["name"])
+            items = self.by_kind[item.get("kind", "Pod")]
+            items[key] = self._logged("MODIFIED" if key in items else "ADDED", item)
 
-    def delete(self, namespace: str, name: str) -> None:
+    def delete(self, namespace: str, name: str, *, kind: str = "Pod") -> None:
         with self.changed:
-            self._logged("DELETED", self.pods.pop((namespace, name)))
+            self._logged("DELETED", self.by_kind[kind].pop((namespace, name)))
 
     def bookmark(self) -> None:
         with self.changed:
@@ -120,13 +130,13 @@ class FakeApiServer:
     def listed(self, selects: Selects, *, limit: int = 0, start: str = "") -> Object:
         """Return a list; with a ``limit`` a page, from where ``metadata.continue`` of the last one said."""
         with self.changed:
-            items = [pod for pod in self.pods.values() if selects(pod)]
+            items = [item for kind in self.by_kind.values() for item in kind.values() if selects(item)]
             meta = {"resourceVersion": str(self._version)}
         first = int(start or 0)
         if limit and first + limit < len(items):
             meta["continue"] = str(first + limit)
         items = items[first : first + limit] if limit else items
-        return {"kind": "PodList", "metadata": meta, "items": items}
+        return {"metadata": meta, "items": items}
 
     def watched(self, selects: Selects, version: int) -> Iterator[Object]:
         """Give the changes after a version until the watch is ended, which it may be at once."""
@@ -200,6 +210,9 @@ class _Handler(BaseHTTPRequestHandler):
         if node in self.api.kubelets:
             if not self._refused("configz"):
                 self._answer(200, {"kubeletconfig": self.api.kubelets[node]})
+        elif dra := _DRA_PATH.fullmatch(path):
+            if not self._refused(dra[2]):
+                self._get_dra(_DRA_KINDS[dra[2]], (dra[1] or "", dra[3]), query)
         elif path in self.api.objects.by_path or not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
             if not self._refused("objects"):
                 self._answer(*self.api.objects.get(path))
@@ -210,6 +223,15 @@ class _Handler(BaseHTTPRequestHandler):
             # As the real one: its cache knows no pages.
             limit = 0 if query.get("resourceVersion") == "0" else int(query.get("limit", 0))
             self._answer(200, self.api.listed(_selects(query), limit=limit, start=query.get("continue", "")))
+
+    def _get_dra(self, kind: str, key: tuple[str, str], query: Mapping[str, str]) -> None:
+        if key[1]:
+            found = self.api.by_kind[kind].get(key)
+            self._answer(200 if found else 404, found or {"kind": "Status", "message": "not found"})
+        elif "watch" in query:
+            self._stream(self.api.watched(_selects(query, kind), int(query.get("resourceVersion") or 0)))
+        else:
+            self._answer(200, self.api.listed(_selects(query, kind)))
 
     def do_POST(self) -> None:
         path, _ = self._asked("POST")
@@ -284,9 +306,11 @@ def _configz_of(path: str) -> str:
     return before.removeprefix("/api/v1/nodes/") if after == "configz" else ""
 
 
-def _selects(query: Mapping[str, str]) -> Selects:
-    if "labelSelector" in query:
-        labels = dict(one.split("=") for one in query["labelSelector"].split(","))
-        return lambda pod: labels.items() <= pod["metadata"].get("labels", {}).items()
+def _selects(query: Mapping[str, str], kind: str = "Pod") -> Selects:
+    labels = dict(term.split("=") for term in query.get("labelSelector", "").split(",") if term)
     node = query.get("fieldSelector", "").removeprefix("spec.nodeName=")
-    return lambda pod: pod.get("spec", {}).get("nodeName") == node
+    return lambda item: (
+        item.get("kind", "Pod") == kind
+        and labels.items() <= item["metadata"].get("labels", {}).items()
+        and node in ("", item.get("spec", {}).get("nodeName"))
+    )

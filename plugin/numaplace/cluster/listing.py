@@ -21,7 +21,7 @@ async def fetch_pods(client: ApiClient, node_name: str) -> tuple[Pod, ...]:
             page = read_page(await client.request("GET", PODS, query=query))
         except ValueError as error:
             raise PeerError(f"the list of pods cannot be read: {error}") from error
-        pods += [pod for known in page.pods if not known.terminal and (pod := known.read()) is not None]
+        pods += [pod for known in page.items if not known.terminal and (pod := known.read()) is not None]
         if not page.following:
             return tuple(pods)
         query["continue"] = page.following

@@ -8,17 +8,18 @@ of a pod that has ended nothing counts but its name.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import lru_cache
-from typing import Annotated
+from typing import Annotated, Generic, TypeVar
 
 import msgspec
 
 from numaplace.cluster.decode import decode
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import (
+    ClaimRef,
     Container,
     Pod,
     QosClass,
@@ -34,6 +35,11 @@ MAX_CONTAINERS = 512
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """Limit for the JSON of a container's resources, a pod's resources or its overhead."""
+
+MAX_CLAIM_REFS = 256
+"""The claims of a pod with more references count as unknown."""
+
+T = TypeVar("T")
 
 Quantities = dict[str, str | int | float] | None
 _Text = Annotated[str, msgspec.Meta(min_length=1)]
@@ -54,9 +60,32 @@ class _Meta(msgspec.Struct, rename="camel"):
     creation_timestamp: str | None = None
 
 
+class _ContainerClaim(msgspec.Struct):
+    name: str = ""
+    request: str | None = None
+
+
 class _Resources(msgspec.Struct):
     requests: Quantities = None
     limits: Quantities = None
+    claims: list[_ContainerClaim] | None = None
+
+
+class _PodClaim(msgspec.Struct, rename="camel", frozen=True):
+    """An entry of ``spec.resourceClaims`` or ``status.resourceClaimStatuses``."""
+
+    name: str = ""
+    resource_claim_name: str | None = None
+
+
+class _RequestMapping(msgspec.Struct, rename="camel", frozen=True):
+    container_name: str = ""
+    request_name: str = ""
+
+
+class _ExtendedClaim(msgspec.Struct, rename="camel", frozen=True):
+    resource_claim_name: str = ""
+    request_mappings: tuple[_RequestMapping, ...] | None = None
 
 
 class _Container(msgspec.Struct, rename="camel"):
@@ -70,6 +99,7 @@ class _Spec(msgspec.Struct, rename="camel"):
     init_containers: list[_Container] | None = None
     resources: msgspec.Raw = _NOTHING
     overhead: msgspec.Raw = _NOTHING
+    resource_claims: list[_PodClaim] | None = None
 
 
 class _Status(msgspec.Struct, rename="camel"):
@@ -77,6 +107,8 @@ class _Status(msgspec.Struct, rename="camel"):
     reason: str | None = None
     qos_class: str | None = None
     address: str | None = msgspec.field(default=None, name="podIP")
+    resource_claim_statuses: tuple[_PodClaim, ...] | None = None
+    extended_resource_claim_status: _ExtendedClaim | None = None
 
 
 class _Pod(msgspec.Struct):
@@ -87,7 +119,11 @@ class _Pod(msgspec.Struct):
 
 class _List(msgspec.Struct):
     metadata: _ListMeta
-    items: list[_Pod] | None = None
+    items: list[msgspec.Raw] | None = None
+
+
+class _Object(msgspec.Struct):
+    metadata: _ListMeta
 
 
 class _Event(msgspec.Struct):
@@ -107,6 +143,7 @@ class KnownPod:
     ``reason`` is that of its status: the kubelet's reason for refusing the pod, where it did.
     ``pending``: no container runs yet. ``guaranteed`` is ``None`` where the server does not say the class.
     ``annotations`` are those of numaplace. ``created`` is when it was made, as the API server writes it.
+    ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     """
 
     uid: PodUid
@@ -120,6 +157,8 @@ class KnownPod:
     annotations: Mapping[str, str] = field(default_factory=dict)
     created: str = ""
     address: str = ""
+    generated_claims: tuple[_PodClaim, ...] = ()
+    extended_claim: _ExtendedClaim | None = None
 
     @property
     def key(self) -> PodKey:
@@ -129,7 +168,8 @@ class KnownPod:
     def digest(self) -> bytes:
         """What is the same as long as ``read`` returns the same."""
         digest = hashlib.blake2b(memoryview(self.spec), digest_size=16)
-        digest.update(repr((self.uid, sorted(self.annotations.items()))).encode(errors="replace"))
+        others = (self.uid, sorted(self.annotations.items()), self.generated_claims, self.extended_claim)
+        digest.update(repr(others).encode(errors="replace"))
         return digest.digest()
 
     def read(self) -> Pod | None:
@@ -152,40 +192,81 @@ class KnownPod:
                 overhead=parse_amounts(_texts(overhead)),
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
+                claims=self._claims(spec),
             )
         except ValueError:
             return None
 
+    def _claims(self, spec: _Spec) -> tuple[ClaimRef, ...]:
+        """Resolve the claims' names, as ``resourceclaim.Name`` does, and which containers use them."""
+        declared, extended = spec.resource_claims or (), self.extended_claim or _ExtendedClaim()
+        refs = [
+            ClaimRef(extended.resource_claim_name, mapping.request_name, mapping.container_name)
+            for mapping in extended.request_mappings or ()
+        ]
+        users: dict[str, list[tuple[str, str]]] = {}
+        for container in (*(spec.init_containers or ()), *(spec.containers or ())) if declared else ():
+            for used in decode(_bounded(container.resources), _Resources).claims or ():
+                users.setdefault(used.name, []).append((used.request or "", container.name))
+        generated = {status.name: status.resource_claim_name for status in self.generated_claims}
+        for entry in declared:
+            name = entry.resource_claim_name or generated.get(entry.name, "")
+            # A status entry without a name means that the pod needs no claim for it.
+            if name is not None:
+                refs += [ClaimRef(name, *user) for user in users.pop(entry.name, [("", "")])]
+        return tuple(refs) if len(refs) <= MAX_CLAIM_REFS else (ClaimRef(),)
+
 
 @dataclass(frozen=True, slots=True)
-class Page:
-    """A part of a PodList. ``following`` is the token of the next one, empty at the end."""
+class Page(Generic[T]):
+    """A part of a list. ``following`` is the token of the next one, empty at the end."""
 
     version: str
-    pods: tuple[KnownPod, ...]
+    items: tuple[T, ...]
     following: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
-    """One event of a watch. ``pod`` is ``None`` for a bookmark, and for a pod without a name.
+class Change(Generic[T]):
+    """One event of a watch. ``item`` is ``None`` for a bookmark, and for an object without a name.
 
     ``error`` is the HTTP status of an ERROR event, else 0, and ``message`` says more.
     """
 
     version: str = ""
-    pod: KnownPod | None = None
+    item: T | None = None
     deleted: bool = False
     error: int = 0
     message: str = ""
 
 
-def read_page(text: bytes | bytearray) -> Page:
-    """Return a PodList, or a page of one; ``ValueError`` if it is not one."""
-    found = decode(text, _List)
-    pods = (_known(item) for item in found.items or ())
-    meta = found.metadata
-    return Page(meta.resource_version, tuple(pod for pod in pods if pod is not None), meta.continue_ or "")
+@dataclass(frozen=True, slots=True)
+class Kind(Generic[T]):
+    """A kind of API object. ``read`` decodes an object, or returns ``None`` to skip it.
+
+    All methods raise ``ValueError`` for malformed input.
+    """
+
+    plural: str
+    read: Callable[[msgspec.Raw], T | None]
+
+    def read_page(self, text: bytes | bytearray) -> Page[T]:
+        found = decode(text, _List)
+        items = (item for item in map(self.read, found.items or ()) if item is not None)
+        return Page(found.metadata.resource_version, tuple(items), found.metadata.continue_ or "")
+
+    def read_change(self, line: bytes) -> Change[T]:
+        event = decode(line, _Event)
+        if event.type == "ERROR":
+            failure = decode(event.object, _Failure)
+            return Change(error=failure.code or 500, message=failure.message)
+        version = decode(event.object, _Object).metadata.resource_version
+        item = None if event.type == "BOOKMARK" else self.read(event.object)
+        return Change(version, item, deleted=event.type == "DELETED")
+
+
+POD = Kind("pods", lambda text: _known(decode(text, _Pod)))
+read_page, read_change = POD.read_page, POD.read_change
 
 
 def read_pod(text: msgspec.Raw) -> Pod | None:
@@ -195,17 +276,6 @@ def read_pod(text: msgspec.Raw) -> Pod | None:
     except ValueError:
         return None
     return None if known is None else known.read()
-
-
-def read_change(line: bytes) -> Change:
-    """Return one event of a watch; ``ValueError`` if it is not one."""
-    event = decode(line, _Event)
-    if event.type == "ERROR":
-        failure = decode(event.object, _Failure)
-        return Change(error=failure.code or 500, message=failure.message)
-    item = decode(event.object, _Pod)
-    known = None if event.type == "BOOKMARK" else _known(item)
-    return Change(item.metadata.resource_version, known, deleted=event.type == "DELETED")
 
 
 def _known(item: _Pod) -> KnownPod | None:
@@ -224,6 +294,8 @@ def _known(item: _Pod) -> KnownPod | None:
         annotations=our_annotations(meta.annotations or {}),
         created=meta.creation_timestamp or "",
         address=status.address or "",
+        generated_claims=status.resource_claim_statuses or (),
+        extended_claim=status.extended_resource_claim_status,
     )
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from numaplace.cluster.bound import BoundPod, BoundPods
-from numaplace.cluster.objects import Change, KnownPod
+from numaplace.cluster.objects import POD, Change, KnownPod
 from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Pod
@@ -94,6 +94,8 @@ class PodStore:
     first list. ``on_bound``, if given, is called when schedulers count the pods otherwise (``bound``).
     """
 
+    kind = POD
+
     def __init__(
         self,
         *,
@@ -146,8 +148,8 @@ class PodStore:
             self._on_bound()
         self._tell(news)
 
-    def apply(self, change: Change) -> None:
-        known = change.pod
+    def apply(self, change: Change[KnownPod]) -> None:
+        known = change.item
         if known is None:
             return
         if self._on_bound is not None and (self._bound.drop if change.deleted else self._bound.put)(known):

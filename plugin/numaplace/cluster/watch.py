@@ -1,4 +1,4 @@
-"""List, then watch, a selection of pods (as client-go's Reflector does).
+"""List, then watch, a selection of objects (as client-go's Reflector does).
 
 - The first list may come from the server's cache (``resourceVersion=0``): 5,000 nodes that start at once do
   not reach etcd. After 410 Gone it is a consistent one, since the cache was what was too old.
@@ -8,7 +8,7 @@
   a row that deliver nothing: a server may be unable to serve a version without saying 410, as after a
   restore of etcd.
 - After each failure a longer pause, with jitter: the nodes of a cluster must not reconnect all at once.
-  Without permission to watch the pauses are longest: it may be granted later. One refusal proves
+  Without permission, or if the API is not served, the pauses are longest. One refusal proves
   nothing: a server that has just started refuses all clients until it has loaded its roles.
 """
 
@@ -17,15 +17,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Generic, Protocol, TypeVar
 
 from numaplace.cluster.client import MAX_REASON_LENGTH, TOO_LARGE, UNAVAILABLE, ApiClient, retry_after_seconds
-from numaplace.cluster.objects import Change, KnownPod, read_change, read_page
+from numaplace.cluster.objects import Change, Kind
 from numaplace.errors import PeerError
 from numaplace.model.pacing import Backoff
 from numaplace.slices import in_slices
 
 PODS = "/api/v1/pods"
+NOT_FOUND = "404"
 GONE = "410"
 OK = "OK"
 DECODE = "DECODE"
@@ -42,7 +43,10 @@ REST = 4.0
 
 MAX_CACHED_BYTES = 16 << 20
 PAGES = (500, 50, 5)
-"""Pods in one answer: where one is too large, the next number is tried, and kept."""
+"""Objects in one answer: where one is too large, the next number is tried, and kept."""
+
+T = TypeVar("T")
+T_contra = TypeVar("T_contra", contravariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,37 +79,40 @@ class WatchObserver:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """The path and selector of the pods to watch."""
+    """The path and selector of the objects to watch."""
 
     path: str
     query: Mapping[str, str]
 
     @classmethod
-    def on_node(cls, node_name: str) -> Selection:
-        return cls(PODS, {"fieldSelector": f"spec.nodeName={node_name}"})
+    def on_node(cls, node_name: str, path: str = PODS) -> Selection:
+        return cls(path, {"fieldSelector": f"spec.nodeName={node_name}"})
 
     @classmethod
     def labelled(cls, namespace: str, selector: str) -> Selection:
         return cls(f"/api/v1/namespaces/{namespace}/pods", {"labelSelector": selector})
 
 
-class Listing(Protocol):
-    """Takes the pages of a list, one pod per step; ``complete`` replaces the store's content."""
+class Listing(Protocol[T_contra]):
+    """Takes the pages of a list, one object per step; ``complete`` replaces the store's content."""
 
-    def take(self, pods: Iterable[KnownPod]) -> Generator[None, None, None]: ...
+    def take(self, items: Iterable[T_contra], /) -> Generator[None, None, None]: ...
 
     def complete(self) -> None: ...
 
 
-class Store(Protocol):
+class Store(Protocol[T]):
     """Receives a watch's lists and events."""
 
-    def listing(self) -> Listing: ...
+    @property
+    def kind(self) -> Kind[T]: ...
 
-    def apply(self, change: Change) -> None: ...
+    def listing(self) -> Listing[T]: ...
+
+    def apply(self, change: Change[T]) -> None: ...
 
 
-class PodWatch:
+class Watch(Generic[T]):
     """Keeps ``store`` up to date. ``chance`` gives numbers from 0 to 1."""
 
     def __init__(
@@ -113,7 +120,7 @@ class PodWatch:
         client: ApiClient,
         selection: Selection,
         *,
-        store: Store,
+        store: Store[T],
         observer: WatchObserver,
         chance: Callable[[], float],
         times: WatchTimes | None = None,
@@ -140,13 +147,14 @@ class PodWatch:
         refused = False
         while True:
             began, refused_before, refused = clock(), refused, False
-            delay = 0.0
+            delay, absent = 0.0, False
             try:
                 if not self._version:
                     await self._list()
                 await self._watch()
             except PeerError as error:
                 refused, delay = error.code in NOT_PERMITTED, retry_after_seconds(error)
+                absent = error.code == NOT_FOUND
                 if error.code == GONE:
                     # Not an error: a watch that resumes too late has to list again.
                     self._version, self._from_cache = "", False
@@ -157,7 +165,7 @@ class PodWatch:
             # A server that ends each watch at once is treated like one that refuses it.
             if clock() - began > times.longest_pause:
                 backoff.reset()
-            pause = backoff.pause(longest_seconds=times.not_permitted_pause if refused else None)
+            pause = backoff.pause(longest_seconds=times.not_permitted_pause if refused or absent else None)
             await self._sleep(delay + pause)
 
     async def _list(self) -> None:
@@ -168,13 +176,14 @@ class PodWatch:
             raise
         except ValueError as error:
             self._observer.called("list", DECODE)
-            raise PeerError(f"the list of pods cannot be read: {error}", code=DECODE) from error
+            plural = self._store.kind.plural
+            raise PeerError(f"the list of {plural} cannot be read: {error}", code=DECODE) from error
         listing.complete()
         self._version, self._from_cache, self._empty_watches = version, True, 0
         self._observer.called("list", OK)
 
-    async def _listing(self) -> tuple[str, Listing]:
-        """Return the version of the list, and its pods, in as few answers as their size allows."""
+    async def _listing(self) -> tuple[str, Listing[T]]:
+        """Return the version of the list, and its objects, in as few answers as their size allows."""
         while True:
             try:
                 return await self._paged(cached=self._from_cache and not self._pages)
@@ -183,16 +192,16 @@ class PodWatch:
                     raise
                 self._pages += 1
 
-    async def _paged(self, *, cached: bool) -> tuple[str, Listing]:
+    async def _paged(self, *, cached: bool) -> tuple[str, Listing[T]]:
         query = {**self._selector, "limit": str(PAGES[self._pages])}
         if cached:
             query["resourceVersion"] = "0"
         listing, limit_bytes = self._store.listing(), MAX_CACHED_BYTES if cached else None
         while True:
-            page = read_page(
+            page = self._store.kind.read_page(
                 await self._client.request("GET", self._path, query=query, limit_bytes=limit_bytes)
             )
-            await in_slices(listing.take(page.pods))
+            await in_slices(listing.take(page.items))
             if not page.following:
                 return page.version, listing
             query.pop("resourceVersion", None)
@@ -232,7 +241,7 @@ class PodWatch:
 
     def _take(self, line: bytes) -> None:
         try:
-            change = read_change(line)
+            change = self._store.kind.read_change(line)
         except ValueError as error:
             # What was missed is unknown: list again.
             self._version = ""

@@ -12,7 +12,8 @@ from datetime import UTC, datetime
 
 from numaplace import __version__
 from numaplace.cluster.client import CONFLICT, ApiClient
-from numaplace.cluster.watch import PodWatch, Selection, WatchObserver, WatchTimes
+from numaplace.cluster.objects import KnownPod
+from numaplace.cluster.watch import Selection, Watch, WatchObserver, WatchTimes
 from numaplace.errors import PeerError
 from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
 from numaplace.gate.daemons import Daemons
@@ -123,14 +124,14 @@ class Gate:
             self._problems.pop(kind, None)
             self._troubles[kind].ended(kind=kind.value)
 
-    def _watch(self) -> PodWatch:
+    def _watch(self) -> Watch[KnownPod]:
         observer = WatchObserver(
             called=lambda *_: None,
             connected=lambda: self._report(Problem.DAEMONS, ""),
             ended=lambda: None,
             failed=lambda error: self._report(Problem.DAEMONS, f"it cannot watch the daemons' pods: {error}"),
         )
-        return PodWatch(
+        return Watch(
             self._client,
             Selection.labelled(self._settings.namespace, self._settings.daemon_selector),
             store=self._daemons,

@@ -15,7 +15,7 @@ from numaplace.api.codec import decode as decode_response
 from numaplace.api.turn import TurnRequest, TurnResponse
 from numaplace.cluster.connection import Connector, failures, read_body, session_options
 from numaplace.cluster.decode import decode
-from numaplace.cluster.objects import Change, KnownPod
+from numaplace.cluster.objects import POD, Change, KnownPod
 from numaplace.errors import PeerError, cut
 from numaplace.gate.pod import EMPTY_POD, PendingPod
 from numaplace.metrics.gate import GateMetrics
@@ -64,7 +64,9 @@ class Daemon:
 
 
 class Daemons:
-    """The store of a ``PodWatch``. ``port`` is a number, or the name of a container port."""
+    """The store of a ``Watch``. ``port`` is a number, or the name of a container port."""
+
+    kind = POD
 
     def __init__(self, port: str, *, metrics: GateMetrics, clock: Callable[[], float]) -> None:
         self._port = port
@@ -82,14 +84,14 @@ class Daemons:
     def listing(self) -> _Listing:
         return _Listing(self)
 
-    def apply(self, change: Change) -> None:
-        if change.pod is not None:
-            node, url = self.locate(change.pod)
+    def apply(self, change: Change[KnownPod]) -> None:
+        if change.item is not None:
+            node, url = self.locate(change.item)
             urls = dict(self.by_node[node].urls) if node in self.by_node else {}
             if url and not change.deleted:
-                urls[change.pod.uid] = url
+                urls[change.item.uid] = url
             else:
-                urls.pop(change.pod.uid, None)
+                urls.pop(change.item.uid, None)
             self.set_urls(node, urls)
 
     def locate(self, pod: KnownPod) -> tuple[str, str]:

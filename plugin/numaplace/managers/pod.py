@@ -41,6 +41,18 @@ class Container:
 
 
 @dataclass(frozen=True, slots=True)
+class ClaimRef:
+    """A container's use of a ResourceClaim in the pod's namespace. ``claim`` is empty if it is not known.
+
+    An empty ``request`` means the whole claim; an empty ``container`` means every container.
+    """
+
+    claim: str = ""
+    request: str = ""
+    container: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Pod:
     """One pod; ``init_containers`` holds sidecars too.
 
@@ -60,6 +72,7 @@ class Pod:
     overhead: Amounts = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
     created_seconds: int = field(default=0, compare=False)
+    claims: tuple[ClaimRef, ...] = ()
     qos: QosClass = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:

@@ -13,7 +13,7 @@ from numaplace.cluster.events import Note
 from numaplace.cluster.peers import Peers
 from numaplace.cluster.pods import PodStore
 from numaplace.cluster.sender import EventSender, SenderClocks
-from numaplace.cluster.watch import NOT_PERMITTED, PodWatch, Selection, WatchObserver
+from numaplace.cluster.watch import NOT_PERMITTED, Selection, Watch, WatchObserver
 from numaplace.daemon.cluster.event_texts import (
     Answers,
     PairsOf,
@@ -106,7 +106,7 @@ class ClusterPart:
             if self._connected or error.code in NOT_PERMITTED:
                 log_unsent(error)
 
-        self._watch = PodWatch(
+        self._watch = Watch(
             client,
             Selection.on_node(node_name),
             store=self._store,

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n numaplace/kubelet/api/pods.proto\x12\x08v1alpha1\"\x11\n\x0fListPodsRequest\" \n\x10ListPodsResponse\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"s\n\x03Pod\x12&\n\x08metadata\x18\x01 \x01(\x0b\x32\x14.v1alpha1.ObjectMeta\x12\x1f\n\x04spec\x18\x02 \x01(\x0b\x32\x11.v1alpha1.PodSpec\x12#\n\x06status\x18\x03 \x01(\x0b\x32\x13.v1alpha1.PodStatus\"\x1a\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\"\xd6\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12*\n\x12\x63reation_timestamp\x18\x08 \x01(\x0b\x32\x0e.v1alpha1.Time\x12:\n\x0b\x61nnotations\x18\x0c \x03(\x0b\x32%.v1alpha1.ObjectMeta.AnnotationsEntry\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"\x8b\x02\n\x07PodSpec\x12\'\n\ncontainers\x18\x02 \x03(\x0b\x32\x13.v1alpha1.Container\x12,\n\x0finit_containers\x18\x14 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x31\n\x08overhead\x18  \x03(\x0b\x32\x1f.v1alpha1.PodSpec.OverheadEntry\x12\x31\n\tresources\x18( \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x1a\x43\n\rOverheadEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"d\n\tContainer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x31\n\tresources\x18\x08 \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x12\x16\n\x0erestart_policy\x18\x18 \x01(\t\"\x9a\x02\n\x14ResourceRequirements\x12:\n\x06limits\x18\x01 \x03(\x0b\x32*.v1alpha1.ResourceRequirements.LimitsEntry\x12>\n\x08requests\x18\x02 \x03(\x0b\x32,.v1alpha1.ResourceRequirements.RequestsEntry\x1a\x41\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\x1a\x43\n\rRequestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x1a\n\x08Quantity\x12\x0e\n\x06string\x18\x01 \x01(\t2K\n\x04Pods\x12\x43\n\x08ListPods\x12\x19.v1alpha1.ListPodsRequest\x1a\x1a.v1alpha1.ListPodsResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n numaplace/kubelet/api/pods.proto\x12\x08v1alpha1\"\x11\n\x0fListPodsRequest\" \n\x10ListPodsResponse\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"s\n\x03Pod\x12&\n\x08metadata\x18\x01 \x01(\x0b\x32\x14.v1alpha1.ObjectMeta\x12\x1f\n\x04spec\x18\x02 \x01(\x0b\x32\x11.v1alpha1.PodSpec\x12#\n\x06status\x18\x03 \x01(\x0b\x32\x13.v1alpha1.PodStatus\"\x1a\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\"\xd6\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12*\n\x12\x63reation_timestamp\x18\x08 \x01(\x0b\x32\x0e.v1alpha1.Time\x12:\n\x0b\x61nnotations\x18\x0c \x03(\x0b\x32%.v1alpha1.ObjectMeta.AnnotationsEntry\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"\xc0\x02\n\x07PodSpec\x12\'\n\ncontainers\x18\x02 \x03(\x0b\x32\x13.v1alpha1.Container\x12,\n\x0finit_containers\x18\x14 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x31\n\x08overhead\x18  \x03(\x0b\x32\x1f.v1alpha1.PodSpec.OverheadEntry\x12\x33\n\x0fresource_claims\x18\' \x03(\x0b\x32\x1a.v1alpha1.PodResourceClaim\x12\x31\n\tresources\x18( \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x1a\x43\n\rOverheadEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x12\n\x10PodResourceClaim\"d\n\tContainer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x31\n\tresources\x18\x08 \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x12\x16\n\x0erestart_policy\x18\x18 \x01(\t\"\x9a\x02\n\x14ResourceRequirements\x12:\n\x06limits\x18\x01 \x03(\x0b\x32*.v1alpha1.ResourceRequirements.LimitsEntry\x12>\n\x08requests\x18\x02 \x03(\x0b\x32,.v1alpha1.ResourceRequirements.RequestsEntry\x1a\x41\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\x1a\x43\n\rRequestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x1a\n\x08Quantity\x12\x0e\n\x06string\x18\x01 \x01(\t2K\n\x04Pods\x12\x43\n\x08ListPods\x12\x19.v1alpha1.ListPodsRequest\x1a\x1a.v1alpha1.ListPodsResponse\"\x00\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -54,19 +54,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TIME']._serialized_start=461
   _globals['_TIME']._serialized_end=484
   _globals['_PODSPEC']._serialized_start=487
-  _globals['_PODSPEC']._serialized_end=754
-  _globals['_PODSPEC_OVERHEADENTRY']._serialized_start=687
-  _globals['_PODSPEC_OVERHEADENTRY']._serialized_end=754
-  _globals['_CONTAINER']._serialized_start=756
-  _globals['_CONTAINER']._serialized_end=856
-  _globals['_RESOURCEREQUIREMENTS']._serialized_start=859
-  _globals['_RESOURCEREQUIREMENTS']._serialized_end=1141
-  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_start=1007
-  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_end=1072
-  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_start=1074
-  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_end=1141
-  _globals['_QUANTITY']._serialized_start=1143
-  _globals['_QUANTITY']._serialized_end=1169
-  _globals['_PODS']._serialized_start=1171
-  _globals['_PODS']._serialized_end=1246
+  _globals['_PODSPEC']._serialized_end=807
+  _globals['_PODSPEC_OVERHEADENTRY']._serialized_start=740
+  _globals['_PODSPEC_OVERHEADENTRY']._serialized_end=807
+  _globals['_PODRESOURCECLAIM']._serialized_start=809
+  _globals['_PODRESOURCECLAIM']._serialized_end=827
+  _globals['_CONTAINER']._serialized_start=829
+  _globals['_CONTAINER']._serialized_end=929
+  _globals['_RESOURCEREQUIREMENTS']._serialized_start=932
+  _globals['_RESOURCEREQUIREMENTS']._serialized_end=1214
+  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_start=1080
+  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_end=1145
+  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_start=1147
+  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_end=1214
+  _globals['_QUANTITY']._serialized_start=1216
+  _globals['_QUANTITY']._serialized_end=1242
+  _globals['_PODS']._serialized_start=1244
+  _globals['_PODS']._serialized_end=1319
 # @@protoc_insertion_point(module_scope)

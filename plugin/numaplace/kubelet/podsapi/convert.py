@@ -15,7 +15,15 @@ from numaplace.kubelet.api import pods_pb2 as pb
 from numaplace.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.kubelet.entries import entry_at, has_too_many_fields
 from numaplace.managers.device_manager import ContainerKind, PodUid
-from numaplace.managers.pod import Container, Pod, container_of, init_kind, our_annotations, parse_amounts
+from numaplace.managers.pod import (
+    ClaimRef,
+    Container,
+    Pod,
+    container_of,
+    init_kind,
+    our_annotations,
+    parse_amounts,
+)
 from numaplace.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
@@ -124,6 +132,8 @@ def _pod_of(raw: bytes) -> Pod | None:
             overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
             created_seconds=meta.creation_timestamp.seconds,
+            # The kubelet's own status drops the claims' names, and only the API server has their devices.
+            claims=(ClaimRef(),) if spec.resource_claims else (),
         )
     except (DecodeError, ValueError):
         return None
