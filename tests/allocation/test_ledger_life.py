@@ -7,20 +7,26 @@ from dataclasses import replace
 from functools import reduce
 from operator import or_
 
+import pytest
 from allocation_node import allocator, container, gpus, pod
 from effort import part
 from numaplace.allocation.annotation import from_annotation, to_annotation
-from numaplace.allocation.ledger import EMPTY, shared_bits
+from numaplace.allocation.ledger import EMPTY, Holding, shared_bits
 from numaplace.allocation.plan import plan
 from numaplace.allocation.resize import resize
 from numaplace.allocation.restore import RunningContainer, restore
-from numaplace.managers.cpu.bits import cpus_of
 
 
-def running(ledger, pool=frozenset(range(16))):
+def running(ledger, pool=0xFFFF):
     """Yield what the runtime shows of the ledger's containers; ``pool`` are the shared CPUs."""
-    for key, one in ledger.holdings.items():
-        yield RunningContainer(key, one.cpus or pool, to_annotation(one))
+    for key, held in ledger.holdings.items():
+        memory = {block.type: block.size_bytes for block in held.memory}
+        nodes = frozenset(held.memory_nodes)
+        yield RunningContainer(key, held.cpu_bits or pool, nodes, held, held.cpu_bits.bit_count(), memory)
+
+
+def nonempty(ledger):
+    return {key: held for key, held in ledger.holdings.items() if held.cpu_bits or held.memory}
 
 
 def test_a_restored_ledger_is_the_same():
@@ -28,9 +34,7 @@ def test_a_restored_ledger_is_the_same():
     ledger = EMPTY
     for name in "abc":
         ledger = plan(node, ledger, pod(name, cpu=3), at_seconds=1.0).ledger.created(name, "main")
-    restored = restore(node, running(ledger))
-    assert restored.ledger == ledger
-    assert restored.conflicts == ()
+    assert restore(node, running(ledger)) == ledger
 
 
 def test_a_thousand_pods_with_restarts_of_the_daemon_in_between():
@@ -58,7 +62,7 @@ def test_a_thousand_pods_with_restarts_of_the_daemon_in_between():
         assert all(shared & bits for bits in node.cpu.topology.numa.values())
         if rng.random() < 0.1:
             restarts += 1
-            assert restore(node, running(ledger, pool=cpus_of(shared))).ledger == ledger
+            assert restore(node, running(ledger, pool=shared)).holdings == nonempty(ledger)
     assert restarts > part(50)
 
 
@@ -70,22 +74,35 @@ def test_a_released_pod_leaves_nothing():
     assert planned.ledger.created("a", "b").planned_at == {}
 
 
-def test_foreign_cpus_are_reported_if_they_overlap_and_never_given_away():
+def test_foreign_cpus_are_never_given_away():
     node = allocator()
-    ledger = plan(node, EMPTY, pod("a", cpu=4)).ledger.created("a", "main")
-    theirs = RunningContainer(("x", "other"), frozenset({5, 6, 7}))
-    restored = restore(node, [*running(ledger), theirs])
-    [conflict] = restored.conflicts
-    assert conflict.containers == (("a", "main"), ("x", "other"))
-    assert conflict.cpus == {5}
-    after = plan(node, restored.ledger, pod("b", cpu=7)).ledger
-    assert after.of("b", "main").cpus.isdisjoint({2, 3, 4, 5, 6, 7})
+    theirs = RunningContainer(("x", "other"), 0b11100000, annotated=Holding(foreign=True))
+    after = plan(node, restore(node, [theirs]), pod("b", cpu=7)).ledger
+    assert after.of("b", "main").cpus.isdisjoint({5, 6, 7})
 
 
-def test_what_is_bound_to_the_shared_pool_is_not_planned_yet():
-    node = allocator()
-    pool = cpus_of(shared_bits(node, EMPTY))
-    assert restore(node, [RunningContainer(("x", "c"), pool - {3})]).ledger == EMPTY
+@pytest.mark.parametrize(
+    ("cpus", "annotated", "entitled", "kept"),
+    [
+        pytest.param(0b11100, None, 3, 0b11100, id="pinned by an update, or by static"),
+        pytest.param(0xFF00, None, 8, 0xFF00, id="a whole NUMA node from static"),
+        pytest.param(0b11100, None, 0, 0, id="not entitled"),
+        pytest.param(0b11100, 0b11100, 0, 0, id="annotated but not entitled"),
+        pytest.param(0, 0b11100, 3, 0, id="annotated without a cpuset"),
+        pytest.param(0xFF, None, 3, 0, id="pinned by follow"),
+        pytest.param(0x0303, None, 4, 0, id="a pool of the same size"),
+        pytest.param(0b1100, 0b100, 15, 0b1100, id="a resize found no CPUs"),
+    ],
+)
+def test_a_cpuset_is_kept_only_by_entitlement(cpus, annotated, entitled, kept):
+    found = RunningContainer(("x", "c"), cpus, frozenset(), annotated and Holding(annotated), entitled)
+    assert (restore(allocator(), [found]).of("x", "c") or Holding()).cpu_bits == kept
+
+
+def test_of_two_containers_on_one_cpu_the_annotated_one_keeps_it():
+    first = RunningContainer(("a", "c"), 0b1100, whole_cpus=2)
+    second = RunningContainer(("b", "c"), 0b11000, annotated=Holding(0b11000), whole_cpus=2)
+    assert list(restore(allocator(), [first, second]).holdings) == [("b", "c")]
 
 
 def test_cpus_grow_and_shrink_around_what_is_held():

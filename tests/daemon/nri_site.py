@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import count
 from typing import Any
 
@@ -15,7 +15,7 @@ from numaplace.kubelet.emulator import Admission, PodSpec
 from numaplace.model.names import ResourceName
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.fake_connection import Behaviour
-from numaplace.nri.values import Container, ContainerState, Pod, Resources
+from numaplace.nri.values import Container, Pod, Resources
 
 SHARES_PER_CPU = 1024
 
@@ -93,8 +93,9 @@ class Node:
         made = await self.runtime.create_container(
             Container(f"{sandbox.name}-{name}-{next(self._ids)}", sandbox.id, name, resources=resources)
         )
-        self.runtime.containers[made.id] = running = replace(made, state=ContainerState.RUNNING)
-        return running
+        async with self.runtime.starting(made.id):
+            pass
+        return self.runtime.containers[made.id]
 
     def made(self, pod: str, container: str) -> Container:
         """Return the pod's only container of this name; it may have ended."""

@@ -97,7 +97,7 @@ async def test_devices_are_chosen_where_the_cpus_fit(node: Node) -> None:
     """Devices alone would go to NUMA node 0, where too few CPUs are left."""
     node.site.pods_api = True
     async with node.serving("exclusive", strategy="most-allocated") as served:
-        await whole(node, "hungry", 5)
+        await node.run_whole(spec("hungry", 5), 5)
         [made] = await node.run_whole(spec("pair", 4, {VF: 1, GPU: 1}), 4)
         reasons = {line["why"] for line in served.log.events("decision")}
         # A burst: nothing of the first pod has been created when the second one is admitted.
@@ -255,13 +255,15 @@ async def test_a_kubelet_that_pins_is_left_to_it(root: Path, static: str) -> Non
 async def test_a_creation_that_the_runtime_takes_back_costs_no_pod(node: Node) -> None:
     """The kernel has refused the cpuset, and CRI-O says that the container has ended."""
     async with node.serving("exclusive"):
-        first = await whole(node, "pod", 2)
-        await node.runtime.undo_container(first.id)
-        asked = replace(first.resources, cpus="")
-        again = await node.start(node.runtime.pods[first.pod_id], "main", asked)
-        await node.runtime.undo_container(again.id)
-        last = await node.start(node.runtime.pods[first.pod_id], "main", asked)
-        assert [one.resources.cpus for one in (first, again, last)] == ["1-2", "1-2", ""]
+        ran = await whole(node, "pod", 2)
+        await node.runtime.stop_container(ran.id)
+        asked, given = replace(ran, resources=replace(ran.resources, cpus=""), annotations={}, state=0), []
+        for attempt in range(3):
+            given.append(
+                (await node.runtime.create_container(replace(asked, id=f"{attempt}"))).resources.cpus
+            )
+            await node.runtime.undo_container(f"{attempt}")
+        assert given == ["1-2", "1-2", ""]
 
 
 async def test_a_kubelet_that_begins_and_ceases_to_pin(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -308,7 +310,7 @@ async def test_settings_that_do_not_fit_the_node_cost_no_device(node: Node) -> N
 
 @pytest.mark.parametrize("node", [PATIENT_RUNTIME], indirect=True)
 async def test_cpusets_that_overlap_at_the_start(node: Node) -> None:
-    """Somebody else's doing: nothing is put on top, and it is said once."""
+    """Containers that are entitled to nothing move to the shared pool."""
     runtime = node.runtime
     async with node.serving("exclusive"):
         ours = await whole(node, "ours", 2)
@@ -316,12 +318,12 @@ async def test_cpusets_that_overlap_at_the_start(node: Node) -> None:
     theirs = {f"c{number}": ours.resources.cpus for number in range(5_000)}
     for id_, has in theirs.items():
         runtime.containers[id_] = Container(id_, "x", id_, resources=Resources(cpus=has))
-    async with node.serving("exclusive") as served:
+    async with node.serving("exclusive"):
         another = await whole(node, "another", 4)
-        [line] = served.log.troubles
-    assert line["cpus"] == ours.resources.cpus
+    assert node.now(ours).cpus == ours.resources.cpus
     assert cpus(node, another).isdisjoint(cpus(node, ours))
-    assert {id_: runtime.containers[id_].resources.cpus for id_ in theirs} == theirs
+    [pool] = {runtime.containers[id_].resources.cpus for id_ in theirs}
+    assert parse_cpulist(pool) == ALL - cpus(node, ours) - cpus(node, another)
 
 
 async def test_from_exclusive_to_follow_and_back(node: Node) -> None:

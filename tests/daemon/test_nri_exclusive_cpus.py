@@ -53,7 +53,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         sysfs=sysfs,
         node=node,
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
-        pods=SimpleNamespace(specs=NO_SPECS),
+        pods=SimpleNamespace(specs=NO_SPECS, has_source=False),
         others_pin=lambda: "",
         report=NriReport(
             log or RecordedLog(), Metrics(version="t", clock=lambda: 0.0).nri, clock=lambda: 0.0
@@ -111,7 +111,13 @@ class Containerd:
 
     async def end(self, container: Container) -> None:
         del self.containers[container.id]
-        self.apply(await self.plugin.stop_container(self.pods[container.pod_id], container))
+        pod = self.pods[container.pod_id]
+        self.apply(await self.plugin.stop_container(pod, container))
+        if not any(
+            other.pod_id == pod.id and other.state == container.state for other in self.containers.values()
+        ):
+            await self.plugin.stop_pod(pod)
+            self.apply(await self.plugin.stop_container(pod, container))
 
     async def resize(self, container: Container, cpus: int) -> None:
         wanted = Resources(cpu_shares=cpus * 1024, cpu_quota=cpus * 100_000, cpu_period=100_000)
@@ -122,7 +128,7 @@ class Containerd:
         self.apply(updates)
 
     async def restart_plugin(self) -> list[Update]:
-        return await self.synchronize(Runtime("containerd", "v2.4.2"), self.containers)
+        return await self.synchronize(Runtime("containerd", "v2.4.2", "v0.12.3"), self.containers)
 
     async def restart_with_crio(self) -> list[Update]:
         """Restart a CRI-O, too: it shows containers as they were created, and nobody knows of resizes."""
@@ -137,6 +143,12 @@ class Containerd:
         before = dict(self.containers)
         self.apply(updates)
         return [one for one in updates if self.containers[one.container_id] != before[one.container_id]]
+
+    async def keeps_exclusive_cpus(self, restart) -> None:
+        """Containers that lacked CPUs may get them at a restart; none loses one."""
+        before = {id_: self.cpus(self.containers[id_]) for id_ in self._alone & self.containers.keys()}
+        await restart
+        assert all(cpus <= self.cpus(self.containers[id_]) for id_, cpus in before.items())
 
     def write_cgroups(self) -> None:
         """Have the kernel show what containers have."""
@@ -193,6 +205,7 @@ async def test_cpus_of_a_container_that_is_removed_unstopped_come_back_with_the_
     plain, whole = await runtime.create(0.5), await runtime.create(3)
     del runtime.containers[whole.id]
     await runtime.plugin.remove_container(runtime.pods[whole.pod_id], whole)
+    await runtime.plugin.remove_pod(runtime.pods[whole.pod_id])
     await runtime.create(0.5)
     assert runtime.cpus(plain) == CPUS
 
@@ -232,7 +245,7 @@ async def test_a_runtime_that_forgets_cpusets_with_its_restart(
         running, what = list(runtime.containers.values()), chance.random()
         if step % 10 == 9 and cgroups:
             runtime.write_cgroups()
-            assert await runtime.restart_with_crio() == []
+            await runtime.keeps_exclusive_cpus(runtime.restart_with_crio())
         elif step % 10 == 9:
             runtime.forget_alone()
             await runtime.restart_with_crio()
@@ -247,7 +260,7 @@ async def test_a_runtime_that_forgets_cpusets_with_its_restart(
 
 @pytest.mark.parametrize("seed", range(part(20)))
 async def test_no_cpu_twice_none_lost_over_random_lives(seed: int) -> None:
-    """With restarts of the daemon at any moment: the ledger is what it was, and nothing has to be changed."""
+    """With restarts of the daemon at any moment: running containers keep their exclusive CPUs."""
     chance, runtime = random.Random(seed), Containerd()
     for _ in range(120):
         running = list(runtime.containers.values())
@@ -262,13 +275,7 @@ async def test_no_cpu_twice_none_lost_over_random_lives(seed: int) -> None:
         elif what < 0.9:
             await runtime.resize(chance.choice(running), chance.randint(1, 6))
         else:
-            before = {one.id: runtime.cpus(one) for one in running}
-            ledger = runtime.plugin.ledger
-            assert await runtime.restart_plugin() == []
-            assert {one.id: runtime.cpus(one) for one in running} == before
-            assert runtime.plugin.ledger.holdings.keys() >= {
-                key for key, one in ledger.holdings.items() if one.cpu_bits
-            }
+            await runtime.keeps_exclusive_cpus(runtime.restart_plugin())
         runtime.check()
     for one in list(runtime.containers.values()):
         await runtime.end(one)

@@ -480,6 +480,7 @@ CARRIED = {
 NOTED = {"nri.mode": "follow", "relay.accept": ["example.com/*"], "resources[].relay.chooser": "numaplace"}
 IRRELEVANT = {
     "the simulator has no clock": ("deadline", "rescanInterval", "pollInterval", "steering.backoff"),
+    "the simulator has no container runtime to fail": ("nri.requireExclusiveCPUs",),
     "the scenario has the devices as the kubelet lists them": (
         "resources[].name",
         "resources[].sriov.*",

@@ -17,12 +17,17 @@ HIGHEST_CPU = 65535
 
 
 def to_annotation(holding: Holding, why: str = "") -> str:
-    """Return the value of ``ANNOTATION``: JSON with ``cpus`` (empty: shared pool), ``memory``, ``why``."""
+    """Return the value of ``ANNOTATION``: JSON with ``cpus`` (empty: shared pool), ``memory``, ``why``.
+
+    ``foreign`` marks a container that had a cpuset before numaplace was called.
+    """
     document: dict[str, Any] = {"cpus": cpu_list(holding.cpu_bits)}
     if holding.memory:
         document["memory"] = [
             {"type": one.type, "size": one.size_bytes, "numa": list(one.nodes)} for one in holding.memory
         ]
+    if holding.foreign:
+        document["foreign"] = True
     if why:
         document["why"] = why
     return json.dumps(document, separators=(",", ":"))
@@ -36,7 +41,7 @@ def from_annotation(text: str) -> Holding | None:
         memory = tuple(map(_parse_block, document.get("memory", [])))
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
-    return Holding(cpus, memory, created=True)
+    return Holding(cpus, memory, created=True, foreign=document.get("foreign") is True)
 
 
 def _parse_cpus(text: str) -> int:

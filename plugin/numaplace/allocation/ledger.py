@@ -56,6 +56,12 @@ class Ledger:
         """Return what the container has; ``None`` if it was never planned."""
         return self.holdings.get((pod, container))
 
+    def of_pod(self, pod: PodUid) -> dict[str, Holding]:
+        return {name: holding for (uid, name), holding in self.holdings.items() if uid == pod}
+
+    def with_holding(self, key: ContainerKey, holding: Holding) -> Ledger:
+        return Ledger({**self.holdings, key: holding}, self.planned_at)
+
     def with_pod(
         self, pod: PodUid, holdings: Mapping[str, Holding], *, planned_at_seconds: float | None = None
     ) -> Ledger:
@@ -84,6 +90,7 @@ class Ledger:
     def without(self, keys: Collection[ContainerKey]) -> Ledger:
         if not keys:
             return self
+        keys = set(keys)
         holdings = {key: one for key, one in self.holdings.items() if key not in keys}
         left = {pod for pod, _ in holdings}
         return Ledger(holdings, {pod: since for pod, since in self.planned_at.items() if pod in left})

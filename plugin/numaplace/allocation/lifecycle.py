@@ -8,13 +8,19 @@ other devices than the earlier plan.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from functools import reduce
+from operator import or_
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.devices import Devices, HeldDevices
-from numaplace.allocation.ledger import Ledger
-from numaplace.allocation.plan import ContainerPlan, PodPlan, plan
+from numaplace.allocation.ledger import Holding, Ledger, cpu_state
+from numaplace.allocation.plan import ContainerPlan, Interrupt, PodPlan, never, plan
+from numaplace.engine.hint import Hint
+from numaplace.errors import AllocationError
 from numaplace.managers.admission import Scope
+from numaplace.managers.cpu.state import CpuState
 from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.memory.requests import is_placed
@@ -51,15 +57,23 @@ def reserve(
     devices: Devices,
     held: HeldDevices,
     at_seconds: float,
+    interrupt: Interrupt = never,
 ) -> PodPlan:
     """Plan a pod while the kubelet allocates this container's devices.
 
     Reject the pod if the plan has a ``refusal``; otherwise keep the plan's ledger.
     """
     finished = {earlier.name for earlier in _before(pod, container) if earlier.kind is ContainerKind.INIT}
-    ledger = _without_reservation(ledger, pod)
+    plain = {
+        other.name
+        for other in pod.in_order
+        if other.name != container
+        and not is_pinned(allocator, pod, other)
+        and devices.keys().isdisjoint(other.limits)
+    }
+    ledger, rest = _without_reservation(ledger, pod), _without(pod, finished | plain)
     planned = plan(
-        allocator, ledger, _without(pod, finished), devices=devices, held=held, at_seconds=at_seconds
+        allocator, ledger, rest, devices=devices, held=held, at_seconds=at_seconds, interrupt=interrupt
     )
     if any(is_pinned(allocator, pod, candidate) for candidate in pod.in_order):
         return planned
@@ -67,16 +81,28 @@ def reserve(
 
 
 def assign(
-    allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, devices: Devices, held: HeldDevices
+    allocator: Allocator,
+    ledger: Ledger,
+    pod: Pod,
+    container: str,
+    *,
+    devices: Devices,
+    held: HeldDevices,
+    interrupt: Interrupt = never,
 ) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
     """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
 
     Returns the next ledger and the new plans by container; none if an earlier plan covers this container.
+    A container that restarts keeps its holding, and is planned again if it found no CPUs before.
     """
-    if ledger.of(pod.uid, container) is not None and pod.uid not in ledger.planned_at:
-        return ledger.created(pod.uid, container), {}
     ledger = _without_reservation(ledger, pod)
-    if placed := {name for uid, name in ledger.holdings if uid == pod.uid}:
+    holding = ledger.of(pod.uid, container)
+    if holding is not None and (holding.cpu_bits or not exclusive_cpus(pod, named(pod, container))):
+        return ledger.created(pod.uid, container), {}
+    if placed := set(ledger.of_pod(pod.uid)):
+        reuses = any(init.kind is ContainerKind.INIT and init.name in placed for init in pod.init_containers)
+        if allocator.settings.scope is Scope.CONTAINER and not reuses:
+            placed = set()
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
         # An earlier pinned container would be in the ledger if it still ran. A sidecar is restarted.
@@ -86,8 +112,39 @@ def assign(
             if earlier.kind is ContainerKind.INIT
             or (earlier.kind is ContainerKind.APP and is_pinned(allocator, pod, earlier))
         }
-    planned = plan(allocator, ledger, _without(pod, skipped), devices=devices, held=held)
+    planned = plan(allocator, ledger, _without(pod, skipped), devices=devices, held=held, interrupt=interrupt)
     return planned.ledger.created(pod.uid, container), planned.containers
+
+
+def assign_cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, mask: int) -> Ledger:
+    """Assign only this container's CPUs, from the mask's NUMA nodes first: the fallback for a late plan."""
+    ledger, key = _without_reservation(ledger, pod), (pod.uid, container)
+    state, near = cpu_state(allocator, ledger), Hint(mask or None, preferred=False)
+    with suppress(AllocationError):
+        state = allocator.cpu.allocate(state, pod, named(pod, container), near)
+    holding = ledger.holdings.get(key) or Holding()
+    return ledger.with_holding(key, replace(holding, cpu_bits=state.assigned_bits.get(key, 0), created=True))
+
+
+def rerun_init(
+    allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, idle: Collection[str]
+) -> Ledger:
+    """Prepare for an init container that runs again in a new sandbox, while later containers are ``idle``.
+
+    It borrows their CPUs. If these are too few they are released, and ``assign`` plans the pod again.
+    """
+    holdings = [holding for name, holding in ledger.of_pod(pod.uid).items() if name in idle]
+    bits = reduce(or_, (holding.cpu_bits for holding in holdings), 0)
+    wanted = exclusive_cpus(pod, named(pod, container))
+    if not holdings or wanted > bits.bit_count():
+        return ledger.without([(pod.uid, name) for name in idle])
+    borrowed = allocator.cpu.choose(CpuState(), wanted, None, reusable=bits)
+    memory = tuple(replace(block, size_bytes=0) for holding in holdings for block in holding.memory)
+    return ledger.with_holding((pod.uid, container), Holding(borrowed, memory, created=True))
+
+
+def named(pod: Pod, container: str) -> Container:
+    return next(candidate for candidate in pod.in_order if candidate.name == container)
 
 
 def _without_reservation(ledger: Ledger, pod: Pod) -> Ledger:

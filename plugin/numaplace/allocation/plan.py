@@ -7,8 +7,9 @@ cannot get exclusive CPUs runs in the shared pool, and one whose memory fits no 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.devices import Devices, HeldDevices, PlannedDevices
@@ -28,6 +29,13 @@ from numaplace.prediction.rejection import rejection_text
 
 NO_DEVICES: Devices = {}
 NOTHING_HELD: HeldDevices = {}
+
+Interrupt = Callable[[], None]
+"""Called before each step of a plan; it ends the plan by raising, for example ``TimeoutError``."""
+
+
+def never() -> None:
+    """Let a plan take as long as it needs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +79,7 @@ def plan(
     devices: Devices = NO_DEVICES,
     held: HeldDevices = NOTHING_HELD,
     at_seconds: float = 0.0,
+    interrupt: Interrupt = never,
 ) -> PodPlan:
     """Plan a pod that is being admitted, or one whose containers are being created.
 
@@ -80,13 +89,13 @@ def plan(
     """
     policy = allocator.settings.policy
     refusal = ""
+    admission = partial(_Admission, allocator, ledger, pod, devices=devices, held=held, interrupt=interrupt)
     if policy is not PolicyName.BEST_EFFORT:
-        strict = _Admission(allocator, ledger, pod, devices=devices, held=held, policy=policy)
+        strict = admission(policy=policy)
         if strict.outcome.admitted:
             return strict.result(at_seconds)
         refusal = rejection_text(strict.outcome, pod)
-    lenient = _Admission(allocator, ledger, pod, devices=devices, held=held, policy=PolicyName.BEST_EFFORT)
-    return lenient.result(at_seconds, refusal=refusal)
+    return admission(policy=PolicyName.BEST_EFFORT).result(at_seconds, refusal=refusal)
 
 
 def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
@@ -94,23 +103,31 @@ def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
     return [name for name, offered in hints[0].items() if offered is not None]
 
 
-class _Lenient:
-    """Wraps a manager so that a failed allocation is recorded in ``lacking`` and does not reject the pod."""
+class _Manager:
+    """Makes a manager interruptible. With ``lacking``, a failed allocation is recorded there, not raised."""
 
-    def __init__(self, manager: HintProvider, lacking: dict[str, list[str]]) -> None:
+    def __init__(
+        self, manager: HintProvider, lacking: dict[str, list[str]] | None, interrupt: Interrupt
+    ) -> None:
         self._manager = manager
         self._lacking = lacking
+        self._interrupt = interrupt
 
     def container_hints(self, pod: Pod, container: Container) -> Hints:
+        self._interrupt()
         return self._manager.container_hints(pod, container)
 
     def pod_hints(self, pod: Pod) -> Hints:
+        self._interrupt()
         return self._manager.pod_hints(pod)
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
+        self._interrupt()
         try:
             self._manager.allocate(pod, container, affinity)
         except AllocationError as error:
+            if self._lacking is None:
+                raise
             self._lacking.setdefault(container.name, []).append(str(error))
 
 
@@ -126,6 +143,7 @@ class _Admission:
         devices: Devices,
         held: HeldDevices,
         policy: PolicyName,
+        interrupt: Interrupt,
     ) -> None:
         settings, topology = allocator.settings, allocator.topology
         self._settings = settings
@@ -142,11 +160,12 @@ class _Admission:
             topology=topology,
             strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
         )
-        managers: Sequence[HintProvider] = (self._devices, self._cpu, self._memory)
-        if policy is PolicyName.BEST_EFFORT:
-            managers = [_Lenient(manager, self._lacking) for manager in managers]
+        lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
+        providers: Sequence[HintProvider] = (self._devices, self._cpu, self._memory)
+        managers = [_Manager(provider, lacking, interrupt) for provider in providers]
 
         def merge(hints: ProvidersHints) -> PolicyResult:
+            interrupt()
             return POLICIES[policy].merge(
                 hints, topology, settings.options_for(pod, aligned_resources(hints))
             )
@@ -160,11 +179,10 @@ class _Admission:
             for name, affinity in self.outcome.affinities.items()
         }
         uid = self._pod.uid
-        others = {name: holding for (owner, name), holding in self._ledger.holdings.items() if owner == uid}
         ledger = self._ledger.with_pod(
             uid,
             # Where the pod's spec is not known, its containers are planned one by one.
-            others | {name: planned.holding for name, planned in containers.items()},
+            self._ledger.of_pod(uid) | {name: planned.holding for name, planned in containers.items()},
             planned_at_seconds=at_seconds,
         )
         return PodPlan(self._pod, containers, ledger, refusal)

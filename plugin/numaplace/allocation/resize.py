@@ -44,21 +44,28 @@ def resize(allocator: Allocator, ledger: Ledger, pod: Pod, container: Container)
     changed = replace(holding, cpu_bits=cpu_bits, memory=memory)
     if changed == holding:
         return Resized(ledger, refused)
-    return Resized(replace(ledger, holdings={**ledger.holdings, (pod.uid, container.name): changed}), refused)
+    return Resized(ledger.with_holding((pod.uid, container.name), changed), refused)
 
 
 def _cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: Container, holding: Holding) -> int:
     held, wanted = holding.cpu_bits, exclusive_cpus(pod, container)
+    if not held:
+        # Its first CPUs need a plan (``lifecycle.assign``).
+        return 0
     policy, missing = allocator.cpu, wanted - holding.cpu_bits.bit_count()
+    if missing < 0 and wanted:
+        policy.check_smt_alignment(policy.initial_state(), wanted)
     if missing <= 0:
         return policy.choose(CpuState(), wanted, None, reusable=held) if wanted else 0
     state = cpu_state(allocator, ledger)
+    if missing > (free := policy.available_bits(state).bit_count()):
+        raise AllocationError(f"{missing} more CPUs are needed, {free} are available", reason="cpu")
     policy.check_smt_alignment(state, missing)
     siblings = policy.topology.bits_of_cores_of(held) & policy.available_bits(state)
     added = policy.choose(CpuState(), min(missing, siblings.bit_count()), None, reusable=siblings)
     state = replace(state, default_bits=state.default_bits & ~added)
     home = allocator.topology.node_of_cpu()
-    near = mask_of({home[cpu] for cpu in holding.cpus if cpu in home} or holding.memory_nodes)
+    near = mask_of({home[cpu] for cpu in holding.cpus if cpu in home})
     return held | added | policy.choose(state, missing - added.bit_count(), near or None, reusable=0)
 
 

@@ -1,101 +1,121 @@
-"""The ledger from what runs on the node: the runtime shows each container with its cpuset and annotations."""
+"""Rebuild the ledger from the containers that the runtime lists.
+
+The pod's spec says what a container is entitled to. Its cpuset only says which CPUs it keeps, and our
+annotation only breaks ties.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import reduce
+from operator import or_
 
 from numaplace.allocation.allocator import Allocator
-from numaplace.allocation.annotation import from_annotation
-from numaplace.allocation.ledger import Holding, Ledger
-from numaplace.managers.cpu.bits import bits_of, cpus_of
+from numaplace.allocation.ledger import EMPTY, Holding, Ledger
 from numaplace.managers.cpu.state import ContainerKey
+from numaplace.managers.device_manager import PodUid
+from numaplace.model.mask import mask_of
+from numaplace.model.names import ResourceName
 from numaplace.model.podresources import MemoryBlock
 
 
 @dataclass(frozen=True, slots=True)
 class RunningContainer:
-    """A container as the runtime shows it.
+    """A container's cpuset (empty if none is set), and its entitlement by the spec.
 
-    ``cpus`` is its cpuset; empty if nobody has set one. ``annotation`` is the value of ``ANNOTATION``, empty
-    without. The cpuset is newer: a resize changes it, and annotations cannot be changed. ``whole_cpus`` is
-    how many exclusive CPUs its spec asks for (``exclusive_cpus``); 0 if none or not known.
+    ``annotated`` is the holding in our annotation. It dates from the creation: updates do not change it.
     """
 
     key: ContainerKey
-    cpus: frozenset[int] = frozenset()
-    annotation: str = ""
+    cpu_bits: int = 0
+    memory_nodes: frozenset[int] = frozenset()
+    annotated: Holding | None = None
     whole_cpus: int = 0
+    memory_bytes: Mapping[ResourceName, int] = field(default_factory=dict)
+
+    @property
+    def is_foreign(self) -> bool:
+        return self.cpu_bits != 0 and self.annotated is not None and self.annotated.foreign
+
+    @property
+    def is_as_annotated(self) -> bool:
+        return self.annotated is not None and self.annotated.cpu_bits == self.cpu_bits
 
 
-@dataclass(frozen=True, slots=True)
-class Conflict:
-    """CPUs that two containers are both bound to, of which one at least should have them alone."""
+def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: Ledger = EMPTY) -> Ledger:
+    """Return the ledger with the holdings that these containers keep. Their order does not matter.
 
-    containers: tuple[ContainerKey, ContainerKey]
-    cpus: frozenset[int]
-
-
-@dataclass(frozen=True, slots=True)
-class Restored:
-    """``conflicts`` are to be reported once: nothing is changed about them, and nothing is put on top."""
-
-    ledger: Ledger
-    conflicts: tuple[Conflict, ...] = ()
-
-
-def restore(allocator: Allocator, running: Iterable[RunningContainer]) -> Restored:
-    """Return who has what. The order of the containers does not matter.
-
-    A container without our annotation was bound while it ran, or by somebody else (a kubelet that was
-    ``static`` before, another plugin). Bound to as many CPUs as it is to have alone, it has them. Bound to
-    the whole shared pool, or not at all, it is not in the ledger: it has not been planned yet. Otherwise its
-    CPUs are foreign: neither changed, nor given to others.
+    An entitled container keeps a cpuset that is its own, whoever set it: an earlier daemon with other
+    settings, or a kubelet that was ``static``. The caller resizes it if the count differs, and places the
+    entitled containers that keep none. All others belong in the shared pool, unless marked as foreign.
     """
-    found = ((one.key, _holding(allocator, one)) for one in sorted(running, key=lambda one: one.key))
-    holdings = {key: one for key, one in found if one is not None}
-    return Restored(Ledger(holdings), tuple(_conflicts(holdings)))
-
-
-def _holding(allocator: Allocator, container: RunningContainer) -> Holding | None:
-    everything = allocator.cpu.topology.all_bits
-    bound = bits_of(container.cpus) & everything
-    ours = from_annotation(container.annotation) if container.annotation else None
-    if ours is None:
-        if _in_pool(allocator, bound):
-            return None
-        return Holding(bound, created=True, foreign=len(container.cpus) != container.whole_cpus)
-    memory = tuple(block for block in ours.memory if _is_known(allocator, block))
-    if _in_pool(allocator, bound):
-        return replace(ours, cpu_bits=0 if bound else ours.cpu_bits & everything, memory=memory)
-    most = max(container.whole_cpus, ours.cpu_bits.bit_count())
-    # More than it is to have alone: it ran beside its devices, on CPUs that it shared.
-    return replace(ours, cpu_bits=bound, memory=memory) if bound.bit_count() <= most else None
-
-
-def _in_pool(allocator: Allocator, bound: int) -> bool:
-    """Return whether a container with these CPUs runs in the shared pool; without any, it has them all."""
-    return not bound or allocator.always_shared_bits & ~bound == 0
-
-
-def _is_known(allocator: Allocator, block: MemoryBlock) -> bool:
-    return set(block.nodes) <= allocator.memory.initial_state().machine.nodes.keys()
-
-
-def _conflicts(holdings: dict[ContainerKey, Holding]) -> Iterable[Conflict]:
-    """Yield the overlaps of exclusive CPUs of ours with those of containers of other pods."""
-    having = [(key, one) for key, one in holdings.items() if one.cpu_bits]
-    once = twice = 0
-    for _, one in having:
-        twice |= once & one.cpu_bits
-        once |= one.cpu_bits
-    # Nearly always none: thousands of containers need not be compared with each other.
-    having = [(key, one) for key, one in having if one.cpu_bits & twice]
-    for number, (key, one) in enumerate(having):
-        if one.foreign:
+    containers = sorted(running, key=lambda container: (not container.is_as_annotated, container.key))
+    pools = {container.cpu_bits for container in containers if not container.whole_cpus}
+    holdings, taken = dict(ledger.holdings), 0
+    for holding in holdings.values():
+        taken |= 0 if holding.foreign else holding.cpu_bits
+    for container in containers:
+        if container.is_foreign:
+            holdings[container.key] = foreign_holding(allocator, container.cpu_bits)
             continue
-        for other_number, (other_key, other) in enumerate(having):
-            common = one.cpu_bits & other.cpu_bits
-            reported = other_number <= number and not other.foreign
-            if common and key[0] != other_key[0] and not reported:
-                yield Conflict((key, other_key), cpus_of(common))
+        bits = container.cpu_bits & allocator.cpu.topology.all_bits
+        if bits & taken or not _is_own(allocator, container, pools):
+            bits = 0
+        taken |= bits
+        memory = _memory(allocator, container)
+        if bits or memory:
+            holdings[container.key] = Holding(bits, memory, created=True)
+    return Ledger(holdings, ledger.planned_at)
+
+
+def with_idle(restored: Ledger, previous: Ledger, existing: Collection[ContainerKey]) -> Ledger:
+    """Add the earlier holdings of containers that do not exist now, unless other pods run on their CPUs."""
+    by_pod: dict[PodUid, int] = {}
+    for (uid, _), holding in restored.holdings.items():
+        by_pod[uid] = by_pod.get(uid, 0) | holding.cpu_bits
+    taken = reduce(or_, by_pod.values(), 0)
+    idle = {
+        key: holding
+        for key, holding in previous.holdings.items()
+        if key not in existing
+        and not holding.foreign
+        and key[0] not in previous.planned_at
+        and not holding.cpu_bits & taken & ~by_pod.get(key[0], 0)
+    }
+    return Ledger({**restored.holdings, **idle})
+
+
+def foreign_holding(allocator: Allocator, cpu_bits: int) -> Holding:
+    """Return the holding of a container whose cpuset another component sets.
+
+    A cpuset with all always-shared CPUs is that component's shared pool; its CPUs are not withheld.
+    """
+    is_pool = not allocator.always_shared_bits & ~cpu_bits
+    return Holding(0 if is_pool else cpu_bits & allocator.cpu.topology.all_bits, created=True, foreign=True)
+
+
+def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) -> bool:
+    """Return whether the cpuset is an earlier exclusive allocation, as opposed to a shared pool."""
+    bits, always_shared = container.cpu_bits, allocator.always_shared_bits
+    if not container.whole_cpus:
+        return False
+    if container.is_as_annotated:
+        return True
+    if bits in pools:
+        return False
+    if bits.bit_count() == container.whole_cpus:
+        return always_shared & ~bits != 0
+    # A resize found no more CPUs.
+    return bits.bit_count() < container.whole_cpus and not bits & always_shared
+
+
+def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
+    machine, nodes = allocator.memory.initial_state().machine, tuple(sorted(container.memory_nodes))
+    if not nodes or not container.memory_nodes <= machine.nodes.keys():
+        return ()
+    # All NUMA nodes are also what an unbound container has.
+    is_bound = len(nodes) < len(machine.nodes) or nodes == (container.annotated or Holding()).memory_nodes
+    if not is_bound or not machine.satisfies(mask_of(nodes), container.memory_bytes):
+        return ()
+    return tuple(MemoryBlock(type_, size, nodes) for type_, size in container.memory_bytes.items())

@@ -19,6 +19,16 @@ class NriContainer(Record, frozen=True):
     memory_nodes: tuple[int, ...] = ()
 
 
+class DegradedContainer(Record, frozen=True):
+    """A container that lacks what its spec entitles it to; ``reason`` as in ``allocation.degraded``."""
+
+    namespace: str
+    pod: str
+    container: str
+    reason: str = ""
+    message: str = ""
+
+
 class CpuPool(Record, frozen=True):
     """The shared and the exclusive CPUs of one NUMA node."""
 
@@ -38,3 +48,4 @@ class NriStatus(Endpoint, frozen=True):
     reason: str = ""
     containers: tuple[NriContainer, ...] = ()
     numa_nodes: tuple[CpuPool, ...] = ()
+    degraded: tuple[DegradedContainer, ...] = ()

@@ -244,6 +244,9 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
     shared_min: Annotated[
         int, Leaf(integer(1, 64), "how many CPUs of each NUMA node are always left to be shared")
     ] = msgspec.field(default=1, name="sharedMin")
+    require_exclusive_cpus: Annotated[
+        bool, Leaf(BOOL, "whether a container that gets no exclusive CPUs fails instead of sharing")
+    ] = msgspec.field(default=False, name="requireExclusiveCPUs")
 
 
 class HeadroomConfig(msgspec.Struct, frozen=True, kw_only=True):

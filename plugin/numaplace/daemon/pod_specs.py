@@ -87,6 +87,11 @@ class PodSpecs:
         """Whether the API server reports what becomes of pods, short breaks aside."""
         return self._server is not None and self._server.watching
 
+    @property
+    def has_source(self) -> bool:
+        """Whether waiting for a missing spec can succeed."""
+        return self.watching or (self._reader is not None and self._served is not False)
+
     def expect(self) -> None:
         """Begin to read what a pod requests that no List has shown yet, unless the API server tells it."""
         if self._reader is not None and not self.watching:

@@ -30,9 +30,18 @@ class NriMetrics:
         self._losses = families.counter(
             "nri_disconnections", "Connections to the container runtime that ended."
         ).at()
+        self._fallbacks = families.counter(
+            "nri_fallbacks", "Containers that got their CPUs without a plan, because it took too long."
+        ).at()
         self._containers = families.counter(
             "nri_containers", "Containers that are to be pinned, by what became of that.", "result"
         )
+
+    def set_degraded(self, counts: Mapping[str, int]) -> None:
+        self._live.degraded = counts
+
+    def fell_back(self) -> None:
+        self._fallbacks.inc()
 
     def set_connected(self, *, connected: bool | None) -> None:
         """Set whether the container runtime is connected; ``None``: it is not to be."""
@@ -57,6 +66,7 @@ class _LiveCollector(Collector):
     def __init__(self) -> None:
         self.connected: bool | None = None
         self.cpus: Mapping[int, tuple[int, int]] = {}
+        self.degraded: Mapping[str, int] = {}
 
     def collect(self) -> Iterable[Metric]:
         connected = GaugeMetricFamily(
@@ -72,4 +82,11 @@ class _LiveCollector(Collector):
         for node, (shared, exclusive) in self.cpus.items():
             cpus.add_metric((str(node), "shared"), shared)
             cpus.add_metric((str(node), "exclusive"), exclusive)
-        return (connected, cpus)
+        degraded = GaugeMetricFamily(
+            f"{PREFIX}_nri_degraded_containers",
+            "Containers that lack the CPUs or memory that their spec entitles them to.",
+            labels=("reason",),
+        )
+        for reason, count in self.degraded.items():
+            degraded.add_metric((reason,), count)
+        return (connected, cpus, degraded)

@@ -14,10 +14,11 @@ from numaplace.daemon.nri.specs import SHARES_PER_CPU
 from numaplace.devices.container_cgroup import Limits, cgroup_of, read_limits
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.ranges import ranges
-from numaplace.nri.values import Container, Resources, Runtime
+from numaplace.nri.values import Container, Pod, Resources, Runtime
 from numaplace.threads import in_thread
 
 _CREATED = "io.kubernetes.cri-o.Created"
+_WORKLOAD = "target.workload.openshift.io/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +68,11 @@ def _with(created: Resources, now: Limits) -> Resources:
 
 def _shares(quota: int, period: int) -> int:
     return max(quota, 0) * SHARES_PER_CPU // (period or 1)
+
+
+def is_partitioned(pod: Pod) -> bool:
+    """Return whether the pod requests CRI-O's workload partitioning, which puts it on reserved CPUs."""
+    return any(name.startswith(_WORKLOAD) for name in pod.annotations)
 
 
 def since_creation(shown: Shown) -> list[Container]:

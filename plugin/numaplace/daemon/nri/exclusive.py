@@ -1,69 +1,61 @@
 """Mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
 
 The managers are the kubelet's, reimplemented (``allocation``). Containers with whole CPUs in Guaranteed pods
-get exclusive ones, all others run on what is left. Whatever happens to a container changes the ledger; what
-the runtime has to change for others then goes with the answer.
+get exclusive ones, all others run in the shared pool. Each event of the runtime changes the ledger
+(``holdings``); the response has the updates that make the containers match it (``running``).
 """
 
 from __future__ import annotations
 
-import math
+import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.annotation import ANNOTATION, to_annotation
-from numaplace.allocation.devices import UNATTRIBUTED
+from numaplace.allocation.degraded import Degraded
 from numaplace.allocation.follow import LeftAlone
-from numaplace.allocation.ledger import EMPTY, Holding, Ledger, shared_bits
-from numaplace.allocation.lifecycle import assign, is_pinned, needs_plan, reserve
-from numaplace.allocation.pinning import Pinning, pinnings_of
-from numaplace.allocation.plan import plan
-from numaplace.allocation.resize import resize
-from numaplace.allocation.restore import restore
-from numaplace.allocation.view import ledger_view
+from numaplace.allocation.ledger import Holding, Ledger, shared_bits
+from numaplace.allocation.restore import RunningContainer, foreign_holding, restore, with_idle
+from numaplace.api.nri import DegradedContainer
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.nri.crio import as_they_run, since_creation
+from numaplace.daemon.nri.applied import other_cpus
+from numaplace.daemon.nri.crio import as_they_run, is_partitioned, since_creation
 from numaplace.daemon.nri.device_nodes import DeviceNodes
+from numaplace.daemon.nri.holdings import BY_CPU, PLAN_SECONDS, Holdings
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.nri.specs import (
-    Running,
-    as_found,
-    as_given,
-    devices_for,
-    resized_spec,
-    spec_of,
-    with_devices,
-)
+from numaplace.daemon.nri.running import UNKNOWN, Running, RunningContainers
+from numaplace.daemon.nri.specs import annotated, as_found, has_pods_shares, known_spec, resized_spec, spec_of
 from numaplace.daemon.nri.starts import FailedStarts, with_their_pods
 from numaplace.daemon.preference.decider import Pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PodRefusedError
 from numaplace.managers import pod as requested
-from numaplace.managers.admission import Scope
-from numaplace.managers.cpu.bits import bits_of, cpu_list, cpus_of
+from numaplace.managers.cpu.bits import bits_of, cpus_of
 from numaplace.managers.device_manager import PodUid
-from numaplace.model.mask import mask_of
-from numaplace.model.names import PodKey
 from numaplace.nri.plugin import Plugin
+from numaplace.nri.starting import takes_unasked_updates
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
-from numaplace.state.view import NodeView
 
-BY_CPU = "as it requests whole CPUs"
-_NOT_KNOWN = "?"
-"""Stands for an unknown cpuset, which is always set again."""
-KEPT_SECONDS = 300.0
-"""A reservation expires if none of the pod's containers is created by then. Image pulls can be slow."""
+WAIT_SECONDS = 0.6
+"""The limit of all waiting for the kubelet and the API server in one response."""
 SPEC_SECONDS = 0.2
-"""How long the creation of a container waits for its pod's spec."""
+SYNCHRONIZE_SECONDS = 0.5
+"""The limit of all plans after a connection; further containers get their CPUs without a plan."""
+TICK_SECONDS = 0.5
+HURRY_SECONDS = 10.0
+"""For so long after a pod's last process has ended, each tick lists the kubelet's pods."""
+VERIFY_SECONDS = 5.0
+"""The interval at which updated containers' cgroups are read, and lost updates are sent again."""
 
 
 class ExclusiveCpus(Plugin):
-    """The NRI plugin. The runtime's calls do not overlap.
+    """The NRI plugin. The runtime's calls do not overlap, but ``reconcile`` runs between their awaits.
 
     ``sysfs`` is the host's. While ``others_pin`` returns a reason, the kubelet manages cpusets and this
-    plugin changes nothing.
+    plugin changes nothing. ``required`` is ``nri.requireExclusiveCPUs``.
     """
 
     def __init__(
@@ -77,8 +69,9 @@ class ExclusiveCpus(Plugin):
         others_pin: Callable[[], str],
         report: NriReport,
         clock: Callable[[], float],
+        required: bool = False,
     ) -> None:
-        self._allocator = allocator
+        self.holdings = Holdings(allocator, node=node, devices=devices, pods=pods, report=report, clock=clock)
         self._sysfs = sysfs
         self._node = node
         self._devices = devices
@@ -86,306 +79,359 @@ class ExclusiveCpus(Plugin):
         self._others_pin = others_pin
         self._report = report
         self._clock = clock
+        self._required = required
         self._starts = FailedStarts()
-        self._running: dict[str, Running] = {}
-        self._ledger = EMPTY
-        self._told: Ledger | None = None
-        self._view: tuple[Ledger, NodeView] | None = None
-        self._awaited: dict[PodKey, PodUid] = {}
-        self._everything = cpu_list(allocator.cpu.topology.all_bits)
+        self._sent: Ledger | None = None
+        self._lends = False
+        self._hurry_until_seconds = 0.0
+        self._wake = asyncio.Event()
 
     @property
     def ledger(self) -> Ledger:
-        return self._ledger
+        return self.holdings.ledger
+
+    @property
+    def _allocator(self) -> Allocator:
+        return self.holdings.allocator
+
+    @property
+    def _running(self) -> RunningContainers:
+        return self.holdings.running
 
     @property
     def containers(self) -> Sequence[PinnedContainer]:
-        """Those with exclusive CPUs, or with memory of certain NUMA nodes."""
-        found = []
-        for one in self._running.values():
-            holding = self._ledger.holdings.get(one.key)
-            if holding is not None and not holding.foreign and (holding.cpu_bits or holding.memory):
-                found.append(self._shown(one, holding))
-        return found
+        """Those with exclusive CPUs or bound memory, including the ones that wait for their (re)start."""
+        sandbox_of = self.holdings.lives.sandbox_of
+        return [
+            self.holdings.shown(pod, name, holding)
+            for (uid, name), holding in self.ledger.holdings.items()
+            if not holding.foreign
+            and (holding.cpu_bits or holding.memory)
+            and uid not in self.ledger.planned_at
+            and (pod := sandbox_of(uid))
+        ]
+
+    @property
+    def degraded(self) -> tuple[DegradedContainer, ...]:
+        return tuple(
+            DegradedContainer(running.pod.namespace, running.pod.name, running.name, reason.value, clause)
+            for running in self._running.by_id.values()
+            for reason, clause in running.degraded.items()
+        )
 
     @property
     def pool(self) -> Mapping[int, CpuUse]:
-        """Return the CPUs of each NUMA node: those that are shared, and those that containers have alone."""
-        shared = cpus_of(shared_bits(self._allocator, self._ledger))
+        """The shared and the exclusive CPUs of each NUMA node."""
+        shared = cpus_of(shared_bits(self._allocator, self.ledger))
         return {
             node: CpuUse(cpus & shared, cpus - shared)
             for node, cpus in self._allocator.topology.cpus.items()
             if cpus
         }
 
-    @property
-    def view(self) -> NodeView:
-        """The ledger for reports; rebuilt only after the ledger has changed."""
-        ledger = self._without_unused()
-        if self._view is None or self._view[0] is not ledger:
-            names = {pod.uid: key for key, pod in self._pods.specs.pods.items()}
-            names |= {uid: key for key, uid in self._awaited.items()}
-            names |= {entry.key[0]: (entry.pod.namespace, entry.pod.name) for entry in self._running.values()}
-            self._view = ledger, ledger_view(self._allocator, ledger, names)
-        return self._view[1]
+    # The runtime's calls.
 
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
         """Rebuild the ledger from what runs; give exclusive CPUs to what has started without us."""
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
-        old = {one.id for one in shown.old}
-        there = with_their_pods(pods, since_creation(shown))
-        await self._devices.refresh([(pod, one.name) for pod, one in there], always=True)
-        self._running = {
-            one.id: Running(pod, one.name, one.resources.cpus, one.resources.mems) for pod, one in there
-        }
-        self._told = None
+        found = with_their_pods(pods, since_creation(shown))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_SECONDS):
+                await self._devices.refresh([(pod, container.name) for pod, container in found], always=True)
+                await self._read_specs(pods)
+        holdings, before = self.holdings, self._running
+        holdings.running, self._sent = RunningContainers(self._allocator), None
+        self._lends = not takes_unasked_updates(runtime)
+        holdings.lives.keep_sandboxes({pod.id for pod in pods})
+        for pod, container in found:
+            holdings.lives.runs_in(pod)
+            running, known = self._running.add(pod, container), before.by_id.get(container.id)
+            running.degraded = known.degraded if known else {}
+        found = [(pod, container) for pod, container in found if container.id in self._running.by_id]
         if self._others_pin():
             # Were they taken for ours, a kubelet that seems to pin none for a moment would lose its cpusets.
-            self._ledger = Ledger({one.key: self._foreign(one) for one in self._running.values() if one.cpus})
+            pinned = [running for running in self._running.by_id.values() if running.cpus]
+            holdings.ledger = Ledger({running.key: self._foreign(running) for running in pinned})
             return ()
-        specs = self._pods.specs
-        known = {one.id: spec_of(pod, one, specs) for pod, one in there}
-        known |= {one.id: as_given(known[one.id], one) for _, one in there if one.id not in old}
-        restored = restore(
-            self._allocator, (as_found(known[one.id], self._running[one.id], one) for _, one in there)
+        until_seconds, previous = self._clock() + SYNCHRONIZE_SECONDS, self.ledger
+        specs = [self._spec(pod, container) for pod, container in found]
+        existing = [self._existing(spec, *pair) for spec, pair in zip(specs, found, strict=True)]
+        holdings.ledger = with_idle(
+            restore(self._allocator, existing), previous, {one.key for one in existing}
         )
-        self._ledger = restored.ledger
-        self._report.conflicts(restored.conflicts)
-        for _, one in there:
-            running = self._running[one.id]
-            if self._ledger.holdings.get(running.key) is None:
-                self._place(running, known[one.id])
-        self._set_anew({id_: spec for id_, spec in known.items() if id_ in old})
-        # containerd shows what it was told last. If it or we ended just then, the kernel may have other CPUs.
-        self._running |= {
-            id_: replace(one, cpus=_NOT_KNOWN) for id_, one in self._running.items() if one.cpus
-        }
-        return self._changes()
-
-    def _set_anew(self, specs: Mapping[str, requested.Pod]) -> None:
-        """Have the cpusets of these containers set: those that are known may be old."""
-        for id_, spec in specs.items():
-            one = self._running[id_]
-            holding = self._ledger.holdings.get(one.key)
-            if holding is not None and holding.cpu_bits:
-                self._resize(one, spec)
-            self._running[id_] = replace(one, cpus=_NOT_KNOWN, mems=_NOT_KNOWN)
+        holdings.release_ended()
+        for spec, (_, container) in zip(specs, found, strict=True):
+            self.holdings.adopt(self._running.by_id[container.id], spec, until_seconds=until_seconds)
+        self.holdings.reserve_for_stopped(pods, until_seconds=until_seconds)
+        old = {container.id for container in shown.old}
+        for running in self._running.by_id.values():
+            # containerd shows what it was told last. If it or we ended just then, the kernel may differ.
+            if running.cpus or running.id in old:
+                running.cpus = UNKNOWN
+            if running.id in old and self._allocator.settings.pin_memory:
+                running.mems = UNKNOWN
+        return self._updates()
 
     async def create_container(self, pod: Pod, container: Container) -> Created:
-        running = Running(pod, container.name, container.resources.cpus, container.resources.mems)
-        for former in [id_ for id_, one in self._running.items() if one.key == running.key]:
-            self._starts.made_again(self._running.pop(former).key)
-        # Noted first: should this answer be late, the next one corrects what the container then runs with.
-        self._running[container.id] = running
-        if running.cpus:
-            self._hold_foreign(running)
-            return Created(updates=self._changes(but=container.id))
+        former = self._running.of_pod(PodUid(pod.uid)).get(container.name)
+        if former is not None and not former.started:
+            self._starts.made_again(former.key)
+        self.holdings.lives.runs_in(pod)
+        # Noted first: should this response be late, the next one corrects what the container then runs with.
+        running = self._running.add(pod, container)
         if self._others_pin():
+            if running.cpus:
+                self._hold_foreign(running)
             return Created()
-        if self._starts.is_given_up(running.key):
-            self._take_back(container)
-            self._report.left_alone(pod, container.name, LeftAlone.REFUSED)
-            return Created(updates=self._changes())
-        spec = as_given(spec_of(pod, container, self._pods.specs), container)
-        if self._has_exclusive(spec, container.name):
-            self._told = None
-            # Cgroup settings show neither the pod's other containers nor hugepages.
-            settings = self._allocator.settings
-            needs_spec = (
-                settings.scope is Scope.POD or settings.pin_memory
-            ) and spec.key not in self._pods.specs.pods
-            await self._devices.refresh([(pod, container.name)], always=needs_spec)
-            if needs_spec:
-                await self._pods.arrived([spec.key], timeout_seconds=SPEC_SECONDS, server_timeout_seconds=0)
-                spec = as_given(spec_of(pod, container, self._pods.specs), container)
-            self._place(running, spec)
-        [pinning] = pinnings_of(self._allocator, self._ledger, [running.key])
-        holding = self._ledger.holdings.get(running.key) or Holding()
-        why = BY_CPU if holding.cpu_bits else ""
-        wanted = self._to_set(running, pinning)
-        self._running[container.id] = replace(running, cpus=wanted.cpus, mems=wanted.mems or running.mems)
-        annotations = {ANNOTATION: to_annotation(holding, why)}
-        return Created(Adjustment(wanted.cpus, wanted.mems, annotations), self._changes(but=container.id))
+        # The runtime fails a creation whose response updates the container itself.
+        running.frozen = True
+        try:
+            adjustment = await self._create(running, container)
+            updates = self._updates()
+        except PodRefusedError:
+            self._running.remove(container.id)
+            raise
+        except BaseException:
+            self._sent = None
+            raise
+        finally:
+            running.frozen = False
+        if self._starts.is_given_up(running.key) and not running.cpus:
+            # A cpuset that the kernel rejects fails a start, but not an update: it follows after the start.
+            running.frozen = True
+        elif not running.cpus and (own := self._running.updates(self._effective(), [running])):
+            adjustment = replace(
+                adjustment, cpus=own[0].cpus, mems="" if container.resources.mems else own[0].mems
+            )
+        return Created(adjustment, updates)
+
+    async def _create(self, running: Running, container: Container) -> Adjustment:
+        """Put the container into the ledger; return its annotation."""
+        pod, holdings = running.pod, self.holdings
+        if running.cpus and annotated(pod, container) is None:
+            self._hold_foreign(running)
+            return Adjustment(annotations={ANNOTATION: to_annotation(Holding(foreign=True))})
+        if running.cpus:
+            # Another daemon of numaplace has pinned it; a second value would fail the creation.
+            await self._take_up(running, container)
+            return Adjustment()
+        spec = self._spec(pod, container)
+        if self.holdings.is_pinned(spec, running.name):
+            await self._refresh(pod, container)
+            spec = self._spec(pod, container)
+        holdings.release_ended()
+        if (holding := self.ledger.holdings.get(running.key)) is not None and holding.foreign:
+            holdings.ledger = self.ledger.without([running.key])
+        holdings.next_container(
+            spec, running.name, spec_is_known=known_spec(pod, self._pods.specs) is not None
+        )
+        self.holdings.fit(running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required)
+        holding = self.ledger.holdings.get(running.key) or Holding()
+        if holding.cpu_bits or holding.memory:
+            self._report.pinned(self.holdings.shown(pod, running.name, holding), event=not running.degraded)
+        return Adjustment(
+            annotations={ANNOTATION: to_annotation(holding, BY_CPU if holding.cpu_bits else "")}
+        )
+
+    async def start_container(self, pod: Pod, container: Container) -> None:
+        running = self._running.by_id.get(container.id)
+        if running is None:
+            # It was created while the connection was made, and is in neither the list nor an event.
+            self.holdings.lives.runs_in(pod)
+            running = self._running.add(pod, container)
+            self._running.start(running)
+            if not self._others_pin():
+                await self._take_up(running, container)
+        elif running.frozen:
+            running.frozen = False
+            self._running.start(running)
+            self.holdings.note_late(running, "had failed to start twice, and was pinned after its start")
+            self._sent = None
+            self._wake.set()
+        else:
+            self._running.start(running)
+        self._starts.started(running.key)
 
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
         """Follow a resize: exclusive CPUs grow and shrink around those that the container has."""
-        running = self._running.get(container.id)
+        running = self._running.by_id.get(container.id)
         if running is None:
             return ()
         if requested.cpus:
-            running = self._running[container.id] = replace(running, cpus=requested.cpus)
+            running.cpus = requested.cpus
             self._hold_foreign(running)
-            return self._changes(but=container.id)
-        if self._others_pin():
-            return ()
-        self._resize(running, resized_spec(spec_of(pod, container, self._pods.specs), container, requested))
-        return self._changes()
-
-    def _resize(self, running: Running, spec: requested.Pod) -> None:
-        """Give the container what its new spec asks for, if there is room."""
-        [resized] = [one for one in spec.in_order if one.name == running.name]
-        result = resize(self._allocator, self._ledger, spec, resized)
-        self._ledger = result.ledger
-        if result.refused:
-            self._report.not_resized(running.pod, running.name, result.refused)
+        elif not self._others_pin():
+            await self._list_if_any_idle(but=running.key[0])
+            self.holdings.release_ended()
+            spec, had = (
+                resized_spec(self._spec(pod, container), container, requested),
+                self.holdings.cpu_bits(running),
+            )
+            self.holdings.fit(
+                running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required
+            )
+            if not had and self.holdings.cpu_bits(running):
+                self._report.pinned(self.holdings.shown(pod, running.name, self.ledger.holdings[running.key]))
+        return self._updates()
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
-        del pod
-        self._take_back(container)
-        return self._changes()
+        """Note the end of a container. Its holding stays for its restart until the pod has ended."""
+        await self.remove_container(pod, container)
+        uid = PodUid(pod.uid)
+        if self.holdings.lives.is_newer_than(uid, self._node.now.listed) and uid in self.holdings.idle_pods:
+            await self._devices.refresh((), always=True)
+        self.holdings.release_ended()
+        return self._updates()
 
     async def remove_container(self, pod: Pod, container: Container) -> None:
-        """Note the end of one that was never stopped. What follows for others goes with the next answer."""
         del pod
-        self._take_back(container)
+        if (ended := self._running.remove(container.id)) is not None:
+            if not ended.started:
+                self._starts.ended(ended.key, container)
+            self._hurry(ended.key[0])
 
-    def _take_back(self, container: Container) -> None:
-        """Take back what the container had. If it is made again, it is placed anew."""
-        ended = self._running.pop(container.id, None)
-        if ended is None:
-            return
-        self._starts.ended(ended.key, container)
-        if not any(one.key == ended.key for one in self._running.values()):
-            self._ledger = self._ledger.released(*ended.key)
+    async def stop_pod(self, pod: Pod) -> None:
+        for running in [*self._running.of_pod(PodUid(pod.uid)).values()]:
+            if running.pod.id == pod.id:
+                self._running.remove(running.id)
+        self.holdings.lives.stopped(pod)
+        self.holdings.release_ended()
+        self._hurry(PodUid(pod.uid))
+        self._wake.set()
 
     async def remove_pod(self, pod: Pod) -> None:
-        """Forget what was kept for containers that have never come, unless the pod has another sandbox."""
         self._starts.forget(pod)
-        self._running = {id_: one for id_, one in self._running.items() if one.pod.id != pod.id}
-        if not any(one.pod.uid == pod.uid for one in self._running.values()):
-            self._ledger = self._ledger.released(PodUid(pod.uid))
+        await self.stop_pod(pod)
 
-    def plan_for(self, pod: requested.Pod, container: str) -> int:
-        """Plan for a pod while its devices are chosen (``daemon.preference.decider.Planner``).
+    async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
+        """Release the holdings of pods that the kubelet no longer lists, and verify earlier updates."""
+        unverified: set[str] = set()
+        verify_at_seconds = 0.0
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(TICK_SECONDS):
+                    await self._wake.wait()
+            if not self._wake.is_set() and self._clock() < self._hurry_until_seconds:
+                await self._list_if_any_idle()
+            self._wake.clear()
+            if self._clock() >= verify_at_seconds:
+                verify_at_seconds = self._clock() + VERIFY_SECONDS
+                await self._verify(unverified - self._running.updated)
+                unverified, self._running.updated = self._running.updated, set()
+            self.holdings.release_ended()
+            push(self._updates())
 
-        What it is to get is kept for it. Once its devices are known it is planned again.
-        """
-        if not needs_plan(self._allocator, pod):
-            return 0
-        self._free_unused()
-        state = self._node.now
-        held = {**self._devices.ids_of(pod.key, pod.uid), UNATTRIBUTED: state.ledger.in_flight_of(pod.key)}
-        planned = reserve(
-            self._allocator,
-            self._ledger,
-            pod,
-            container,
-            devices=devices_for(pod, state),
-            held=held,
-            at_seconds=self._clock(),
+    # What the kubelet knows.
+
+    async def _refresh(self, pod: Pod, container: Container) -> None:
+        """Read what a plan for this container depends on: its devices, its spec, and pods that have ended."""
+        uid = PodUid(pod.uid)
+        lacks_spec = known_spec(pod, self._pods.specs) is None
+        # Without a spec, List tells pod-level resources and init containers.
+        needs_list = lacks_spec and (
+            self._pods.has_source or has_pods_shares(pod, container) or bool(self.ledger.of_pod(uid))
         )
-        if planned.refusal:
-            policy = self._allocator.settings.policy
-            raise PodRefusedError(
-                f"pod {pod.namespace}/{pod.name} cannot be aligned on this node (placement.policy {policy}): "
-                f"{planned.refusal}"
+        with suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_SECONDS):
+                always = needs_list or bool(self.holdings.idle_pods - {uid})
+                await self._devices.refresh([(pod, container.name)], always=always)
+                if lacks_spec:
+                    await self._read_specs([pod])
+
+    async def _read_specs(self, pods: Sequence[Pod]) -> None:
+        if self._pods.has_source:
+            listed = self._node.now.listed.entries
+            keys = [key for pod in pods if (key := (pod.namespace, pod.name)) in listed]
+            await self._pods.arrived(keys, timeout_seconds=SPEC_SECONDS, server_timeout_seconds=SPEC_SECONDS)
+
+    async def _list_if_any_idle(self, *, but: str = "") -> None:
+        if self.holdings.idle_pods - {but}:
+            await self._devices.refresh((), always=True)
+
+    def _hurry(self, uid: PodUid) -> None:
+        if uid in self.holdings.idle_pods:
+            self._hurry_until_seconds = self._clock() + HURRY_SECONDS
+
+    def _spec(self, pod: Pod, container: Container) -> requested.Pod:
+        # A resize can give a container the shares that its pod began with.
+        holding = self.ledger.of(PodUid(pod.uid), container.name) or annotated(pod, container)
+        listed = (
+            () if holding and holding.cpu_bits else self.holdings.listed_containers((pod.namespace, pod.name))
+        )
+        return spec_of(pod, container, self._pods.specs, listed=listed)
+
+    # Containers that exist already.
+
+    def _existing(self, spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
+        found = as_found(spec, pod, container)
+        if is_partitioned(pod) and not found.cpu_bits & ~self._allocator.cpu.reserved_bits:
+            return replace(found, annotated=Holding(foreign=True))
+        return found
+
+    async def _take_up(self, running: Running, container: Container) -> None:
+        """Add one container to the ledger whose cpuset this daemon has not set."""
+        pod, frozen, running.frozen = running.pod, running.frozen, True
+        try:
+            await self._refresh(pod, container)
+        finally:
+            running.frozen, self._sent = frozen, None
+        spec = self._spec(pod, container)
+        if running.key not in self.ledger.holdings:
+            self.holdings.ledger = restore(
+                self._allocator, [self._existing(spec, pod, container)], self.ledger
             )
-        self._ledger = planned.ledger
-        self._awaited[pod.namespace, pod.name] = pod.uid
-        decided = planned.containers[container]
-        if decided.mixed_strategies:
-            self._report.mixed_strategies(pod.key, container, decided.options.strategy)
-        return decided.affinity or 0
-
-    def rejection(self, pod: requested.Pod) -> str:
-        if not self._allocator.settings.strict:
-            return ""
-        devices = devices_for(pod, self._node.now)
-        return plan(self._allocator, self._without_unused(), pod, devices=devices).refusal
-
-    def _free_unused(self) -> None:
-        self._ledger = self._without_unused()
-        self._awaited = {key: uid for key, uid in self._awaited.items() if uid in self._ledger.planned_at}
-
-    def _without_unused(self) -> Ledger:
-        """Return the ledger without plans for pods that have gone before a container of theirs has come.
-
-        The kubelet lists a pod from before its admission until it has gone.
-        """
-        planned_at, listed, now = self._ledger.planned_at, self._node.now.listed, self._clock()
-        unused = {uid for uid, since in planned_at.items() if now - since > KEPT_SECONDS}
-        for key, uid in self._awaited.items():
-            if key not in listed.entries and listed.taken_at_seconds > planned_at.get(uid, math.inf):
-                unused.add(uid)
-        return self._ledger.without([key for key in self._ledger.holdings if key[0] in unused])
-
-    def _place(self, running: Running, spec: requested.Pod) -> None:
-        """Give the container what it requests, and keep what the pod's next ones request."""
-        if not self._has_exclusive(spec, running.name):
-            return
-        self._free_unused()
-        uid, name = running.key
-        # A static pod has another UID at the API server.
-        awaited = self._awaited.pop((spec.namespace, spec.name), uid)
-        if awaited != uid:
-            self._ledger = self._ledger.released(awaited)
-        held = self._devices.ids_of(spec.key, uid)
-        spec = with_devices(spec, held)
-        self._ledger, plans = assign(
-            self._allocator, self._ledger, spec, name, devices=devices_for(spec, self._node.now), held=held
-        )
-        for planned in plans.values():
-            if planned.lacking:
-                self._report.lacks(running.pod, planned.name, planned.lacking)
-        holding = self._ledger.of(uid, name)
-        if holding is not None and (holding.cpu_bits or holding.memory):
-            self._report.pinned(self._shown(running, holding))
-
-    def _has_exclusive(self, spec: requested.Pod, name: str) -> bool:
-        return any(
-            container.name == name and is_pinned(self._allocator, spec, container)
-            for container in spec.in_order
-        )
-
-    def _changes(self, *, but: str = "") -> Sequence[Update]:
-        """Return what the runtime has to change so that each container has what the ledger says."""
-        if self._ledger is self._told or self._others_pin():
-            return ()
-        self._told = self._ledger
-        ids = [id_ for id_ in self._running if id_ != but]
-        keys = [self._running[id_].key for id_ in ids]
-        updates = []
-        for id_, pinning in zip(ids, pinnings_of(self._allocator, self._ledger, keys), strict=True):
-            one = self._running[id_]
-            wanted = self._to_set(one, pinning)
-            if wanted != Pinning(""):
-                updates.append(Update(id_, wanted.cpus, wanted.mems))
-                self._running[id_] = replace(one, cpus=wanted.cpus or one.cpus, mems=wanted.mems or one.mems)
-        return updates
-
-    def _to_set(self, one: Running, pinning: Pinning | None) -> Pinning:
-        """Return what is missing; a container without a cpuset has all CPUs already."""
-        if pinning is None:
-            return Pinning("")
-        has = one.cpus or self._everything
-        return Pinning(
-            pinning.cpus if pinning.cpus != has else "", pinning.mems if pinning.mems != one.mems else ""
-        )
+        self.holdings.adopt(running, spec, until_seconds=self._clock() + PLAN_SECONDS)
+        self._wake.set()
 
     def _hold_foreign(self, running: Running) -> None:
-        uid, name = running.key
-        others = {one: held for (pod, one), held in self._ledger.holdings.items() if pod == uid}
-        self._ledger = self._ledger.with_pod(uid, {**others, name: self._foreign(running)})
+        ledger = self.ledger.with_holding(running.key, self._foreign(running))
+        self.holdings.ledger = ledger.created(*running.key)
+        running.degraded.clear()
         if not self._others_pin():
-            self._report.left_alone(running.pod, name, LeftAlone.OTHERS)
+            self._report.left_alone(running.pod, running.name, LeftAlone.OTHERS)
 
     def _foreign(self, running: Running) -> Holding:
-        bits = bits_of(parse_cpulist(running.cpus)) & self._allocator.cpu.topology.all_bits
-        return Holding(bits, created=True, foreign=True)
+        return foreign_holding(self._allocator, bits_of(parse_cpulist(running.cpus)))
 
-    def _shown(self, running: Running, holding: Holding) -> PinnedContainer:
-        home = self._allocator.topology.node_of_cpu()
-        cpus = holding.cpus or cpus_of(shared_bits(self._allocator, self._ledger))
-        return PinnedContainer(
-            running.pod,
-            running.name,
-            cpus,
-            mask_of({home[cpu] for cpu in cpus if cpu in home}),
-            holding.memory_nodes,
-            exclusive=bool(holding.cpu_bits),
-            why=BY_CPU if holding.cpu_bits else "which it shares",
-        )
+    # Cpusets.
+
+    def _effective(self) -> Ledger:
+        """Return the ledger that cpusets follow.
+
+        A runtime without unsolicited updates could not widen the pool when a pod ends, so there the CPUs of
+        stopped containers are lent to the pool. No other container gets them exclusively.
+        """
+        if not self._lends:
+            return self.ledger
+        of_pod = self._running.of_pod
+        return self.ledger.without([key for key in self.ledger.holdings if not of_pod(key[0])])
+
+    def _updates(self) -> Sequence[Update]:
+        """Return what the runtime has to change so that each container has what the ledger says."""
+        effective = self._effective()
+        if effective is self._sent or effective == self._sent or self._others_pin():
+            return ()
+        self._sent = effective
+        return self._running.updates(effective)
+
+    async def _verify(self, ids: set[str]) -> None:
+        by_id = self._running.by_id
+        started = [by_id[id_] for id_ in ids if id_ in by_id and by_id[id_].started]
+        self._running.updated |= {id_ for id_ in ids if id_ in by_id and not by_id[id_].started}
+        if not started or self._others_pin():
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(VERIFY_SECONDS):
+                differing = await other_cpus(started, sysfs=self._sysfs, all_cpus=self._running.all_cpus)
+            for running in started:
+                holding = self.ledger.holdings.get(running.key) or Holding()
+                if running.id not in differing or holding.foreign:
+                    running.degraded.pop(Degraded.NOT_APPLIED, None)
+                elif running.id in self._running.by_id and running.id not in self._running.updated:
+                    clause = f"runs on CPUs {differing[running.id]} instead of {running.cpus}"
+                    self.holdings.degrade(running, Degraded.NOT_APPLIED, clause)
+                    running.cpus, self._sent = UNKNOWN, None

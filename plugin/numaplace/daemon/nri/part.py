@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Protocol
 
+from numaplace.allocation.degraded import Degraded
 from numaplace.api.nri import CpuPool, NriContainer, NriStatus
 from numaplace.cluster.events import Note
 from numaplace.config.schema import Config, NriMode
@@ -131,6 +133,7 @@ class NriPart:
             others_pin=self._others_pin,
             report=self._report,
             clock=context.clock,
+            required=config.nri.require_exclusive_cpus,
         )
 
     def _others_pin(self) -> str:
@@ -149,13 +152,13 @@ class NriPart:
     def planner(self) -> Planner | None:
         """Who plans CPUs while devices are chosen; ``None``: the kubelet, or nobody."""
         plugin = self._plugin
-        return plugin if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
+        return plugin.holdings if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
     def view(self) -> NodeView | None:
         """The ledger's CPUs and memory; ``None`` unless numaplace manages the node's CPUs."""
         plugin = self._plugin
-        return plugin.view if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
+        return plugin.holdings.view if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
     def trouble(self) -> str:
@@ -177,6 +180,7 @@ class NriPart:
                 CpuPool(node, ranges(use.shared), ranges(use.exclusive))
                 for node, use in sorted(plugin.pool.items() if plugin else ())
             ),
+            degraded=plugin.degraded if isinstance(plugin, ExclusiveCpus) else (),
         )
 
     def refresh_metrics(self) -> None:
@@ -185,6 +189,11 @@ class NriPart:
         self._context.metrics.set_cpus(
             {node: (len(use.shared), len(use.exclusive)) for node, use in pool.items()}
         )
+        counts: Counter[str] = Counter()
+        if isinstance(self._plugin, ExclusiveCpus):
+            counts.update(dict.fromkeys(Degraded, 0))
+            counts.update(container.reason for container in self._plugin.degraded)
+        self._context.metrics.set_degraded(counts)
 
 
 def _container(pinned: PinnedContainer) -> NriContainer:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from numaplace.allocation.degraded import Degraded
 from numaplace.allocation.follow import LeftAlone
-from numaplace.allocation.restore import Conflict
 from numaplace.cluster.events import Note
 from numaplace.metrics.nri import PINNED, NriMetrics
 from numaplace.model.mask import mask_of, nodes_of
@@ -18,8 +18,8 @@ from numaplace.process.logs import EventLog
 from numaplace.process.trouble_log import TroubleLog
 
 EVENT = "NUMAPinned"
+DEGRADED_EVENT = "NUMAPinningDegraded"
 REPEAT_SECONDS = 3600.0
-MAX_SHOWN = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,13 +99,13 @@ class NriReport:
 
     def answered(self, method: str, outcome: str, seconds: float) -> None:
         self._metrics.answered(method, outcome, seconds)
-        if outcome not in ("ok", "failed"):
+        if outcome not in ("ok", "failed", "rejected"):
             self._failures.happened(f"{method} {outcome}", method=method, outcome=outcome)
 
     def failed(self, method: str, error: Exception) -> None:
         self._failures.happened(f"{method} {error!r}", exc=error, method=method)
 
-    def pinned(self, one: PinnedContainer) -> None:
+    def pinned(self, one: PinnedContainer, *, event: bool = True) -> None:
         pod, cpus = one.pod, ranges(one.cpus)
         self._metrics.container(PINNED)
         self._log.info(
@@ -117,7 +117,7 @@ class NriReport:
             memory=one.memory_nodes,
             why=one.why,
         )
-        if self._send is not None and pod.uid:
+        if event and self._send is not None and pod.uid:
             self._send(
                 Note(
                     namespace=pod.namespace,
@@ -143,15 +143,18 @@ class NriReport:
     def not_resized(self, pod: Pod, container: str, why: str) -> None:
         self._log.info("a resized container keeps its CPUs", **_names(pod, container), why=why)
 
-    def conflicts(self, found: Collection[Conflict]) -> None:
-        """Say that containers share CPUs that one of them should have alone: somebody else's doing."""
-        if found:
-            self._log.warning(
-                "containers share CPUs that one of them should have alone; nothing is changed about them",
-                count=len(found),
-                cpus=ranges(cpu for one in found for cpu in one.cpus),
-                containers=[[name for _, name in one.containers] for one in list(found)[:MAX_SHOWN]],
+    def degraded(self, pod: Pod, container: str, reason: Degraded, clause: str) -> None:
+        self._log.warning("a container is degraded", **_names(pod, container), reason=reason, why=clause)
+        if self._send is not None and pod.uid:
+            message = f"Container {container} {clause}."
+            note = Note(
+                pod.namespace, pod.name, pod.uid, container, DEGRADED_EVENT, message, reason, warning=True
             )
+            self._send(note)
+
+    def fell_back(self, pod: Pod, container: str) -> None:
+        self._metrics.fell_back()
+        self._log.warning("a plan took too long; only CPUs are assigned", **_names(pod, container))
 
     def left_alone(self, pod: Pod, container: str, reason: LeftAlone) -> None:
         self._metrics.container(reason)

@@ -2,47 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 
-from numaplace.allocation.annotation import ANNOTATION
+from numaplace.allocation.annotation import ANNOTATION, from_annotation
 from numaplace.allocation.devices import Devices, ResourceDevices
+from numaplace.allocation.ledger import Holding
+from numaplace.allocation.lifecycle import named
 from numaplace.allocation.restore import RunningContainer
 from numaplace.devices.host import parse_cpulist
 from numaplace.managers import pod as requested
-from numaplace.managers.cpu.state import ContainerKey
+from numaplace.managers.cpu.bits import bits_of
 from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import PodUid
-from numaplace.model.names import CPU, MEMORY, NO_IDS, Amounts, IdsByResource
+from numaplace.managers.memory.requests import container_requests, is_placed
+from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, NO_IDS, Amounts, IdsByResource, ResourceName
 from numaplace.nri.values import Container, Pod, Resources
 from numaplace.state.attribution import Specs
 from numaplace.state.node_state import NodeState
 
 SHARES_PER_CPU = 1024
-FEWEST_SHARES = 2
-"""The kubelet's for a container that requests no CPU."""
+FEWEST_SHARES, MOST_SHARES = 2, 262144
+"""The kubelet's limits (``MilliCPUToShares``)."""
 _MEANT_FOR_API_SERVER = "api"
 _SOURCE = "kubernetes.io/config.source"
 _OTHER_CLASSES = ("burstable", "besteffort")
 
 
-def spec_of(pod: Pod, container: Container, specs: Specs) -> requested.Pod:
-    """Return the pod's spec with the UID by which the runtime knows it.
-
-    Without one, it is a pod of this container alone, with what its cgroup gets. That is exact for CPUs and
-    memory: the kubelet derives one from the other.
-    """
-    uid = PodUid(pod.uid)
+def known_spec(pod: Pod, specs: Specs) -> requested.Pod | None:
     known = specs.pods.get((pod.namespace, pod.name))
     # A static pod has another UID at the API server.
-    is_same = known is not None and (
-        known.uid == uid or pod.annotations.get(_SOURCE, _MEANT_FOR_API_SERVER) != _MEANT_FOR_API_SERVER
-    )
-    if known is not None and is_same and any(one.name == container.name for one in known.in_order):
-        return replace(known, uid=uid)
+    is_static = pod.annotations.get(_SOURCE, _MEANT_FOR_API_SERVER) != _MEANT_FOR_API_SERVER
+    return known if known is not None and (known.uid == pod.uid or is_static) else None
+
+
+def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[str] = ()) -> requested.Pod:
+    """Return the pod's spec with the runtime's UID, and with the container's present resources.
+
+    Without a spec, it is a pod of this container alone, derived from its cgroup settings. ``listed`` are the
+    names of the pod's containers in PodResources, which reveal pod-level resources. A container that a known
+    pod does not have is ephemeral, and entitled to nothing.
+    """
+    uid, known = PodUid(pod.uid), known_spec(pod, specs)
+    if known is not None and any(one.name == container.name for one in known.in_order):
+        return _as_given(known if known.uid == uid else replace(known, uid=uid), container)
     amounts = amounts_of(container.resources)
     is_guaranteed = (
-        MEMORY in amounts
+        known is None
+        and MEMORY in amounts
         and not any(word in pod.cgroup_parent for word in _OTHER_CLASSES)
         and _limit_of(container.resources) in (0, amounts[CPU])
     )
@@ -51,14 +58,27 @@ def spec_of(pod: Pod, container: Container, specs: Specs) -> requested.Pod:
         pod.namespace,
         pod.name,
         containers=(requested.Container(container.name, amounts, amounts if is_guaranteed else {}),),
+        pod_level=has_pods_shares(pod, container) and len(listed) > 1 and container.name in listed,
         annotations=requested.our_annotations(pod.annotations),
     )
 
 
+def has_pods_shares(pod: Pod, container: Container) -> bool:
+    """Return whether it is the pod's only container, or has inherited pod-level limits (``getCPULimit``)."""
+    return pod.cpu_shares == container.resources.cpu_shares < MOST_SHARES
+
+
 def amounts_of(resources: Resources) -> Amounts:
-    """Return the CPU request in thousandths and the memory limit in bytes, where there is one."""
-    amounts = {CPU: resources.cpu_shares * 1000 // SHARES_PER_CPU}
-    return amounts | ({MEMORY: resources.memory_limit_bytes} if resources.memory_limit_bytes else {})
+    """Return the CPU request in thousandths, and the limits of memory and hugepages in bytes."""
+    milli = resources.cpu_shares * 1000 // SHARES_PER_CPU
+    if resources.cpu_shares >= MOST_SHARES:
+        milli = max(milli, _limit_of(resources))
+    amounts = {CPU: milli}
+    if resources.memory_limit_bytes:
+        amounts[MEMORY] = resources.memory_limit_bytes
+    for size, limit in resources.hugepages.items():
+        amounts[ResourceName(HUGEPAGES_PREFIX + size.replace("B", "i"))] = limit
+    return amounts
 
 
 def _limit_of(resources: Resources) -> int:
@@ -80,39 +100,34 @@ def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requ
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Running:
-    """A container, with the cpuset that it has now; empty for none."""
-
-    pod: Pod
-    name: str
-    cpus: str
-    mems: str
-
-    @property
-    def key(self) -> ContainerKey:
-        return (PodUid(self.pod.uid), self.name)
+def annotated(pod: Pod, container: Container) -> Holding | None:
+    """Return the holding in our annotation, unless the pod's author wrote it: CRI-O copies the pod's."""
+    text = container.annotations.get(ANNOTATION, "")
+    return from_annotation(text) if text and text != pod.annotations.get(ANNOTATION) else None
 
 
-def as_found(spec: requested.Pod, running: Running, container: Container) -> RunningContainer:
-    """Return an already running container with its allocation annotation."""
-    [found] = [one for one in spec.in_order if one.name == container.name]
+def as_found(spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
+    """Return an existing container with its entitlement."""
+    entitled, resources = named(spec, container.name), container.resources
     return RunningContainer(
-        running.key,
-        parse_cpulist(running.cpus),
-        container.annotations.get(ANNOTATION, ""),
-        exclusive_cpus(spec, found),
+        (spec.uid, container.name),
+        bits_of(parse_cpulist(resources.cpus)),
+        parse_cpulist(resources.mems),
+        annotated(pod, container),
+        exclusive_cpus(spec, entitled),
+        container_requests(entitled) if is_placed(spec) else {},
     )
 
 
-def as_given(spec: requested.Pod, container: Container) -> requested.Pod:
+def _as_given(spec: requested.Pod, container: Container) -> requested.Pod:
     """Update the known spec, which may be stale, with the container's current resources."""
-    [known] = [one for one in spec.in_order if one.name == container.name]
-    shares = known.requests.get(CPU, 0) * SHARES_PER_CPU // 1000
+    known, resources = named(spec, container.name), container.resources
+    shares = min(max(known.requests.get(CPU, 0) * SHARES_PER_CPU // 1000, FEWEST_SHARES), MOST_SHARES)
     # Thousandths cannot be told from shares exactly.
-    if container.resources.cpu_shares in (0, max(shares, FEWEST_SHARES)):
-        return spec
-    return resized_spec(spec, container, container.resources)
+    is_current = resources.cpu_shares in (0, shares) and (
+        MEMORY not in known.limits or resources.memory_limit_bytes in (0, known.limits[MEMORY])
+    )
+    return spec if is_current else resized_spec(spec, container, resources)
 
 
 def resized_spec(spec: requested.Pod, container: Container, changes: Resources) -> requested.Pod:
@@ -122,6 +137,8 @@ def resized_spec(spec: requested.Pod, container: Container, changes: Resources) 
         replace(
             was,
             cpu_shares=changes.cpu_shares or was.cpu_shares,
+            cpu_quota=changes.cpu_quota or was.cpu_quota,
+            cpu_period=changes.cpu_period or was.cpu_period,
             memory_limit_bytes=changes.memory_limit_bytes or was.memory_limit_bytes,
         )
     )
@@ -129,8 +146,12 @@ def resized_spec(spec: requested.Pod, container: Container, changes: Resources) 
     def changed(one: requested.Container) -> requested.Container:
         if one.name != container.name:
             return one
-        limits = {name: amounts.get(name, amount) for name, amount in one.limits.items()}
-        return replace(one, requests={**one.requests, **amounts}, limits=limits)
+        now = dict(amounts)
+        if now[CPU] == MOST_SHARES * 1000 // SHARES_PER_CPU:
+            # The shares are at their limit, and no quota says more.
+            now[CPU] = max(now[CPU], one.requests.get(CPU, 0))
+        limits = {name: now.get(name, amount) for name, amount in one.limits.items()}
+        return replace(one, requests={**one.requests, **now}, limits=limits)
 
     return replace(
         spec,

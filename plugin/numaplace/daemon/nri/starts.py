@@ -1,4 +1,4 @@
-"""Containers that do not start with the CPUs that they are given: after a second try they are left alone."""
+"""Containers that do not start with the CPUs that they are given: after two tries they start without."""
 
 from __future__ import annotations
 
@@ -36,6 +36,9 @@ class FailedStarts:
         """Note the end of a container that we have pinned."""
         if container.state in _NEVER_RAN:
             self.made_again(key)
+
+    def started(self, key: Key) -> None:
+        self._failed.pop(key, None)
 
     def forget(self, pod: Pod) -> None:
         self._failed = {key: count for key, count in self._failed.items() if key[0] != pod.uid}

@@ -41,6 +41,8 @@ from numaplace.state.question import NOBODY, Question, Requester
 
 SPECS_SHARE = 0.1
 """The part of the deadline that waiting for the API server to report a new pod may take."""
+PLAN_SHARE = 0.85
+"""The part of the deadline after which a plan for the pod's CPUs takes no further step."""
 VENDORS_SECONDS = 45.0
 """The limit of all calls to vendors' plugins for one decision; each call also has the relay's own limit."""
 
@@ -50,6 +52,9 @@ class Pods(Protocol):
 
     @property
     def specs(self) -> Specs: ...
+
+    @property
+    def has_source(self) -> bool: ...
 
     def expect(self) -> None: ...
 
@@ -74,10 +79,11 @@ class _Decision:
 class Planner(Protocol):
     """Whoever gives containers their CPUs (``daemon.nri``)."""
 
-    def plan_for(self, pod: Pod, container: str) -> int:
+    def plan_for(self, pod: Pod, container: str, *, until_seconds: float) -> int:
         """Return the mask of the NUMA nodes where the container's CPUs will be, 0 for any.
 
-        ``PodRefusedError`` if the pod is not to run because it cannot be aligned.
+        ``PodRefusedError`` if the pod is not to run because it cannot be aligned. ``TimeoutError`` if
+        the plan is not done at ``until_seconds``.
         """
 
     def rejection(self, pod: Pod) -> str:
@@ -246,7 +252,8 @@ class Decider:
         cpus = within = 0
         if (planner := self._planner()) is not None:
             if attribution.pod is not None and attribution.container is not None:
-                cpus = planner.plan_for(attribution.pod, attribution.container)
+                until_seconds = ask.call.at_seconds + settings.deadline_seconds * PLAN_SHARE
+                cpus = planner.plan_for(attribution.pod, attribution.container, until_seconds=until_seconds)
                 within = cpus if settings.strict else 0
         elif settings.follow_cpus and question.snapshot is not None:
             cpus = where_cpus_will_be(self._kubelet, attribution, question.snapshot)

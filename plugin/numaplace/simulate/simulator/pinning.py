@@ -72,7 +72,7 @@ class PinningPlugin(PreferredPlugin):
                 self._ledger, planned = assign(
                     self._allocator, self._ledger, pod, container.name, devices=devices, held=held
                 )
-                plans |= planned
+                plans |= {name: plan_ for name, plan_ in planned.items() if name not in plans}
         self._show(node, self._ledger)
         return plans
 

@@ -1,0 +1,111 @@
+"""The runtime's containers with their present cpusets, and the updates that make them match a ledger."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from numaplace.allocation.allocator import Allocator
+from numaplace.allocation.degraded import Degraded
+from numaplace.allocation.ledger import Ledger
+from numaplace.allocation.pinning import pinnings_of
+from numaplace.managers.cpu.bits import cpu_list
+from numaplace.managers.cpu.state import ContainerKey
+from numaplace.managers.device_manager import PodUid
+from numaplace.model.names import PodKey
+from numaplace.model.ranges import ranges
+from numaplace.nri.values import Container, ContainerState, Pod, Update
+
+UNKNOWN = "?"
+"""Stands for an unknown cpuset, which is always set again."""
+
+
+@dataclass(slots=True)
+class Running:
+    """A container that has not ended. ``cpus`` and ``mems`` are the last ones sent or seen; empty for none.
+
+    A ``frozen`` container gets no updates. ``degraded`` has a clause for each thing that it lacks.
+    """
+
+    id: str
+    key: ContainerKey
+    pod: Pod
+    cpus: str
+    mems: str
+    cgroups_path: str
+    started: bool = False
+    frozen: bool = False
+    degraded: dict[Degraded, str] = field(default_factory=dict)
+
+    @property
+    def name(self) -> str:
+        return self.key[1]
+
+
+class RunningContainers:
+    """At most one container per pod and name. ``updated`` collects the ids of updated containers."""
+
+    def __init__(self, allocator: Allocator) -> None:
+        self._allocator = allocator
+        self.all_cpus = cpu_list(allocator.cpu.topology.all_bits)
+        self._all_mems = ranges(allocator.memory.initial_state().machine.nodes)
+        self.by_id: dict[str, Running] = {}
+        self._by_pod: dict[PodUid, dict[str, Running]] = {}
+        self.started_pods: dict[PodUid, PodKey] = {}
+        """Pods with a running process. containerd reports no end of a container that failed to start."""
+        self.updated: set[str] = set()
+
+    def of_pod(self, uid: PodUid) -> Mapping[str, Running]:
+        return self._by_pod.get(uid, {})
+
+    def start(self, running: Running) -> None:
+        running.started = True
+        self.started_pods[running.key[0]] = (running.pod.namespace, running.pod.name)
+
+    def add(self, pod: Pod, container: Container) -> Running:
+        """Add a container in place of an earlier one of its name."""
+        uid, resources = PodUid(pod.uid), container.resources
+        if former := self.of_pod(uid).get(container.name):
+            self.remove(former.id)
+        running = Running(
+            container.id,
+            (uid, container.name),
+            pod,
+            resources.cpus,
+            resources.mems,
+            container.cgroups_path,
+        )
+        self.by_id[container.id] = self._by_pod.setdefault(uid, {})[container.name] = running
+        if container.state in (ContainerState.RUNNING, ContainerState.PAUSED):
+            self.start(running)
+        return running
+
+    def remove(self, id_: str) -> Running | None:
+        running = self.by_id.pop(id_, None)
+        if running is not None:
+            uid, name = running.key
+            del self._by_pod[uid][name]
+            if not any(other.started for other in self._by_pod[uid].values()):
+                self.started_pods.pop(uid, None)
+            if not self._by_pod[uid]:
+                del self._by_pod[uid]
+            self.updated.discard(id_)
+        return running
+
+    def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
+        """Return the updates that are needed, and note them as sent."""
+        open_ = [r for r in (self.by_id.values() if containers is None else containers) if not r.frozen]
+        updates = []
+        pinnings = pinnings_of(self._allocator, ledger, [running.key for running in open_])
+        for running, pinning in zip(open_, pinnings, strict=True):
+            if pinning is None:
+                continue
+            cpus = pinning.cpus if pinning.cpus != (running.cpus or self.all_cpus) else ""
+            # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
+            mems = pinning.mems or (running.mems and self._all_mems)
+            mems = mems if mems != running.mems else ""
+            if cpus or mems:
+                updates.append(Update(running.id, cpus, mems))
+                running.cpus, running.mems = cpus or running.cpus, mems or running.mems
+                self.updated.add(running.id)
+        return updates
