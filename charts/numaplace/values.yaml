@@ -1,4 +1,4 @@
-# numaplace: values of the chart. Installation: docs/install-helm.md. Wrong values fail the rendering.
+# numaplace: values of the chart. Installation: docs/install.md. Wrong values fail the rendering.
 
 # The daemon's configuration file, key for key (docs/configuration.md). Name at least one resource:
 #
@@ -114,7 +114,7 @@ gate:
 image:
   # Put before the repository, with a slash, if set.
   registry: ""
-  # Required: there is no published image yet, see docs/install-helm.md for how to build it.
+  # Required: there is no published image yet, see docs/install.md for how to build it.
   repository: ""
   # The chart's appVersion if empty.
   tag: ""

@@ -131,8 +131,8 @@ def test_what_is_wrong_is_said(site: Site, shell: Shell) -> None:
 
 @pytest.fixture
 def role(site: Site) -> Iterator[None]:
-    """The Role of docs/kubectl.md, for a user."""
-    page = (REPOSITORY / "docs/kubectl.md").read_text()
+    """The Role of docs/cli.md, for a user."""
+    page = (REPOSITORY / "docs/cli.md").read_text()
     (manifest,) = (
         yaml.safe_load(text)
         for text in re.findall(r"^```yaml\n(.*?)^```", page, re.MULTILINE | re.DOTALL)

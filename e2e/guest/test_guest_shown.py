@@ -1,4 +1,4 @@
-"""docs/guest.md shows what this guest shows.
+"""output.md shows what this guest shows.
 
 ``NUMAPLACE_GUEST_REFRESH=1`` writes what is seen into the page, in place of what it has.
 """
@@ -18,7 +18,7 @@ from guest.site import NET, POD_SECONDS, VFIO, Site
 from harness.flows import run_one_by_one
 from harness.pods import Pod
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/guest.md"
+PAGE = Path(__file__).resolve().with_name("output.md")
 REQUEST = {NET: 1, VFIO: 1, "cpu": 1, "memory": "64Mi"}
 FIREWALL, ROUTER = Pod.of("firewall", REQUEST), Pod.of("router", REQUEST)
 # What is worth a look; the page of all metrics is docs/metrics.md.

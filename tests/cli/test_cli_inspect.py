@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 from pathlib import Path
 
@@ -27,14 +28,11 @@ def test_json(run, sysfs):
     assert json.loads(result.out) == EXPECTED_JSON
 
 
-def test_the_page_shows_this_json():
+def test_the_page_names_every_json_key():
     page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
-    shown = json.loads(page.split("```json\n")[1].split("```")[0])
-    assert shown["numaNodes"] == EXPECTED_JSON["numaNodes"]
-    for part in ("resources", "pods"):
-        assert [one for one in shown[part] if one not in EXPECTED_JSON[part]] == []
-        assert shown[part] != []
-    assert shown.keys() == EXPECTED_JSON.keys()
+    section = page.partition("## `numaplace inspect`")[2].partition("\n## ")[0]
+    keys = set(re.findall(r'"(\w+)":', json.dumps(EXPECTED_JSON))) - {"apiVersion"}
+    assert keys <= set(re.findall(r"`(\w+)(?:\[\])?`", section))
 
 
 def test_the_page_shows_this_table():

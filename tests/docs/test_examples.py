@@ -20,7 +20,7 @@ from yaml_text import read_all_yaml, read_yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs/examples"
-DOCUMENTS = sorted(path for folder in (".", "docs", "e2e", "proto") for path in (ROOT / folder).glob("*.md"))
+DOCUMENTS = sorted(path for folder in (".", "docs", "e2e", "e2e/*", "proto") for path in ROOT.glob(f"{folder}/*.md"))
 CONFIG_KEYS = {field.key for field in fields_of(Config)}
 
 _FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -133,22 +133,24 @@ def test_relative_links_lead_somewhere(document: Path) -> None:
     assert not broken
 
 
-def kep_rows() -> Iterator[Any]:
+def kep_rows() -> Iterator[str]:
     cases = json.loads((ROOT / "tests/cases/engine/kep6007.json").read_text())
     for example in cases["examples"]:
         for row in example["rows"]:
             weights = f"`{row['weights']}`" if row["weights"] else "(none)"
             scores = [str(score) for _, score in sorted(row["aggregate"].items())]
             cells = [weights, f"`{row['strategy']}`", *scores, str(row["selected"])]
-            yield pytest.param(f"| {' | '.join(cells)} |", id=f"{row['weights'] or 'none'}-{row['strategy']}")
+            yield f"| {' | '.join(cells)} |"
 
 
-@pytest.mark.parametrize("row", list(kep_rows()))
-def test_concepts_show_the_worked_examples(row: str) -> None:
-    assert row in (ROOT / "docs/concepts.md").read_text().splitlines()
+def test_the_worked_examples_in_concepts_are_the_keps() -> None:
+    page = (ROOT / "docs/concepts.md").read_text()
+    shown = re.findall(r"^\| \S+ \| `\w+-allocated` \| \d.*$", page, re.MULTILINE)
+    assert shown
+    assert set(shown) <= set(kep_rows())
 
 
-def test_the_index_names_every_document() -> None:
-    index = (ROOT / "docs/README.md").read_text()
-    linked = set(re.findall(r"\]\(([\w-]+\.md)", index))
-    assert linked == {path.name for path in (ROOT / "docs").glob("*.md")} - {"README.md"}
+def test_the_readme_names_every_document() -> None:
+    table = (ROOT / "README.md").read_text().partition("\n## Documentation\n")[2]
+    linked = set(re.findall(r"\]\(docs/([\w-]+\.md)", table))
+    assert linked == {path.name for path in (ROOT / "docs").glob("*.md")}

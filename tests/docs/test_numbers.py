@@ -16,7 +16,7 @@ def test_gpus_in_the_readme() -> None:
         ("NVIDIA's plugin: the best-linked set", "NVIDIA's plugin"),
         ("NVIDIA's plugin behind numaplace, `most-allocated`", "numaplace most-allocated"),
     ):
-        found = re.search(rf"^\| {re.escape(name)} \|(.*)\|$", study, re.MULTILINE)
+        found = re.search(rf"^\| {re.escape(name)} \|( \d.*)\|$", study, re.MULTILINE)
         assert found
         cells = [cell.strip().partition(" ")[0] for cell in found[1].split("|")]
-        assert f"| {row} | {cells[1]} | {cells[4]} |" in readme
+        assert f"| {row} | {cells[0]} | {cells[2]} |" in readme

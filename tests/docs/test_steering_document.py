@@ -24,12 +24,12 @@ DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "steering.md").read_text()
 
 
-def section(heading: str) -> str:
-    return PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+def section(heading: str, page: str = PAGE) -> str:
+    return page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
 
 
-def first_cells(heading: str) -> set[str]:
-    cells = re.findall(r"^\| (`.*?) \|", section(heading), re.MULTILINE)
+def first_cells(heading: str, page: str = PAGE) -> set[str]:
+    cells = re.findall(r"^\| (`.*?) \|", section(heading, page), re.MULTILINE)
     return {code for cell in cells for code in re.findall(r"`([^`]+)`", cell)}
 
 
@@ -46,7 +46,7 @@ def test_doctor_says_what_to_do_where_the_document_does() -> None:
         r"^\| (`.*?) \| .* \| (.*) \|$", section("When it withholds nothing, and why"), re.MULTILINE
     )
     found = {code: to_do for cell, to_do in rows for code in re.findall(r"`([^`]+)`", cell)}
-    needing = {code for code, to_do in found.items() if not to_do.startswith("nothing")}
+    needing = {code for code, to_do in found.items() if to_do != "None"}
     assert needing == {reason.value for reason in LASTING}
 
 
@@ -68,4 +68,5 @@ def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
 def test_every_key_of_the_page_is_explained() -> None:
     status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared", gate=GateUse())
     written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status)))
-    assert {key.removesuffix("[]") for key in first_cells("The page `/steering`")} == written.keys()
+    documented = first_cells("`/steering`", (DOCS / "http-api.md").read_text())
+    assert {key.removesuffix("[]") for key in documented} == written.keys()

@@ -9,7 +9,7 @@ from numaplace.cli.diagnosis import WIDTH, as_document, as_text
 from numaplace.doctor.checks.table import CHECKS
 from numaplace.doctor.findings import Finding, Level
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "docs/doctor.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/cli.md"
 FINDINGS = (
     Finding(Level.OK, "two nodes", "read somewhere", check="numa"),
     Finding(Level.WARNING, "all on one", "NUMA 0: 4", "move a card " * 20, check="numa"),

@@ -55,9 +55,9 @@ def test_the_tests_run_these_kubelets(module: str, version: str) -> None:
     assert found[1] == version
 
 
-def test_the_page_on_steering_names_them() -> None:
-    page = (ROOT / "docs" / "steering.md").read_text()
-    assert all(f"{minor}" in page.split("## Tested kubelets")[1].split("##")[0] for minor in TESTED_MINORS)
+def test_the_page_on_compatibility_names_them() -> None:
+    page = (ROOT / "docs" / "compatibility.md").read_text()
+    assert all(f"{minor}" in page for minor in TESTED_MINORS)
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the pictures of docs/dashboard.md: a small fleet of real daemons on simulated nodes, scraped by a real
+# Makes the pictures of docs/metrics.md: a small fleet of real daemons on simulated nodes, scraped by a real
 # Prometheus for some minutes (11 if not given), and the dashboard's panels drawn from it. Needs Go and Chromium.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."

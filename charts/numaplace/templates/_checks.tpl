@@ -12,7 +12,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 
 {{- define "numaplace.problems" -}}
 {{- if not .Values.image.repository }}
-- image.repository: is not set, and there is no published image yet. Build and push one (docs/install-helm.md), and set its name here.
+- image.repository: is not set, and there is no published image yet. Build and push one (docs/install.md), and set its name here.
 {{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" "config" "own" .Values.config "config" .Values.config) }}
 {{- if and .Values.rbac.create (include "numaplace.anyCluster" .) (not .Values.serviceAccount.create) (not .Values.serviceAccount.name) }}

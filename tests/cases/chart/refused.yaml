@@ -2,7 +2,7 @@
 # `daemon: true`: the daemon refuses this configuration as well.
 - id: no image
   values: {image: {repository: ""}}
-  says: ["image.repository: is not set", "docs/install-helm.md"]
+  says: ["image.repository: is not set", "docs/install.md"]
 - id: all problems at once
   values: {image: {repository: ""}, config: {weights: cpu}}
   says: ["image.repository:", "config.weights:"]

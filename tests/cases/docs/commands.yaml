@@ -14,14 +14,12 @@
 - {command: .venv/bin/python -m study --world vf-4x8 --seeds 40, test: "tests/study/test_study.py"}
 
 - {command: numaplace run --config /etc/numaplace/config.yaml --strategy least-allocated, test: "tests/config/test_config_sources.py"}
-- {command: numaplace demo, test: "tests/simulate/test_demo.py"}
 - command: numaplace simulate docs/examples/scenario.yaml
   run: {exit: 0, prints: 2 of 3 pods admitted}
 - command: numaplace simulate docs/examples/scenario-plugin.yaml
   run: {exit: 0, prints: pods admitted}
 - command: numaplace simulate docs/examples/scenario-steering.yaml
   run: {exit: 0, prints: pods admitted}
-- {command: numaplace topology, test: "tests/cli/test_cli_topology.py"}
 - command: numaplace simulate docs/examples/scenario-gpudirect.yaml
   run: {exit: 0, prints: "gpu-b with vf-b: PIX"}
 - command: numaplace simulate docs/examples/scenario-nri.yaml
@@ -40,11 +38,8 @@
   run: {exit: 0, prints: "Pod infer: admitted"}
 - command: numaplace explain docs/examples/scenario.yaml
   run: {exit: 0, prints: "Pod late: refused"}
-- {command: numaplace config convert sriovdp-config.yaml, test: "tests/cli/test_cli_convert.py"}
 - {command: numaplace config convert sriovdp-config.yaml >config.yaml, test: "tests/cli/test_cli_convert.py"}
 - {command: numaplace config check config.yaml, test: "tests/cli/test_cli_convert.py"}
-- {command: numaplace completion bash >/etc/bash_completion.d/numaplace, test: "tests/cli/test_cli_main.py"}
-- {command: numaplace version, run: {exit: 0, prints: numaplace}}
 - command: kubectl get configmap sriovdp-config -n kube-system -o yaml >sriovdp-config.yaml
   not run: it reads the ConfigMap of another project's own installation.
 - command: numaplace config check /etc/numaplace/config.yaml
@@ -52,7 +47,6 @@
 - command: /opt/numaplace/bin/numaplace config check /etc/numaplace/config.yaml
   run: {exit: 0, prints: "config.yaml: valid"}
 - {command: numaplace doctor --config /etc/numaplace/config.yaml, test: "e2e/test_doctor.py::test_healthy_node"}
-- {command: numaplace inspect, test: "tests/cli/test_cli_inspect_live.py"}
 - command: |-
     numaplace doctor -o json | jq -r '.findings[] | select(.level == "problem") | .summary + ": " + .advice'
   test: tests/doctor/test_doctor_healthy.py
@@ -67,12 +61,10 @@
 - {command: cp docs/examples/numaplace.service /etc/systemd/system/, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
 - {command: systemctl daemon-reload, not run: It is systemd's own command and knows nothing of numaplace.}
 - {command: systemctl enable --now numaplace, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
-- {command: journalctl -u numaplace -o cat, not run: It is systemd's own command and shows what the daemon logs.}
 - command: |-
     journalctl -u numaplace -o cat | jq -c 'select(.event == "decision") | {pod, resource, ids, numa, why}'
   not run: It is the expression of kubectl numaplace logs on another source.
 - {command: "curl http://localhost:9477/readyz", test: tests/daemon/test_daemon_http.py}
-- {command: "cat /sys/bus/pci/devices/0000:3b:00.0/numa_node", not run: The address of the device is the reader's own.}
 
 - {command: kubectl create namespace numaplace, test: e2e/cluster/test_install.py}
 - {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_install.py}
@@ -90,9 +82,6 @@
 - {command: "kubectl numaplace fit nvidia.com/gpu=4,cpu=32", cluster: literally}
 - {command: kubectl numaplace report, cluster: literally}
 - {command: kubectl -n numaplace create rolebinding node-admins --role=numaplace-user --group=node-admins, cluster: literally}
-- {command: numaplace nodes, test: "tests/daemon/test_daemon_state_page.py"}
-- {command: "numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi", test: "tests/daemon/test_daemon_state_page.py"}
-- {command: numaplace report, test: "tests/daemon/test_daemon_state_page.py"}
 - {command: 'echo "$(hostname) $(numaplace state)" | numaplace nodes --daemons -', test: "tests/daemon/test_daemon_state_page.py"}
 - {command: kubectl numaplace config check --node worker-1, cluster: literally}
 - {command: kubectl numaplace scenario --node worker-1 >worker-1.yaml, cluster: literally}
@@ -112,7 +101,6 @@
 - command: |-
     kubectl numaplace logs --node worker-1 --since 1h | jq -c 'select(.event == "decision" and .degraded != null) | {time, pod, degraded}'
   cluster: literally
-- {command: "kubectl get node <node> -o jsonpath='{.status.allocatable}'", cluster: literally}
 - {command: "kubectl get node worker-1 -o jsonpath='{.status.allocatable}'", cluster: literally}
 - {command: kubectl get events --all-namespaces --field-selector source=numaplace, cluster: literally}
 - {command: kubectl -n numaplace get pods -o wide, cluster: literally}
@@ -156,5 +144,5 @@
 - {command: oc apply -f docs/examples/openshift-scc.yaml, test: "e2e/operators/test_definitions.py"}
 - {command: echo 8 >/sys/devices/system/node/node0/hugepages/hugepages-1048576kB/nr_hugepages, not run: It changes the hugepages of the machine that it runs on.}
 - {command: kubectl apply -f docs/examples/dpdk.yaml, test: "e2e/operators/test_definitions.py"}
-- {command: kubectl -n sriov-network-operator get configmap device-plugin-config -o yaml | numaplace config convert -, test: "e2e/operators/test_sriov_operator.py::test_its_configuration_can_be_converted"}
+- {command: kubectl -n sriov-network-operator get configmap device-plugin-config -o yaml | numaplace config convert --resource-prefix numaplace.example.com -, test: "e2e/operators/test_sriov_operator.py::test_its_configuration_can_be_converted"}
 - {command: "PATH=/usr/local/nvidia/toolkit:$PATH nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml --driver-root=/run/nvidia/driver", not run: "It needs NVIDIA's driver: docs/operators.md says how it was tried."}
