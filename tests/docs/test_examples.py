@@ -20,7 +20,9 @@ from yaml_text import read_all_yaml, read_yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs/examples"
-DOCUMENTS = sorted(path for folder in (".", "docs", "e2e", "e2e/*", "proto") for path in ROOT.glob(f"{folder}/*.md"))
+DOCUMENTS = sorted(
+    path for folder in (".", "docs", "e2e", "e2e/*", "proto") for path in ROOT.glob(f"{folder}/*.md")
+)
 CONFIG_KEYS = {field.key for field in fields_of(Config)}
 
 _FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
