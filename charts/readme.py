@@ -26,7 +26,7 @@ _HEAD = """\
 ```sh
 kubectl create namespace numaplace
 kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged
-kubectl label node NODE {label}
+kubectl label node NODE numaplace.io/enabled=true
 helm install numaplace {package} --namespace numaplace --values values.yaml
 ```
 
@@ -103,7 +103,6 @@ def text() -> str:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     head = _HEAD.format(
         description=chart["description"],
-        label=yaml.safe_load(values)["nodeLabel"],
         package=f"{chart['name']}-{chart['version']}.tgz",
         kubernetes=chart["kubeVersion"].removeprefix(">=").removesuffix(".0-0") + " or newer",
     )

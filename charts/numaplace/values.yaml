@@ -72,7 +72,10 @@ numaFiles: {}
 # Or a label that you have already, such as Node Feature Discovery's
 # feature.node.kubernetes.io/network-sriov.capable=true. Empty: all nodes that nodeSelector and affinity allow. The
 # labels of nodeConfigs need no second one.
-nodeLabel: numaplace.io/enabled=true
+#
+# auto is numaplace.io/enabled=true, except that `helm upgrade` adds no label to a DaemonSet that requires none.
+# `helm template` and Argo CD cannot see the installed DaemonSet: set the value explicitly there.
+nodeLabel: auto
 
 # The binding gate: an admission webhook that announces each pod to its node's daemon before the pod is bound. With it,
 # pods of any size follow the strategy under an aligning Topology Manager policy (docs/gate.md). If it fails, pods are

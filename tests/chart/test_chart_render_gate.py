@@ -191,7 +191,9 @@ def test_the_telco_example_is_complete(tmp_path: Path) -> None:
     assert [obstacle(loaded.config, policy) for policy in ("single-numa-node", "restricted")] == ["", ""]
 
 
-@pytest.mark.parametrize("defaults", sorted((CASES / "released").glob("*.yaml")), ids=lambda file: file.stem)
+@pytest.mark.parametrize(
+    "defaults", sorted(CASES.parent.glob("released/*/values.yaml")), ids=lambda file: file.parent.name
+)
 def test_an_upgrade_that_reuses_a_releases_values(defaults: Path, tmp_path: Path) -> None:
     """``--reuse-values`` puts the defaults of the installed chart in place of the new ones."""
     old = shutil.copytree(CHART, tmp_path / "numaplace")

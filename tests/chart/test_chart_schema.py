@@ -149,6 +149,7 @@ def test_good_values_satisfy_the_schema(file: Path) -> None:
 NOT_THE_SCHEMAS = {
     "key given twice",
     "a duration out of bounds",
+    "the gate without a live List",
     "no source, two sources",
     "the same devices under two names",
     "a file of NUMA nodes that is not named, or not asked for",

@@ -9,6 +9,7 @@ from effort import examples
 from hypothesis import given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
+from numaplace.cli import run
 from numaplace.config import load_config, settings
 from numaplace.config.dump import as_document
 from numaplace.config.schema import Config
@@ -50,6 +51,7 @@ OTHER_VALUES = {
     "kubelet.devicePluginDirectory": "/d",
     "kubelet.podResourcesSocket": "/p",
     "kubelet.podsSocket": "/a",
+    "kubelet.liveList": "false",
     "kubelet.configFile": "/c",
     "host.sysfs": "/h/sys",
     "host.devfs": "/h/dev",
@@ -197,3 +199,20 @@ def test_any_text_is_loaded_or_refused(text, tmp_path):
     except ConfigError as error:
         problems = error.problems
     assert problems is None or problems[0].startswith(str(file))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "env", "follows", "warning"),
+    [
+        (["--follow-cp-us=false"], {}, False, "--follow-cp-us: is deprecated: use --follow-cpus"),
+        (["--follow-cp-us"], {"NUMAPLACE_FOLLOW_CPUS": "false"}, True, "--follow-cp-us: is deprecated"),
+        (["--follow-cpus", "--follow-cp-us=false"], {}, True, "--follow-cp-us: is deprecated"),
+        ([], {"NUMAPLACE_FOLLOW_CP_US": "false"}, False, "is deprecated: use NUMAPLACE_FOLLOW_CPUS"),
+        (["--kubelet-live-list"], {}, True, "kubelet.liveList: is deprecated: remove it, true is"),
+        ([], {"NUMAPLACE_KUBELET_LIVE_LIST": "false"}, True, "unless the kubelet is older than 1.30"),
+    ],
+)
+def test_deprecated_names_work_with_a_warning(arguments, env, follows, warning):
+    loaded = run.config_loader(run.parser().parse_args([*arguments, "--nri-mode=follow"]), env)()
+    assert loaded.config.follow_cpus is follows
+    assert [warning in text for text in loaded.warnings] == [True]

@@ -1,6 +1,6 @@
 """Endpoints, metrics and command output of the last release keep working.
 
-``cases/api/released.json`` holds what ``exclusive_node`` and ``steered_node`` returned at commit a8285d8,
+``cases/released/a8285d8/outputs.json`` holds what ``exclusive_node`` and ``steered_node`` returned,
 and the names of all its metrics.
 """
 
@@ -26,7 +26,7 @@ from personas import Persona
 from personas.vendors import AMD, SQUAT
 from steering_site import hidden, placed, quiet, steered, steering_site
 
-RELEASED = Path(__file__).parents[1] / "cases/api/released.json"
+RELEASED = Path(__file__).parents[1] / "cases/released/a8285d8/outputs.json"
 FLEET = ("nodes", "report", f"fit {GPU}=4")
 
 

@@ -167,3 +167,15 @@ async def test_a_stale_list_names_nobody(site: Site) -> None:
         await site.admit("asker", {VF: 1})
         line = served.log.events("decision")[-1]
         assert (line["resource"], line["pod"], line["held"]) == (VF, None, ())
+
+
+async def test_without_a_live_list_decisions_use_the_last_poll(site: Site) -> None:
+    kubelet = {**site.document()["kubelet"], "liveList": False}
+    async with site.serving(kubelet=kubelet, weights="cpu=0,memory=0", pollInterval="10m") as served:
+        await until(lambda: served.poller.latest)
+        requested, request = [], served.poller.begin_live
+        served.poller.begin_live = lambda: requested.append(1) or request()
+        assert [await site.nodes(f"p{number}", {GPU: 1}) for number in range(6)] == [{0}, {1}] * 3
+        assert requested == []
+        assert [line["pod"] for line in served.log.events("decision")] == [None] * 6
+        assert served.count("numaplace_fallbacks_total") == 0

@@ -18,7 +18,7 @@ from numaplace.simulate.process import running_daemon
 from personas import AMD, NVIDIA, SQUAT, SRIOV, Persona
 from relay_site import QUICK, SPREAD, relay_site, soon
 
-RELEASED_FILE = Path(__file__).parents[1] / "cases/relay/relay-a8285d8.json"
+RELEASED_FILE = Path(__file__).parents[1] / "cases/released/a8285d8/relay.json"
 DAMAGED = "the relay's state file is damaged; devices return when their plugins register"
 PATIENT = RelayTimes(grace=600)
 

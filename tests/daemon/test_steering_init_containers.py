@@ -11,6 +11,7 @@ from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import NO_FAULTS, ContainerSpec, Faults, PodSpec
 from numaplace.managers.admission import Scope
 from numaplace.state.ledger import GRANT_GRACE_SECONDS
+from numaplace.steering.decision import Reason
 from steering_site import (
     GIB,
     hidden,
@@ -157,3 +158,15 @@ async def test_init_containers_are_known_from_the_kubelet_without_an_api_server(
         (refusal,) = served.node.steering_status().decision.refusals
         assert refusal.what.startswith("an init container of pods like default/p")
         assert hidden(site, GPU) == set()
+
+
+async def test_without_a_live_list_allocate_publishes_all_topology(root):
+    site = steering_site(root)
+    kubelet = {**steering(site)["kubelet"], "liveList": False}
+    async with site.kubelet, steered(site, steering=ONE_GPU, kubelet=kubelet) as served:
+        await placed(site, "first", {GPU: 1}, cpus=1, gib=1)
+        await until(lambda: hidden(site, GPU) == {0})
+        second = await placed(site, "second", {GPU: 1}, cpus=1, gib=1)
+        refusals = served.node.steering_status().decision.refusals
+        assert (home(site, second), hidden(site, GPU)) == ({1}, set())
+        assert [refusal.reason for refusal in refusals] == [Reason.UNDER_ADMISSION]

@@ -44,6 +44,9 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- if or (eq .place "config") (hasKey .own "relay") (hasKey .own "kubelet") }}
 {{- include "numaplace.problems.relay" . }}
 {{- end }}
+{{- if and (include "numaplace.oldKubernetes" .root) (.own.kubelet).liveList }}
+- {{ .place }}.kubelet.liveList: must be false with Kubernetes {{ .root.Capabilities.KubeVersion.Version }}: some kubelets before 1.30 crash otherwise. Remove it.
+{{- end }}
 {{- if or (eq .place "config") (hasKey .own "http") }}
 {{- include "numaplace.problems.http" . }}
 {{- end }}

@@ -26,25 +26,29 @@ nri.mode is only their base.
 {{- $others := list -}}
 {{- range .Values.nodeConfigs -}}
 {{- $config := mergeOverwrite (deepCopy $.Values.config) (deepCopy (.config | default dict)) -}}
-{{- $config = include "numaplace.gate.config" (list $ $config) | fromJson -}}
+{{- $config = include "numaplace.effectiveConfig" (list $ $config) | fromJson -}}
 {{- $found = append $found (dict "name" (printf "%s-%s" $full .name) "component" .name "config" $config "nodeLabel" .nodeLabel "others" $others) -}}
 {{- $others = append $others .nodeLabel -}}
 {{- end -}}
 {{- if or (not .Values.nodeConfigs) (include "numaplace.serves" .Values.config) (include "numaplace.nri" .Values.config) -}}
-{{- $config := include "numaplace.gate.config" (list . .Values.config) | fromJson -}}
+{{- $config := include "numaplace.effectiveConfig" (list . .Values.config) | fromJson -}}
 {{- $found = append $found (dict "name" $full "component" "default" "config" $config "nodeLabel" (include "numaplace.nodeLabel" . | fromJson) "others" $others) -}}
 {{- end -}}
 {{- $found | toJson -}}
 {{- end -}}
 
-{{/* The label that a node has to carry, as JSON: {key: value}; empty for all nodes. */}}
-{{- define "numaplace.nodeLabel" -}}
-{{- $label := dict -}}
-{{- with .Values.nodeLabel -}}
-{{- $parts := splitn "=" 2 . -}}
-{{- $label = dict $parts._0 ($parts._1 | default "") -}}
+{{/* (list ROOT CONFIG) -> the configuration with the settings that the chart adds, as JSON. */}}
+{{- define "numaplace.effectiveConfig" -}}
+{{- $config := include "numaplace.gate.config" . | fromJson -}}
+{{- if and (include "numaplace.oldKubernetes" (index . 0)) (not ($config.kubelet).liveList) -}}
+{{- $_ := set $config "kubelet" (set ($config.kubelet | default dict) "liveList" false) -}}
 {{- end -}}
-{{- $label | toJson -}}
+{{- $config | toJson -}}
+{{- end -}}
+
+{{/* "true" before 1.30, where some kubelets crash on a List during an admission (kubernetes/kubernetes#119560). */}}
+{{- define "numaplace.oldKubernetes" -}}
+{{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version -}}true{{- end -}}
 {{- end -}}
 
 {{/* CONFIG -> the patterns of resources that vendors' plugins may register, as JSON. */}}

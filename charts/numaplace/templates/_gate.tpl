@@ -98,6 +98,9 @@ labels:
 {{- $gate := include "numaplace.gate" . | fromJson }}
 {{- if $gate.enabled }}
 {{- range include "numaplace.daemonSets" . | fromJsonArray }}
+{{- if eq (include "numaplace.get" (list .config "kubelet" "liveList" true)) "false" }}
+- gate.enabled: needs Kubernetes 1.30 or newer, and kubelet.liveList must not be false for {{ .name }}.
+{{- end }}
 {{- if not (include "numaplace.port" .config) }}
 - gate.enabled: the gate cannot reach the daemons of {{ .name }}, since http.address is off. Set it to :9477.
 {{- end }}

@@ -54,6 +54,9 @@ spec:
       {{- end }}
       terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
       {{- with merge (dict) .nodeLabel $.Values.nodeSelector }}
+      {{- if and $.Release.IsUpgrade (eq (toString $.Values.nodeLabel) "auto") (not (include "numaplace.installed" $ | fromJson)) (hasKey . "numaplace.io/enabled") }}
+      # WARNING: Helm saw no installed DaemonSet. If one runs on nodes without numaplace.io/enabled, set nodeLabel to "".
+      {{- end }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}

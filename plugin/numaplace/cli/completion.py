@@ -6,7 +6,7 @@ The words are taken from the commands' own parsers when the script is printed: c
 from __future__ import annotations
 
 import importlib
-from argparse import ArgumentParser, _SubParsersAction
+from argparse import SUPPRESS, ArgumentParser, _SubParsersAction
 from collections.abc import Iterator, Mapping, Sequence
 
 from numaplace.cli.console import Console, command_parser
@@ -52,7 +52,8 @@ def _words(command: str) -> Iterator[str]:
         for action in waiting.pop()._actions:  # noqa: SLF001 - argparse has no other way to list them
             if isinstance(action, _SubParsersAction):
                 waiting += action.choices.values()
-            yield from action.option_strings[-1:] or action.choices or ()
+            if action.help != SUPPRESS:
+                yield from action.option_strings[-1:] or action.choices or ()
 
 
 def _bash(words: Mapping[str, Sequence[str]]) -> str:

@@ -68,10 +68,8 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 def check(arguments: Namespace, console: Console) -> int:
     loaded = load_config(arguments.file, env={}, flags={}, on_node=arguments.on_node)
-    for warning in loaded.warnings:
+    for warning in (*loaded.warnings, *hints(loaded.config)):
         console.warn(f"warning: {warning}")
-    for hint in hints(loaded.config):
-        console.warn(f"hint: {hint}")
     if arguments.output != "table":
         console.say_file(as_document(loaded.config), arguments.output)
     else:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from argparse import ArgumentParser, Namespace
+from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.load import Loaded, load_config
-from numaplace.config.settings import CONFIG_FILE_ENV, settings
+from numaplace.config.settings import CONFIG_FILE_ENV, DEPRECATED_FLAGS, settings
 from numaplace.heap import give_back, keep_freed
 
 STARTED_SECONDS = 2.0
@@ -41,6 +41,8 @@ def parser() -> ArgumentParser:
             )
         else:
             made.add_argument(setting.flag, dest=setting.key, metavar="VALUE", help=help_text)
+    for flag in DEPRECATED_FLAGS:
+        made.add_argument(flag, dest=flag, nargs="?", const="true", help=SUPPRESS)
     return made
 
 
@@ -49,6 +51,7 @@ def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], 
     values: dict[str, str | None] = vars(arguments)
     name = values.get("config") or env.get(CONFIG_FILE_ENV)
     flags = {setting.key: values.get(setting.key) for setting in settings() if setting.flag}
+    flags |= {flag: values.get(flag) for flag in DEPRECATED_FLAGS}
     return lambda: load_config(Path(name) if name else None, env=env, flags=flags)
 
 

@@ -66,6 +66,11 @@ def clashes(config: Config, top: Section) -> Iterator[str]:
     yield from _same_devices(config, top)
     yield from _numa_files(config, top)
     yield from _relay_directory(config, top)
+    if config.gate.service_account and not config.kubelet.live_list:
+        yield (
+            f"{where(top, 'kubelet', 'liveList')}: kubelet.liveList: must be true with the gate, which calls "
+            "PodResources during admissions. Kubelets before 1.30 cannot use the gate"
+        )
 
 
 def _same_devices(config: Config, top: Section) -> Iterator[str]:
@@ -159,12 +164,27 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
     if config.cluster.node_resource_topology and config.cluster.enabled is ClusterMode.OFF:
         place = where(top, "cluster", "nodeResourceTopology")
         yield f"{place}: cluster.nodeResourceTopology: has no effect with cluster.enabled: false"
+    yield from _live_list(config, top)
     yield from _unsteered(config, top)
     yield from _unpaired(config, top)
     if config.relay != RelayDirectoryConfig() and not config.relays:
         yield (
             f"{where(top, 'relay', 'directory')}: relay.directory: has no effect: "
             "no resource has relay as its source, and relay.accept is empty"
+        )
+
+
+def _live_list(config: Config, top: Section) -> Iterator[str]:
+    given = top.entries.get("kubelet")
+    if not isinstance(given, Section) or "liveList" not in given.entries:
+        return
+    place = f"{where(top, 'kubelet', 'liveList')}: kubelet.liveList: is deprecated"
+    if config.kubelet.live_list:
+        yield f"{place}: remove it, true is the default"
+    else:
+        yield (
+            f"{place}: remove it unless the kubelet is older than 1.30. With false, decisions do not know "
+            "the pod, so its devices do not follow its CPUs or each other"
         )
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from numaplace.config.checks import clashes, entry_problems, missing_files, warnings_of
 from numaplace.config.foreign import foreign_file
 from numaplace.config.schema import Config
-from numaplace.config.settings import overlay, unknown_environment
+from numaplace.config.settings import deprecated_names, overlay, unknown_environment
 from numaplace.config.walk import build
 from numaplace.errors import ConfigError, Problems
 from numaplace.reading.document import Section, parse_document, read_text
@@ -57,4 +57,8 @@ def load_config(
     if config is None or found:
         raise ConfigError(found)
     warnings = warnings_of(config, top, written=file is not None and not empty)
-    return Loaded(config, (*unknown_environment(env), *missing, *warnings), empty)
+    return Loaded(
+        config,
+        (*unknown_environment(env), *deprecated_names(env=env, flags=flags), *missing, *warnings),
+        empty,
+    )

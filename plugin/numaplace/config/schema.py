@@ -330,6 +330,9 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     config_file: Annotated[Path | None, Leaf(path(empty=True), "the kubelet's own configuration file")] = (
         msgspec.field(default=None, name="configFile")
     )
+    live_list: Annotated[
+        bool, Leaf(BOOL, "deprecated: whether PodResources is called during an admission; false before 1.30")
+    ] = msgspec.field(default=True, name="liveList")
 
 
 class HostConfig(msgspec.Struct, frozen=True, kw_only=True):

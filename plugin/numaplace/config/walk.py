@@ -19,14 +19,6 @@ R = TypeVar("R", bound=msgspec.Struct)
 MAX_SECTIONS = 256
 """Entries of ``resources`` above all: each one has a server, and tasks of its own."""
 
-REMOVED = {
-    "kubelet.liveList": (
-        "this setting was removed, PodResources is always called during a decision: leave it out. "
-        "Kubelets before 1.34 are not supported"
-    )
-}
-"""What to say about keys of former versions."""
-
 
 def build(record: type[R], keys: Keys) -> R | None:
     """Return the record that the keys describe; None, with ``problems`` added, when it is refused.
@@ -35,10 +27,6 @@ def build(record: type[R], keys: Keys) -> R | None:
     """
     before = keys.problems.total
     values = read_fields(fields_of(record), keys)
-    for name in keys.section.entries:
-        if text := REMOVED.get(keys.path(name)):
-            keys.done.add(name)
-            keys.problem(text, name=name)
     keys.refuse_rest()
     return record(**values) if keys.problems.total == before else None
 

@@ -138,6 +138,7 @@ class Node:
             pods=self._pods,
             decided=self._decided,
             planner=lambda: None if nri is None else nri.planner,
+            live_list=config.kubelet.live_list,
         )
         self._steerer = make_steering(
             config,

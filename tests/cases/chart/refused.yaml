@@ -184,9 +184,17 @@
   values: {image: {digest: "sha256:abc"}}
   says: ["/image/digest"]
 - id: a cluster that is too old
-  arguments: ["--kube-version", "1.33.0"]
+  arguments: ["--kube-version", "1.25.0"]
   values: {}
-  says: ["1.34"]
+  says: ["1.26"]
+- id: a live List on a kubelet that it may crash
+  arguments: ["--kube-version", "1.29.0"]
+  values: {config: {kubelet: {liveList: true}}}
+  says: ["config.kubelet.liveList: must be false"]
+- id: the gate on such a kubelet
+  arguments: ["--kube-version", "1.29.0"]
+  values: {gate: {enabled: true}}
+  says: ["gate.enabled: needs Kubernetes 1.30"]
 - id: a node configuration that takes the mounts away
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {host: null}}]}
   says: ["nodeConfigs[0].config.host.sysfs: is /sys"]

@@ -19,12 +19,13 @@
   text: |
     kubelet: {configfile: /c}
   problems:
-    - 'FILE:1: kubelet: unknown key "configfile": allowed are devicePluginDirectory, podResourcesSocket, podsSocket, configFile (did you mean "configFile"?)'
-- id: a key that there was
+    - 'FILE:1: kubelet: unknown key "configfile": allowed are devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList (did you mean "configFile"?)'
+- id: the gate without a live List
   text: |
     kubelet: {liveList: false}
+    gate: {serviceAccount: gate}
   problems:
-    - 'FILE:1: kubelet.liveList: this setting was removed, PodResources is always called during a decision: leave it out. Kubelets before 1.34 are not supported'
+    - 'FILE:1: kubelet.liveList: must be true with the gate, which calls PodResources during admissions. Kubelets before 1.30 cannot use the gate'
 - id: all problems in one run
   text: |
     strategy: most
@@ -88,7 +89,7 @@
   text: |
     kubelet: here
   problems:
-    - 'FILE:1: kubelet: one value is not allowed here: allowed is a mapping of devicePluginDirectory, podResourcesSocket, podsSocket, configFile'
+    - 'FILE:1: kubelet: one value is not allowed here: allowed is a mapping of devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList'
 - id: a resource without a name
   text: |
     resources:

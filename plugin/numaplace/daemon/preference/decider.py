@@ -95,7 +95,8 @@ class Decider:
 
     ``clock`` is the clock of ``node_state`` and ``poller``, in seconds. ``kubelet`` returns what is known of
     the kubelet's configuration. ``decided`` is called with each placement, after the answer. ``planner``
-    returns who plans CPUs, if it is not the kubelet.
+    returns who plans CPUs, if it is not the kubelet. Without ``live_list``, decisions use the last poll: some
+    kubelets before 1.30 crash on a List during an admission (kubernetes/kubernetes#119560).
     """
 
     def __init__(
@@ -110,6 +111,7 @@ class Decider:
         pods: Pods,
         decided: Callable[[ResourceName, Placement], None],
         planner: Callable[[], Planner | None] = lambda: None,
+        live_list: bool = True,
     ) -> None:
         self._node_state = node_state
         self._kubelet = kubelet
@@ -117,6 +119,7 @@ class Decider:
         self._decided = decided
         self._planner = planner
         self._poller = poller
+        self._live_list = live_list
         self._metrics = metrics
         self._log = log
         self._clock = clock
@@ -129,6 +132,8 @@ class Decider:
 
     def begin(self, resource: ResourceName) -> Call:
         """Ask the kubelet for its state: a call has begun, whose request may not be here yet."""
+        if not self._live_list:
+            return Call(self._clock(), None)
         call = Call(self._clock(), self._poller.begin_live())
         if not self._same_pod_continues(resource):
             # List goes first: its answer is read while the kubelet makes the other one, which is much longer.
@@ -176,7 +181,7 @@ class Decider:
                     offered, ask.must_include, ask.size, index=facts.index, topology=topology
                 )
                 degraded = await self._refresh(ask, deadline_seconds)
-                fresh = degraded is None
+                fresh = degraded is None and self._live_list
                 specs = await self._specs(ask, live_until, deadline_seconds) if fresh else self._pods.specs
             state = self._node_state.offered(ask.resource, offered)
             question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
@@ -273,6 +278,8 @@ class Decider:
 
     async def _refresh(self, ask: PreferredRequest, deadline_seconds: float) -> FallbackReason | None:
         """Wait for a List that is newer than this call; return what is lacking if there is none."""
+        if ask.call.listed is None:
+            return None if self._poller.latest else FallbackReason.SNAPSHOT
         try:
             await ask.call.listed(deadline_seconds * LIVE_SHARE)
         except PeerError:

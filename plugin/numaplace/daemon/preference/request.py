@@ -30,10 +30,10 @@ class Served(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """When a GetPreferredAllocation began, and the List that was requested then."""
+    """When a GetPreferredAllocation began, and the List that was requested then, if any."""
 
     at_seconds: float
-    listed: LiveList
+    listed: LiveList | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,13 +18,14 @@ from numaplace.model.names import Strategy
 from numaplace.prediction.model import KubeletModel
 from numaplace.state.snapshot import Snapshot
 from numaplace.steering.admission.init_containers import why_unknown
-from numaplace.steering.decision import WithoutSteering
+from numaplace.steering.decision import Reason, WithoutSteering
 from numaplace.steering.triggers import (
     Decided,
     GrantSeen,
     RequestsInForce,
     decision_on_allocate,
     possible_holdings_of,
+    refused,
 )
 
 
@@ -77,8 +78,10 @@ class NextAdmission:
         A List sent after ``since_seconds`` shows the pod under admission.
         """
         withheld = self._publisher.withheld
-        await self._get_list(settings, since_seconds)
+        listed = await self._has_list(settings, since_seconds)
         context, model, (resource, ids) = self._context, self._probe.model, granted
+        if not listed:
+            return NextDecision(refused(Reason.UNDER_ADMISSION), model, RequestsInForce())
         state, specs, snapshot = context.state, context.specs, context.snapshot
         if snapshot is None:
             raise NoSetError(SteeringFailure.NO_LIST, "PodResources has not answered yet")
@@ -102,15 +105,18 @@ class NextAdmission:
         self._compare_later(grant, snapshot, basis, strategy=strategy)
         return NextDecision(decided, model, requests)
 
-    async def _get_list(self, settings: Settings, since_seconds: float) -> None:
+    async def _has_list(self, settings: Settings, since_seconds: float) -> bool:
         seen = self._context.state.observation
         if seen is not None and seen.taken_at_seconds >= since_seconds:
-            return
+            return True
+        if not settings.live_list:
+            return False
         try:
             await self._context.lists.live(timeout_seconds=settings.deadline_seconds * LIVE_SHARE)
         except PeerError as error:
             what = f"PodResources did not answer during Allocate: {error}"
             raise NoSetError(SteeringFailure.NO_LIST, what) from error
+        return True
 
     def _compare_later(
         self, grant: GrantSeen, snapshot: Snapshot, basis: InForce | None, *, strategy: Strategy

@@ -19,7 +19,8 @@ class Settings:
 
     ``kubelet_versions`` are minor versions to steer on besides the tested ones.
     ``deadline_seconds`` bounds what steering adds to one Allocate. Nothing is withheld by a List older than
-    ``stale_seconds``. With the ``gate``, topology is withheld in turns only.
+    ``stale_seconds``. With the ``gate``, topology is withheld in turns only. Without ``live_list``, Allocate
+    requests no List and publishes all topology.
     """
 
     on: bool
@@ -29,6 +30,7 @@ class Settings:
     deadline_seconds: float = 0.2
     stale_seconds: float = LEAST_STALE_SECONDS
     gate: bool = False
+    live_list: bool = True
 
     @classmethod
     def of(cls, config: Config) -> Settings:
@@ -41,4 +43,5 @@ class Settings:
             deadline_seconds=config.deadline_seconds,
             stale_seconds=max(LEAST_STALE_SECONDS, STALE_POLLS * config.poll_interval_seconds),
             gate=bool(config.gate.service_account),
+            live_list=config.kubelet.live_list,
         )
