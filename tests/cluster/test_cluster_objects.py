@@ -2,15 +2,19 @@ from __future__ import annotations
 
 import asyncio
 import json
+import tracemalloc
 from typing import Any
 
 import msgspec
 import pytest
 from cluster_tools import pod_json
-from numaplace.cluster.objects import MAX_CONTAINERS, KnownPod, read_change, read_page
+from numaplace.cluster.objects import KnownPod, read_change, read_page
 from numaplace.cluster.pods import PodStore
+from numaplace.engine.options import PolicyOptions
+from numaplace.engine.pod_overrides import PodOverride, for_pod
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Pod
+from numaplace.managers.pod_size import MAX_CONTAINERS
 
 
 def text(*pods: dict[str, Any]) -> bytes:
@@ -170,15 +174,55 @@ async def test_a_pod_of_thousands_of_containers_is_known_by_name_only(count: int
     assert asyncio.get_running_loop().time() - began < 30.0, "nobody waits for more of it"
 
 
-def test_all_pods_together_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("numaplace.cluster.pods.MAX_CONTAINERS_OF_ALL", 3)
+def hungry(name, *, containers, names, distinct=False):
+    def limits(number):
+        return {f"a.com/r{index}-{number * distinct}": "0" for index in range(names)}
+
+    return pod_json(
+        name,
+        containers=[
+            {"name": f"c{number}", "resources": {"limits": limits(number)}} for number in range(containers)
+        ],
+    )
+
+
+def test_specs_have_a_budget_in_bytes_that_large_pods_cannot_take_from_ordinary_ones(monkeypatch):
+    monkeypatch.setattr("numaplace.managers.pod_size.BUDGET_BYTES", 250_000)
     told = Told()
-    for name in "abcde":
-        told.see("ADDED", pod_json(name))
-    assert told.names == {"a", "b", "c"}
+    tracemalloc.start()
+    try:
+        for name in "abcdefgh":
+            told.see("ADDED", hungry(name, containers=8, names=40))
+        kept_bytes = tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
+    assert kept_bytes < 250_000
+    told.see("ADDED", pod_json("ordinary"))
+    assert told.names == {"a", "b", "ordinary"}
     told.see("DELETED", pod_json("a"))
-    told.see("ADDED", pod_json("f"))
-    assert told.names == {"b", "c", "f"}
+    told.see("ADDED", hungry("i", containers=8, names=40))
+    assert told.names == {"b", "i", "ordinary"}
+
+
+@pytest.mark.parametrize(
+    ("containers", "names", "distinct", "kept"),
+    [(90, 330, True, False), (4, 50, True, False), (100, 50, False, False), (MAX_CONTAINERS, 4, False, True)],
+)
+def test_a_pod_with_too_many_resources_is_not_kept(containers, names, distinct, kept):
+    told = Told()
+    told.see("ADDED", hungry("p", containers=containers, names=names, distinct=distinct))
+    assert bool(told.names) is kept
+
+
+def test_only_the_overrides_are_kept_of_annotations_and_a_long_one_is_ignored():
+    pod = pod_json("p")
+    pod["metadata"]["annotations"] = {"numaplace.io/weights": "cpu=3" + "," * 250_000, "numaplace.io/x": "y"}
+    (kept,) = specs(*read_page(text(pod)).items).values()
+    assert len(repr(kept.annotations)) < 3000
+    assert list(kept.annotations) == ["numaplace.io/weights"]
+    assert for_pod(PolicyOptions(), kept.annotations, set(PodOverride)).ignored == (
+        "numaplace.io/weights: must be at most 2048 characters",
+    )
 
 
 def test_claims_are_resolved_by_container_and_again_when_the_status_names_them():

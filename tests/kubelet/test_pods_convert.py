@@ -128,3 +128,15 @@ def test_more_pods_than_any_node_has_are_refused(start: bytes) -> None:
 def test_a_pod_that_is_made_to_take_memory_is_left_out() -> None:
     good, bad = marshalled("a"), marshalled("b") + b"\x12\x80\x80\x40" + b"\x0a\x00" * (1 << 19)
     assert [one.name for one in PodsDecoder().decode(reply(good, bad))] == ["a"]
+
+
+def test_the_pods_api_has_the_limits_of_the_api_server(monkeypatch):
+    monkeypatch.setattr("numaplace.managers.pod_size.BUDGET_BYTES", 4000)
+    crowded = pb.Pod.FromString(marshalled("crowded"))
+    crowded.spec.containers.extend([pb.Container(name="c")] * 512)
+    hungry = marshalled("hungry", {f"a.com/r{number}": "0" for number in range(200)})
+    small = [marshalled(name) for name in "abc"]
+    decoder = PodsDecoder()
+    for pods, names in (([crowded.SerializeToString(), hungry, *small], "ab"), (small[1:], "bc")):
+        assert decoder.decode(reply(*pods)) == plainly(reply(*pods))
+        assert [pod.name for pod in plainly(reply(*pods))] == list(names)

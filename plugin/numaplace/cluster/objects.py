@@ -28,13 +28,16 @@ from numaplace.managers.pod import (
     our_annotations,
     parse_amounts,
 )
+from numaplace.managers.pod_size import MAX_CONTAINERS, is_oversized
 from numaplace.model.names import PodKey
-
-MAX_CONTAINERS = 512
-"""A pod with more is not read: anybody may create one of thousands, which would cost each decision time."""
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """Limit for the JSON of a container's resources, a pod's resources or its overhead."""
+
+MAX_POD_RESOURCES_BYTES = 256 * 1024
+"""The same for all containers together; checked before they are parsed."""
+
+_CACHED_RESOURCES_BYTES = 512
 
 MAX_CLAIM_REFS = 256
 """The claims of a pod with more references count as unknown."""
@@ -177,11 +180,12 @@ class KnownPod:
         try:
             spec = decode(self.spec, _Spec)
             own, init = spec.containers or (), spec.init_containers or ()
-            if len(own) + len(init) > MAX_CONTAINERS:
+            sizes = (len(memoryview(container.resources)) for container in (*own, *init))
+            if len(own) + len(init) > MAX_CONTAINERS or sum(sizes) > MAX_POD_RESOURCES_BYTES:
                 return None
             resources = decode(_bounded(spec.resources), _Resources)
             overhead = decode(_bounded(spec.overhead), dict[str, str | int | float])
-            return Pod(
+            pod = Pod(
                 uid=self.uid,
                 namespace=self.namespace,
                 name=self.name,
@@ -196,6 +200,7 @@ class KnownPod:
             )
         except ValueError:
             return None
+        return None if is_oversized(pod) else pod
 
     def _claims(self, spec: _Spec) -> tuple[ClaimRef, ...]:
         """Resolve the claims' names, as ``resourceclaim.Name`` does, and which containers use them."""
@@ -316,7 +321,9 @@ def _bounded(resources: msgspec.Raw) -> bytes:
 
 
 def _container(found: _Container, kind: ContainerKind) -> Container:
-    return replace(_with_resources(_bounded(found.resources)), name=found.name, kind=kind)
+    text = _bounded(found.resources)
+    read = _with_resources if len(text) <= _CACHED_RESOURCES_BYTES else _with_resources.__wrapped__
+    return replace(read(text), name=found.name, kind=kind)
 
 
 @lru_cache(maxsize=1024)

@@ -13,21 +13,19 @@ from numaplace.cluster.objects import POD, Change, KnownPod
 from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Pod
+from numaplace.managers.pod_size import SpecBudget, size_bytes
 from numaplace.model.names import PodKey
 from numaplace.slices import at_once
 from numaplace.state.attribution import Specs
 
-MAX_CONTAINERS_OF_ALL = 16 * 1024
-"""Specs of further pods are not kept: no kubelet runs so many containers, but anybody may create them."""
-
 
 @dataclass(slots=True)
 class _Seen:
-    """What is known of each pod that has not ended: its uid and its spec's digest, and most specs."""
+    """What is known of each pod that has not ended: its uid and its spec's digest, and specs in budget."""
 
     marks: dict[PodKey, tuple[PodUid, bytes]] = field(default_factory=dict)
     pods: dict[PodKey, Pod] = field(default_factory=dict)
-    containers: int = 0
+    budget: SpecBudget = field(default_factory=SpecBudget)
 
     def put(self, known: KnownPod, before: _Seen) -> bool:
         """Take a pod in; what ``before`` has of it is not read again. Return whether it is another one."""
@@ -38,16 +36,14 @@ class _Seen:
         pod = before.pods.get(key) if same else known.read()
         self.drop(key)
         self.marks[key] = mark
-        count = 0 if pod is None else len(pod.in_order)
-        if pod is not None and self.containers + count <= MAX_CONTAINERS_OF_ALL:
+        if pod is not None and self.budget.take(size_bytes(pod)):
             self.pods[key] = pod
-            self.containers += count
         return not same
 
     def drop(self, key: PodKey) -> None:
         self.marks.pop(key, None)
         if gone := self.pods.pop(key, None):
-            self.containers -= len(gone.in_order)
+            self.budget.release(size_bytes(gone))
 
 
 class Listing:

@@ -11,6 +11,7 @@ from numaplace.engine.weights import parse_weights
 from numaplace.errors import OptionError
 
 PREFIX = "numaplace.io/"
+MAX_ANNOTATION_LENGTH = 2048
 
 
 class PodOverride(StrEnum):
@@ -49,6 +50,9 @@ def for_pod(
             continue
         if override not in allowed:
             ignored.append(f"{override.annotation}: placement.podOverrides does not allow it on this node")
+            continue
+        if len(text) > MAX_ANNOTATION_LENGTH:
+            ignored.append(f"{override.annotation}: must be at most {MAX_ANNOTATION_LENGTH} characters")
             continue
         try:
             options = _APPLY[override](options, text.strip())

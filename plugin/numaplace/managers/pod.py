@@ -10,10 +10,12 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import lru_cache
 
-from numaplace.engine.pod_overrides import PREFIX
+from numaplace.engine.pod_overrides import MAX_ANNOTATION_LENGTH, PodOverride
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.model.names import CPU, MEMORY, Amounts, PodKey, ResourceName
 from numaplace.model.quantity import parse_quantity, rounded_up
+
+_OVERRIDES = tuple(override.annotation for override in PodOverride)
 
 
 class QosClass(StrEnum):
@@ -144,7 +146,10 @@ def init_kind(restart_policy: str | None) -> ContainerKind:
 
 
 def our_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    return {name: annotations[name] for name in annotations if name.startswith(PREFIX)}
+    """Return the overrides. An overlong value is cut, but stays too long to be applied."""
+    return {
+        name: annotations[name][: MAX_ANNOTATION_LENGTH + 1] for name in _OVERRIDES if name in annotations
+    }
 
 
 def parse_amounts(quantities: Quantities) -> dict[ResourceName, int]:

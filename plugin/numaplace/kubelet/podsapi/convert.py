@@ -24,6 +24,7 @@ from numaplace.managers.pod import (
     our_annotations,
     parse_amounts,
 )
+from numaplace.managers.pod_size import MAX_AMOUNTS, MAX_CONTAINERS, SpecBudget, is_oversized, size_bytes
 from numaplace.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
@@ -35,13 +36,13 @@ class PodsDecoder:
 
     def __init__(self) -> None:
         self._entries: list[bytes] = []
-        self._pods: dict[bytes, Pod | None] = {}
+        self._pods: dict[bytes, tuple[Pod | None, int]] = {}
         self._place: dict[bytes, int] = {}
 
     def decode(self, raw: bytes) -> tuple[Pod, ...]:
         """Return the pods in the reply's order; ``PeerError`` (code ``DECODE``) if it is invalid.
 
-        A malformed pod is skipped.
+        A pod that is malformed, oversized or beyond the budget is skipped.
         """
         return at_once(self.decoding(raw))
 
@@ -50,17 +51,23 @@ class PodsDecoder:
         entries = yield from self._split(raw)
         if entries is None:
             return (yield from _pods_of(parsed(pb.ListPodsResponse(), raw)))
-        pods: dict[bytes, Pod | None] = {}
-        for one in entries:
-            if one in self._pods:
-                pods[one] = self._pods[one]
-            else:
-                pods[one] = _pod_of(_content(one))
+        kept: dict[bytes, tuple[Pod | None, int]] = {}
+        pods, budget = [], SpecBudget()
+        for entry in entries:
+            sized = self._pods.get(entry)
+            if sized is None:
+                sized = _sized(_content(entry))
                 yield
+            pod, size = sized
+            if budget.take(size):
+                kept[entry] = sized
+                if pod is not None:
+                    pods.append(pod)
+        self._pods = kept
         if entries != self._entries:
-            self._entries, self._pods = entries, pods
+            self._entries = entries
             self._place = {one: place for place, one in enumerate(entries)}
-        return tuple(pod for pod in map(pods.__getitem__, entries) if pod is not None)
+        return tuple(pods)
 
     def _split(self, raw: bytes) -> Generator[None, None, list[bytes] | None]:
         """Return the entries with their headers; those of the reply before as the same objects."""
@@ -95,11 +102,18 @@ def pods_of(message: pb.ListPodsResponse) -> tuple[Pod, ...]:
 def _pods_of(message: pb.ListPodsResponse) -> Generator[None, None, tuple[Pod, ...]]:
     if len(message.pods) > MAX_PODS:
         raise too_large(f"more than {MAX_PODS} pods")
-    pods = []
-    for one in message.pods:
-        pods.append(_pod_of(one))
+    pods, budget = [], SpecBudget()
+    for raw in message.pods:
+        pod, size = _sized(raw)
+        if pod is not None and budget.take(size):
+            pods.append(pod)
         yield
-    return tuple(pod for pod in pods if pod is not None)
+    return tuple(pods)
+
+
+def _sized(raw: bytes) -> tuple[Pod | None, int]:
+    pod = _pod_of(raw)
+    return (None, 0) if pod is None or is_oversized(pod) else (pod, size_bytes(pod))
 
 
 def _content(entry: bytes) -> bytes:
@@ -118,6 +132,14 @@ def _pod_of(raw: bytes) -> Pod | None:
         message = pb.Pod.FromString(raw)
         meta, spec = message.metadata, message.spec
         if not (meta.name and meta.namespace) or message.status.phase in _ENDED:
+            return None
+        if len(spec.containers) + len(spec.init_containers) > MAX_CONTAINERS:
+            return None
+        resources = (container.resources for container in (*spec.containers, *spec.init_containers))
+        if (
+            sum(len(given.requests) + len(given.limits) for given in (spec.resources, *resources))
+            > MAX_AMOUNTS
+        ):
             return None
         return Pod(
             uid=PodUid(meta.uid),
