@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import platform
 import sys
+import zlib
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,6 +24,9 @@ from numaplace.state.view import NodeView
 FORBIDDEN = "403"
 MAX_CONCURRENT_REQUESTS = 256
 
+_Source = bytes | str | PeerError
+"""A compressed /state, the text of a URL or a problem, or a failed request."""
+
 
 @dataclass(frozen=True, slots=True)
 class FleetNode:
@@ -37,6 +41,19 @@ class FleetNode:
     problem: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Fleet:
+    """The nodes by name. Each iteration decodes them one at a time, so keep results rather than nodes.
+
+    The commands run in a daemon's container, and share its memory limit.
+    """
+
+    _sources: Mapping[str, _Source]
+
+    def __iter__(self) -> Iterator[FleetNode]:
+        return (_node(name, self._sources[name]) for name in sorted(self._sources))
+
+
 def add_fleet_options(parser: ArgumentParser) -> None:
     add_config_option(parser)
     parser.add_argument(
@@ -48,27 +65,27 @@ def add_fleet_options(parser: ArgumentParser) -> None:
     add_output_option(parser)
 
 
-def read_fleet(arguments: Namespace, console: Console) -> tuple[FleetNode, ...]:
+def read_fleet(arguments: Namespace, console: Console) -> Fleet:
     """Return the nodes by name. ``InputError`` for an invalid list, ``PeerError`` if no daemon responds."""
     if arguments.daemons is None:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)
         body = asyncio.run(_fetch_states({name: client}))[name]
         if isinstance(body, PeerError):
             raise PeerError(f"the daemon does not answer at {client.url}: {body}", code=body.code)
-        return (_node(name, body),)
-    lines = dict(_lines(_text_of(arguments.daemons), where=f"--daemons {arguments.daemons}"))
+        return Fleet({name: body})
+    lines = _read_list(arguments.daemons)
     # Only the host and the port of a URL count.
     clients = {
         name: DaemonClient("/".join(text.split("/")[:3]))
         for name, text in lines.items()
-        if text.startswith("http://")
+        if isinstance(text, str) and text.startswith("http://")
     }
     bodies = asyncio.run(_fetch_states(clients))
     failures = [f"{name}: {body}" for name, body in bodies.items() if isinstance(body, PeerError)]
     if len(clients) > 1 and len(failures) >= len(clients) - 1:
         # This exit code makes ``kubectl numaplace`` fall back to reading each daemon in its own pod.
         raise PeerError(f"no other daemon can be read: {failures[0]}", code=NO_PEER_ANSWERS)
-    return tuple(_node(name, bodies.get(name, text)) for name, text in sorted(lines.items()))
+    return Fleet({**lines, **bodies})
 
 
 def local_daemon(
@@ -87,38 +104,43 @@ async def _fetch_states(clients: Mapping[str, DaemonClient]) -> Mapping[str, byt
     async def fetch(client: DaemonClient) -> bytes | PeerError:
         async with slots:
             try:
-                return await client.get(State.PATH)
+                return _compressed(await client.get(State.PATH))
             except PeerError as error:
-                return error
+                # A copy: the traceback would keep the connection and its buffers.
+                return PeerError(str(error), code=error.code)
 
     return dict(zip(clients, await asyncio.gather(*map(fetch, clients.values())), strict=True))
 
 
-def _node(name: str, body: str | bytes | PeerError) -> FleetNode:
+def _node(name: str, body: _Source) -> FleetNode:
     if isinstance(body, PeerError):
         if body.code == FORBIDDEN:
             return FleetNode(name, problem="403 Forbidden: this pod is not a recognised peer")
         return FleetNode(name, problem=f"its daemon does not answer: {body}")
-    if isinstance(body, str) and body.startswith("!"):
+    if isinstance(body, str):
         return FleetNode(name, problem=body[1:].strip())
-    state = decode(body, State)
+    state = decode(zlib.decompress(body), State)
     with suppress(ValueError, InputError):
         if state is not None:
             return FleetNode(name, state, state.view())
     return FleetNode(name, problem="cannot decode /state: the daemon may have an incompatible version")
 
 
-def _text_of(file: str) -> str:
-    if file == "-":
-        return sys.stdin.read()
+def _compressed(body: bytes) -> bytes:
+    return zlib.compress(body, level=1)
+
+
+def _read_list(file: str) -> dict[str, str | bytes]:
+    where = f"--daemons {file}"
     try:
-        return Path(file).read_text(encoding="utf-8")
-    except (OSError, ValueError) as error:
-        raise InputError(f"--daemons {file}: {getattr(error, 'strerror', None) or error}") from error
+        with nullcontext(sys.stdin) if file == "-" else Path(file).open(encoding="utf-8") as stream:
+            return dict(_lines(stream, where=where))
+    except (OSError, UnicodeError) as error:
+        raise InputError(f"{where}: {getattr(error, 'strerror', None) or error}") from error
 
 
-def _lines(text: str, *, where: str) -> Iterator[tuple[str, str]]:
-    for number, line in enumerate(text.splitlines(), start=1):
+def _lines(stream: Iterable[str], *, where: str) -> Iterator[tuple[str, str | bytes]]:
+    for number, line in enumerate(stream, start=1):
         if not line.strip():
             continue
         name, _, rest = line.strip().partition(" ")
@@ -127,7 +149,8 @@ def _lines(text: str, *, where: str) -> Iterator[tuple[str, str]]:
                 f"{where}: line {number}: expected a node name, a space, and then a URL such as "
                 "http://10.1.2.3:9477, the output of numaplace state, or ! and an error message"
             )
-        yield name, rest.strip()
+        rest = rest.strip()
+        yield name, _compressed(rest.encode()) if rest.startswith("{") else rest
 
 
 def problems_text(nodes: Iterable[FleetNode]) -> str:

@@ -66,15 +66,25 @@ def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
         }
 
 
-def _tables(nodes: Sequence[FleetNode], *, colour: bool) -> str:
+def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
+    rows: list[tuple[str, ...]] = []
+    off: dict[tuple[str, str], list[str]] = {}
+    failed = []
+    for node in nodes:
+        rows += _rows(node, colour=colour)
+        if node.problem:
+            failed.append(node)
+        for feature in dict.fromkeys(node.state.off if node.state else ()):
+            off.setdefault((feature.part, feature.why), []).append(node.name)
     headings = ("NODE", "RESOURCE", "FREE", "OF", "LARGEST FIT", "STRATEGY", "OFF")
     table = render_table(
         headings,
-        [row for node in nodes for row in _rows(node, colour=colour)],
+        rows,
         right=("FREE", "OF", "LARGEST FIT"),
         colour=colour,
     )
-    return "\n\n".join(filter(None, (table, _off_text(nodes), problems_text(nodes))))
+    off_text = "\n".join(f"{part} is off on {_some(names)}: {why}" for (part, why), names in off.items())
+    return "\n\n".join(filter(None, (table, off_text, problems_text(failed))))
 
 
 def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
@@ -98,15 +108,6 @@ def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
 def _placed(resource: dict[str, Any]) -> bool:
     """Return whether the resource has NUMA topology. If not, it is shown only if numaplace serves it."""
     return any(numa["allocatable"] for numa in resource["numaNodes"])
-
-
-def _off_text(nodes: Iterable[FleetNode]) -> str:
-    """List inactive features, grouped by reason."""
-    found: dict[tuple[str, str], list[str]] = {}
-    for node in nodes:
-        for feature in dict.fromkeys(node.state.off if node.state else ()):
-            found.setdefault((feature.part, feature.why), []).append(node.name)
-    return "\n".join(f"{part} is off on {_some(names)}: {why}" for (part, why), names in found.items())
 
 
 def _some(names: Sequence[str]) -> str:
