@@ -205,7 +205,9 @@ def test_a_page_that_comes_byte_by_byte_has_an_end() -> None:
             asyncio.run(client.get("/steering"))
 
 
-def test_texts_of_others_do_not_control_the_terminal() -> None:
+@pytest.mark.parametrize(("terminal", "bold"), [(True, "\x1b[1m"), (False, "\\u001b[1m")])
+def test_texts_of_others_do_not_control_the_terminal(terminal, bold) -> None:
     out = io.StringIO()
-    Console(out=out).say("\x1b[1mBOLD\x1b[0m id\x1b]0;title\x07 \x9b31m \u202etxt\tok\n")
-    assert out.getvalue() == ("\x1b[1mBOLD\x1b[0m id\\u001b]0;title\\u0007 \\u009b31m \\u202etxt\tok\n\n")
+    out.isatty = lambda: terminal
+    Console(out=out, env={}).say("\x1b[1m \x1b[8m id\x1b]0;title\x07 \x9b31m \u202etxt\tok\n")
+    assert out.getvalue() == f"{bold} \\u001b[8m id\\u001b]0;title\\u0007 \\u009b31m \\u202etxt\tok\n\n"

@@ -159,3 +159,8 @@ async def test_retry_after_is_added_to_the_pause(api, client):
         sent.sender.put(NOTE)
         await until(lambda: sent.results == ["sent"])
     assert sent.sleeps == [21.0]
+
+
+def test_control_characters_in_a_message_are_escaped():
+    event = event_object(replace(NOTE, message="ü\n\x1b[2J\u202e"), node_name=NODE, at=datetime.now(UTC))
+    assert event["message"] == r"ü\n\x1b[2J\u202e"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 from typing import Any
@@ -10,6 +11,7 @@ import pytest
 from numaplace.cluster.client import ApiClient
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.peers import KNOWN_SECONDS, Peers, account_of
+from numaplace.errors import PeerError
 
 PODS = "/api/v1/namespaces/infra/pods"
 
@@ -68,17 +70,27 @@ async def test_the_api_server_is_not_asked_again_and_again(api: FakeApiServer, c
     peers = Peers(client, Account(), clock)
     assert [await peers.has("10.0.0.6") for _ in range(20)] == [True] * 20
     assert len(api.requests) == 1
-    for number in range(100):
-        assert not await peers.has(f"10.0.1.{number}")
+    strangers = await asyncio.gather(*(peers.has(f"10.0.1.{n}") for n in range(100)), return_exceptions=True)
+    assert {type(answer) for answer in strangers if answer is not False} == {PeerError}
     assert len(api.requests) < 10
     api.objects.by_path[PODS] = {"items": []}
     clock.now += KNOWN_SECONDS + 1
     assert not await peers.has("10.0.0.6")
 
 
-async def test_without_an_answer_nobody_is_one(api: FakeApiServer, client: ApiClient) -> None:
+async def test_without_a_response_it_is_unknown(api: FakeApiServer, client: ApiClient) -> None:
+    api.objects.by_path[PODS] = {"items": [pod()]}
     api.refuse["objects"] = 403
-    assert not await Peers(client, Account(), Clock()).has("10.0.0.6")
+    with pytest.raises(PeerError):
+        await Peers(client, Account(), Clock()).has("10.0.0.6")
+
+
+async def test_concurrent_requests_of_a_stranger_do_not_shut_out_a_daemon(api, client):
+    api.objects.by_path[PODS] = {"items": [pod()]}
+    peers = Peers(client, Account(), Clock())
+    assert await asyncio.gather(*(peers.has("10.0.1.1") for _ in range(12))) == [False] * 12
+    assert len(api.requests) == 1
+    assert await peers.has("10.0.0.6")
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,12 @@ import sys
 import time
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
 from daemon_site import fetch, until
 from numaplace.daemon.runtime.http import Pages, serve_http
+from numaplace.errors import PeerError
 from numaplace.process.listener import MAX_CONNECTIONS, MAX_OF_ONE_ADDRESS, share_of
 
 HERE = ("127.0.0.1", 0)
@@ -121,3 +123,13 @@ def test_a_machine_with_a_network_of_addresses_has_one_share() -> None:
     assert share_of("2001:db8::1") == share_of("2001:db8::ffff:2%eth0") != share_of("2001:db8:0:1::1")
     assert share_of("::ffff:10.0.0.1") != share_of("::ffff:10.0.0.2")
     assert share_of("10.0.0.1") != share_of("10.0.0.2")
+
+
+async def test_a_client_that_cannot_be_identified_is_told_to_retry(monkeypatch):
+    async def is_peer(address):
+        raise PeerError("the API server is unavailable")
+
+    monkeypatch.setattr("numaplace.daemon.runtime.http.from_here", lambda *_: False)
+    served = replace(pages(), documents={"/state": lambda: dict}, for_peers=("/state",), is_peer=is_peer)
+    async with serve_http(HERE, served) as port:
+        assert (await fetch(port, "/state"))[0] == 503

@@ -6,6 +6,8 @@ import io
 import json
 import logging
 import os
+import subprocess
+import sys
 import threading
 import time
 from contextlib import suppress
@@ -190,3 +192,14 @@ def test_standard_error_of_others_is_in_the_log_and_holds_up_nobody() -> None:
         assert came.wait(60)
         go_on.set()
     assert lines[0] == "E0000 a line of the core"
+
+
+def test_a_process_exits_although_nobody_reads_its_log():
+    program = (
+        "from numaplace.process import logs\n"
+        "logs.FLUSH_SECONDS = 0.2\n"
+        "with logs.logging_to() as log:\n"
+        "    for _ in range(100): log.info('x' * 10_000)\n"
+    )
+    with subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE) as process:
+        assert process.wait(60) == 0

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from device_cases import cases
 from numaplace.devices.files import noting_trouble
+from numaplace.devices.gpu.cdi import CdiCatalog
 from numaplace.devices.gpu.table import VENDORS
 
 GPU = "0000:5e:00.0"
@@ -196,3 +197,18 @@ def test_watch_paths_are_existing_directories(host: Any, source: Any) -> None:
     bus, devfs = host.roots.sysfs / "bus/pci/devices", host.roots.devfs
     assert source("gpu", vendor="amd").watch_paths == (bus, devfs / "dri")
     assert source("gpu", vendor="nvidia").watch_paths == (bus, devfs)
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "expected"),
+    [
+        ("a/b", "[*long, *long]", {"a/b=0"}),
+        ("a/b", "*long", {"a/b=0"}),
+        ("*long", "x", set()),
+        ("[*long]", "x", set()),
+    ],
+)
+def test_cdi_names_are_short_texts(kind, name, expected, tmp_path):
+    text = f"long: &long {'x' * 20_000}\nkind: {kind}\ndevices: [{{name: {name}}}, {{name: 0}}]"
+    (tmp_path / "spec.yaml").write_text(text)
+    assert CdiCatalog((tmp_path,)).names() == expected

@@ -291,3 +291,20 @@ def test_more_devices_than_any_node_has_are_refused() -> None:
     with pytest.raises(PeerError) as refused:
         decode_allocatable(pr.AllocatableResourcesResponse(devices=devices).SerializeToString())
     assert refused.value.code == "TOO_LARGE"
+
+
+def test_more_resources_than_any_node_has_are_refused():
+    def holding(name):
+        blocks = [pr.ContainerDevices(resource_name=f"{name}/{number}") for number in range(300)]
+        return pr.PodResources(name=name, containers=[pr.ContainerResources(devices=blocks)])
+
+    decoder = ListDecoder()
+    assert decoder.decode(reply(holding("a")))
+    with pytest.raises(PeerError, match="more than 512 resources"):
+        decoder.decode(reply(holding("a"), holding("b")))
+    assert decoder.decode(reply(holding("b")))
+
+
+def test_millions_of_packed_cpu_ids_are_refused_before_they_are_parsed():
+    with pytest.raises(PeerError, match="fields"):
+        decode_allocatable(b"\x12\x80\x80\x80\x04" + bytes(8 << 20))

@@ -104,3 +104,11 @@ def test_the_kubelets_gates():
         "featureGates": {"CPUManagerPolicyAlphaOptions": True},
     }
     assert "PodLevelResourceManagers=true" in found.notes["kubelet"][1]
+
+
+def test_device_ids_that_no_scenario_may_contain_are_replaced():
+    ids = ("a\n\x1b[8m", "x" * 70 + "1", "x" * 70 + "2")
+    held = pod("p", block(*ids[:2], nodes=(0,)))
+    found = scenario_of(replace(NODE, view=view(Allocatable(devices=(block(*ids, nodes=(0,)),)), held)))
+    first, _ = first_state(found.document)
+    assert (first.allocatable[A], first.allocated[A]) == (3, 2)

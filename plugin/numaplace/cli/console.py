@@ -21,17 +21,21 @@ API_VERSION = "numaplace/v1"
 
 
 _HARMFUL = re.compile(
-    r"\x1b(?!\[[0-9;]{0,8}m)|[\x00-\x08\x0b-\x1a\x1c-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
+    r"(?P<style>\x1b\[(?:0|1|3[1236])m)|[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 )
-"""What changes a terminal or the order of characters, but for colours."""
+"""Characters that change a terminal or the order of text. ``style``: the commands' own colours."""
 
 
-def harmless(text: str) -> str:
-    """Return a text that may be printed: names of devices, and messages of others, may have any characters.
+def harmless(text: str, *, colour: bool = False) -> str:
+    """Escape control characters as JSON does: device ids and peers' messages may contain any.
 
-    They are shown as JSON writes them.
+    With ``colour``, the commands' own styles stay; none of them hides text.
     """
-    return _HARMFUL.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
+
+    def escape(match: re.Match[str]) -> str:
+        return match[0] if colour and match["style"] else f"\\u{ord(match[0][0]):04x}{match[0][1:]}"
+
+    return _HARMFUL.sub(escape, text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +72,7 @@ class Console:
     def say(self, text: str) -> None:
         """Print; ``OutputError`` if that is not possible, such as on a full disk."""
         with _told():
-            print(harmless(text), file=self.out)
+            print(harmless(text, colour=self.colour), file=self.out)
 
     def flush(self) -> None:
         with _told():

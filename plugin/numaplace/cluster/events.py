@@ -6,6 +6,8 @@ import hashlib
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from numaplace.model.printable import escaped
+
 COMPONENT = "numaplace"
 MAX_MESSAGE_LENGTH = 1024
 MAX_NAME_LENGTH = 253
@@ -38,7 +40,7 @@ def event_name(note: Note) -> str:
 def event_object(note: Note, *, node_name: str, at: datetime) -> dict[str, object]:
     """Return the Event as JSON values; ``at`` is a time with a zone."""
     time = at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    message = note.message
+    message = escaped(note.message[: MAX_MESSAGE_LENGTH + 1])
     if len(message) > MAX_MESSAGE_LENGTH:
         message = message[: MAX_MESSAGE_LENGTH - 1] + "…"
     return {

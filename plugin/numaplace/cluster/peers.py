@@ -66,23 +66,28 @@ class Peers:
         self._questions = TokenBucket(rate_per_second=0.5, burst=8, now_seconds=clock())
         self._listed: tuple[str, float, frozenset[str]] = ("", 0.0, frozenset())
         self._listing = asyncio.Lock()
+        self._asking = asyncio.Lock()
 
     async def has(self, address: str) -> bool:
-        """Return whether a pod of our service account has this address; no if that is not known."""
-        now = self._clock()
-        until, found = self._known.get(address, (now, False))
-        if until > now:
+        """Return whether a pod of our service account has this address; ``PeerError`` if that is unknown."""
+        if (found := self._cached(address)) is not None:
             return found
-        if self._questions.take(now):
-            return False
-        try:
+        # Concurrent requests from one address must share one list, or they would empty the bucket.
+        async with self._asking:
+            if (found := self._cached(address)) is not None:
+                return found
+            now = self._clock()
+            if self._questions.take(now):
+                raise PeerError("too many unknown clients", code="RESOURCE_EXHAUSTED")
             found = address in await self._addresses("", f"status.podIP={address},")
-        except PeerError:
-            return False
-        self._known = {one: known for one, known in self._known.items() if known[0] > now}
-        if len(self._known) < MAX_KNOWN:
-            self._known[address] = now + KNOWN_SECONDS, found
-        return found
+            self._known = {one: known for one, known in self._known.items() if known[0] > now}
+            if len(self._known) < MAX_KNOWN:
+                self._known[address] = now + KNOWN_SECONDS, found
+            return found
+
+    def _cached(self, address: str) -> bool | None:
+        until, found = self._known.get(address, (-math.inf, False))
+        return found if until > self._clock() else None
 
     async def account_has(self, account: str, address: str) -> bool:
         """Return whether a pod of a service account with few pods has this address.

@@ -22,6 +22,9 @@ _TAG = 0x0A
 _MAX_VARINT_BITS = 70
 """A varint has at most 10 bytes of 7 bits."""
 
+_PACKED_BYTES_PER_FIELD = 8
+"""One byte of a packed list of numbers costs the parser eight."""
+
 _VARINT, _EIGHT_BYTES, _DELIMITED, _GROUP_START, _GROUP_END, _FOUR_BYTES = range(6)
 
 
@@ -60,7 +63,7 @@ def has_too_many_fields(raw: bytes, kind: type[Message]) -> bool:
 
 def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int) -> int:
     """Return how many more fields are allowed after those up to ``end``; negative if there were too many."""
-    messages = _messages_in(kind)
+    messages, packed = _messages_in(kind), _packed_in(kind)
     open_groups = 0
     while position < end and left >= 0:
         left -= 1
@@ -71,6 +74,8 @@ def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int
             # The parser skips groups, which none of our messages has: their field numbers are not ours.
             if not open_groups and (inner := messages.get(tag >> 3)) is not None:
                 left = _left_after(raw, position, min(position + length, end), inner, left)
+            elif not open_groups and tag >> 3 in packed:
+                left -= min(length, end - position) // _PACKED_BYTES_PER_FIELD
             position += length
         elif form == _VARINT:
             _, position = _varint_at(raw, position)
@@ -83,6 +88,11 @@ def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int
 @cache
 def _messages_in(kind: Descriptor) -> Mapping[int, Descriptor]:
     return {field.number: field.message_type for field in kind.fields if field.message_type is not None}
+
+
+@cache
+def _packed_in(kind: Descriptor) -> frozenset[int]:
+    return frozenset(field.number for field in kind.fields if field.is_packed)
 
 
 def _varint_at(raw: bytes, position: int) -> tuple[int, int]:

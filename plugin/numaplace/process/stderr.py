@@ -6,6 +6,7 @@ Libraries in C write there from any thread, the event loop's included: a full pi
 from __future__ import annotations
 
 import faulthandler
+import io
 import os
 import sys
 import threading
@@ -24,7 +25,9 @@ def own_stderr(on_line: Callable[[str], None]) -> Iterator[TextIO]:
     It is called in a thread. They write to a pipe that takes no more when it is full: the rest is lost.
     """
     sys.stderr.flush()
-    with os.fdopen(os.dup(_STDERR), "w", encoding="utf-8", errors="backslashreplace") as ours:
+    # Without a buffer: closing one would wait for a thread that is blocked in a write.
+    raw = io.FileIO(os.dup(_STDERR), "w")
+    with io.TextIOWrapper(raw, encoding="utf-8", errors="backslashreplace", write_through=True) as ours:
         reading, writing = os.pipe2(os.O_CLOEXEC)
         os.set_blocking(writing, False)
         os.dup2(writing, _STDERR)

@@ -19,7 +19,7 @@ import h11
 from numaplace.api.codec import encode
 from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.daemon.runtime.rendering import Rendering
-from numaplace.errors import InputError
+from numaplace.errors import InputError, PeerError
 from numaplace.process.listener import Listener, listen_on
 from numaplace.threads import in_thread
 
@@ -192,8 +192,13 @@ class _Site:
     async def _page(self, request: h11.Request, path: str, address: str, *, own: str) -> _Page:
         if request.method != b"GET":
             return _Page(405, b"GET only\n")
-        if path in self._pages.documents and not await may_read(self._pages, path, client=address, own=own):
-            return _Page(403, b"for this machine only\n")
+        try:
+            if path in self._pages.documents and not await may_read(
+                self._pages, path, client=address, own=own
+            ):
+                return _Page(403, b"for this machine only\n")
+        except PeerError:
+            return _Page(503, b"the client cannot be identified now; try again\n")
         if page := self._rendered.get(path):
             return await page.next()
         match path:
@@ -284,7 +289,10 @@ async def _answer(client: socket.socket, http: h11.Connection, page: _Page) -> N
 
 
 async def may_read(pages: Pages, path: str, *, client: str, own: str) -> bool:
-    """Return whether a client may have one of the ``documents``; ``own`` is the address it has reached."""
+    """Return whether a client may have one of the ``documents``; ``own`` is the address it has reached.
+
+    ``PeerError`` if that is unknown.
+    """
     if from_here(client, own):
         return True
     if pages.is_peer is None or path not in pages.for_peers:

@@ -15,6 +15,8 @@ from numaplace.reading.document import load_plain
 MAX_FILE_BYTES = 4 << 20
 """Those of many GPUs with partitions have some 100 KiB."""
 
+MAX_NAME_LENGTH = 253
+
 _SUFFIXES = (".yaml", ".yml", ".json")
 
 
@@ -54,4 +56,17 @@ def _names_of(text: bytes) -> frozenset[str]:
     if not isinstance(spec, Mapping) or not isinstance(spec.get("devices"), list):
         return frozenset()
     names = (device.get("name") for device in spec["devices"] if isinstance(device, Mapping))
-    return frozenset(f"{spec.get('kind')}={name}" for name in names)
+    kind = spec.get("kind")
+    if not _is_name(kind):
+        return frozenset()
+    # An unquoted name such as 0 is a number in YAML.
+    return frozenset(f"{kind}={name}" for name in names if _is_name(name) or _is_index(name))
+
+
+def _is_name(value: object) -> bool:
+    """Check the type and length: YAML aliases can make a value far larger than its file."""
+    return isinstance(value, str) and len(value) <= MAX_NAME_LENGTH
+
+
+def _is_index(value: object) -> bool:
+    return isinstance(value, int) and 0 <= value < 1 << 32

@@ -13,6 +13,7 @@ pod that is known.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
 from typing import cast
@@ -40,6 +41,9 @@ MAX_PARTS = 3 * MAX_DEVICES
 
 With more, what a List changes could not be worked out while a decision waits.
 """
+
+MAX_RESOURCES = 512
+"""Distinct resource names of a reply: a snapshot keeps accounts for each."""
 
 _CPUS_PER_PART = 8
 """CPU ids count too, for their memory."""
@@ -71,6 +75,7 @@ class ListDecoder:
         self._known: dict[int, _Known] = {}
         self._ordered: dict[bytes, _Known] = {}
         self._parts = 0
+        self._resources: Counter[ResourceName] = Counter()
 
     def decode(self, raw: bytes) -> tuple[PodUse, ...]:
         """Return the pods in the reply's order; ``PeerError`` if it is invalid (``DECODE``) or too large."""
@@ -107,7 +112,8 @@ class ListDecoder:
             pod = yield from _pod_of(message)
             known = self._ordered[ordered] = self._known[id(pod)] = _Known(pod, ordered, _parts_of(pod))
             self._parts += known.parts
-            _check_parts(self._parts)
+            self._resources.update(_resources_of(pod))
+            _check_size(parts=self._parts, resources=len(self._resources))
         if len(known.forms) >= MAX_FORMS:
             del self._by_form[known.forms.pop(0)]
         known.forms.append(form)
@@ -118,6 +124,7 @@ class ListDecoder:
         for identity in self._known.keys() - map(id, pods):
             gone = self._known.pop(identity)
             self._parts -= gone.parts
+            self._resources -= Counter(_resources_of(gone.pod))
             del self._ordered[gone.ordered]
             for form in gone.forms:
                 del self._by_form[form]
@@ -142,7 +149,17 @@ def _parts_of(pod: PodUse) -> int:
     )
 
 
-def _check_parts(parts: int) -> None:
+def _resources_of(pod: PodUse) -> set[ResourceName]:
+    return {block.resource for container in pod.containers for block in container.devices} | {
+        block.type
+        for holder in (pod.memory, *(container.memory for container in pod.containers))
+        for block in holder
+    }
+
+
+def _check_size(*, parts: int = 0, resources: int) -> None:
+    if resources > MAX_RESOURCES:
+        raise too_large(f"more than {MAX_RESOURCES} resources")
     if parts > MAX_PARTS:
         raise too_large(f"more than {MAX_PARTS} containers, blocks, devices and groups of CPUs")
 
@@ -191,10 +208,12 @@ def _pods_of(message: pb.ListPodResourcesResponse) -> Generator[None, None, tupl
     if len(message.pod_resources) > MAX_PODS:
         raise too_large(f"more than {MAX_PODS} pods")
     pods, parts = [], 0
+    resources: set[ResourceName] = set()
     for one in message.pod_resources:
         pods.append((yield from _pod_of(one)))
         parts += _parts_of(pods[-1])
-        _check_parts(parts)
+        resources |= _resources_of(pods[-1])
+        _check_size(parts=parts, resources=len(resources))
         yield
     return tuple(pods)
 
@@ -204,6 +223,10 @@ def allocatable_of(message: pb.AllocatableResourcesResponse) -> Allocatable:
 
 
 def _allocatable(message: pb.AllocatableResourcesResponse, blocks: list[DeviceBlock]) -> Allocatable:
+    _check_size(
+        resources=len({block.resource for block in blocks})
+        + len({block.memory_type for block in message.memory})
+    )
     return Allocatable(
         tuple(sorted((one for one in blocks if one.resource != MARKER), key=_block_order)),
         cpus=_cpus(message),

@@ -12,6 +12,7 @@ from numaplace.model.mask import nodes_of
 from numaplace.model.names import DeviceId
 from numaplace.model.pairs import usual_kind
 from numaplace.model.pci import DeviceKind
+from numaplace.model.printable import printable_id
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
@@ -84,7 +85,11 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
             entries.items(), key=lambda item: (not item[0][1], item[0][0])
         ):
             numa = None if not nodes else nodes[0] if len(nodes) == 1 else list(nodes)
-            entry: dict[str, Any] = {"resource": str(resource), "numa": numa, "ids": list(map(str, ids))}
+            entry: dict[str, Any] = {
+                "resource": str(resource),
+                "numa": numa,
+                "ids": list(map(printable_id, ids)),
+            }
             if path:
                 kind = node.places[ids[0]].kind
                 if path[-1] not in ids:

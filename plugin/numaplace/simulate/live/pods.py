@@ -11,6 +11,7 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import natural_key
 from numaplace.model.names import CPU, Amounts, DeviceId, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.model.printable import printable_id
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode
@@ -140,7 +141,9 @@ def _held(container: ContainerUse) -> dict[str, Any]:
     if blocks := list(_memory(container.memory)):
         document["memory"] = blocks
     if devices := _ids(container.devices):
-        document["devices"] = {str(resource): list(map(str, ids)) for resource, ids in devices.items()}
+        document["devices"] = {
+            str(resource): list(map(printable_id, ids)) for resource, ids in devices.items()
+        }
     return {"container": container.name, **document} if document else {}
 
 
