@@ -129,6 +129,13 @@ def test_refused_growth_changes_nothing():
     assert resized.ledger is ledger
 
 
+def test_a_resize_splits_no_core_under_full_pcpus_only():
+    node = allocator(cpu_options={"full-pcpus-only": "true"})
+    ledger, smaller = plan(node, EMPTY, pod("a", cpu=4)).ledger, container(cpu=3)
+    resized = resize(node, ledger, pod("a", smaller), smaller)
+    assert (resized.ledger, resized.refused[:13]) == (ledger, "SMT alignment")
+
+
 def test_annotations_of_others_are_ignored():
     assert from_annotation("") is None
     assert from_annotation("[]") is None

@@ -18,17 +18,19 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.report import NriReport
+from numaplace.daemon.nri.specs import spec_of
 from numaplace.decision.settings import PlacementSettings
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PeerError
 from numaplace.kubelet.checkpoint import Checkpoint
+from numaplace.managers import pod as requested
 from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.observation import Observation
 from numaplace.model.topology import NumaTopology
 from numaplace.nri.values import Container, ContainerState, Pod, Resources, Runtime, Update
 from numaplace.process.logs import EventLog
-from numaplace.state.attribution import NO_SPECS
+from numaplace.state.attribution import NO_SPECS, Specs
 
 CPUS = frozenset(range(16))
 TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(8)), 1: frozenset(range(8, 16))})
@@ -280,3 +282,18 @@ async def test_no_cpu_twice_none_lost_over_random_lives(seed: int) -> None:
     for one in list(runtime.containers.values()):
         await runtime.end(one)
     assert runtime.plugin.ledger.holdings == {}
+
+
+@pytest.mark.parametrize(("known", "quota"), [(True, 30_000_000), (True, 0), (False, 30_000_000)])
+def test_shares_end_at_256_cpus_but_the_entitlement_does_not(known, quota) -> None:
+    amounts = {"cpu": 300_000, "memory": 1 << 30}
+    spec = requested.Pod("u", "default", "p", (requested.Container("c", amounts, amounts),))
+    container = Container("c", "p", "c", resources=Resources(262_144, quota, 100_000, 2 << 30))
+    found = spec_of(Pod("p", "default", "p", "u"), container, Specs({spec.key: spec}) if known else NO_SPECS)
+    assert (found.qos, found.containers[0].whole_cpus) == ("Guaranteed", 300)
+
+
+def test_hugepages_count_without_a_spec() -> None:
+    resources = Resources(1024, memory_limit_bytes=1 << 30, hugepages={"1GB": 4 << 30})
+    found = spec_of(Pod("p", "default", "p", "u"), Container("c", "p", "c", resources=resources), NO_SPECS)
+    assert found.containers[0].requests["hugepages-1Gi"] == 4 << 30

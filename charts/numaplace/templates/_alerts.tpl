@@ -102,6 +102,13 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: The container runtime of {{ "{{ $labels.node }}" }} is not connected to numaplace
     description: Containers start, but not beside their devices. numaplace doctor on the node says why.
+- alert: NumaplaceContainersDegraded
+  expr: max by (node, reason) (numaplace_nri_degraded_containers) > 0
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: Containers on {{ "{{ $labels.node }}" }} lack their exclusive CPUs or memory ({{ "{{ $labels.reason }}" }})
+    description: numaplace doctor on the node names them. Each has a Warning Event NUMAPinningDegraded.
 - alert: NumaplaceEventsLost
   expr: sum by (node, result) (increase(numaplace_events_total{result=~"failed|dropped"}[10m])) > 0
   for: 15m

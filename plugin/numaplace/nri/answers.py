@@ -73,11 +73,14 @@ class Answers:
             return _NOTHING
         clock = asyncio.get_running_loop().time
         began = clock()
+        self.repeated.between_calls.clear()
         try:
             answer, outcome = await self._in_time(call, method)
         except PodRefusedError as error:
             self._observer.answered(call.method, "rejected", clock() - began)
             raise StatusError(FAILED_PRECONDITION, str(error)) from error
+        finally:
+            self.repeated.between_calls.set()
         self._observer.answered(call.method, outcome, clock() - began)
         if call.method == "Synchronize" and outcome != "ok":
             # The plugin would take for free what others have. Only a new connection brings another list.

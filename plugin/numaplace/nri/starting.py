@@ -29,6 +29,9 @@ class RepeatedUpdates:
         self._unsure: dict[str, Update | None] = {}
         self._due: dict[str, Update] = {}
         self._any_due = asyncio.Event()
+        self.between_calls = asyncio.Event()
+        """Cleared during a call of the runtime, whose response can carry what is due."""
+        self.between_calls.set()
 
     def starting(self, container: str) -> None:
         self._unsure[container] = None
@@ -64,6 +67,7 @@ class RepeatedUpdates:
         """Send what becomes due, one call at a time, until cancelled."""
         while True:
             await self._any_due.wait()
+            await self.between_calls.wait()
             self._any_due.clear()
             if due := self.with_due(()):
                 # An answer may overtake the call: what it says of these containers is repeated as well.

@@ -104,6 +104,14 @@
   fires: 22m
   labels: {node: n1, severity: warning}
   summary: The container runtime of n1 is not connected to numaplace
+- alert: NumaplaceContainersDegraded
+  series:
+    'numaplace_nri_degraded_containers{node="n1",reason="shared"}': "0x5 2x20"
+    'numaplace_nri_degraded_containers{node="n1",reason="late"}': "0x25"
+  quiet: 10m
+  fires: 12m
+  labels: {node: n1, reason: shared, severity: warning}
+  summary: Containers on n1 lack their exclusive CPUs or memory (shared)
 - alert: NumaplaceEventsLost
   series:
     'numaplace_events_total{node="n1",result="failed"}': "0x5 1x29 1+1x40"
