@@ -11,6 +11,7 @@ from pathlib import Path
 from bench.closeness import measure_closeness
 from bench.clustered import measure_clustered
 from bench.demo import measure_demo
+from bench.exclusive import measure_exclusive
 from bench.fleet import measure_fleet
 from bench.latency import SETTINGS, measure, measure_pods_api
 from bench.merge import measure_merge
@@ -41,6 +42,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             "steering",
             "relay",
             "nri",
+            "exclusive",
             "fleet",
             "demo",
         ),
@@ -74,6 +76,8 @@ def _rows(folder: Path, *, calls: int, only: str | None) -> Iterator[Row]:
         yield from measure_relay(folder / "relay", calls=calls)
     if only in (None, "nri"):
         yield from measure_nri(folder / "nri", calls=calls)
+    if only in (None, "exclusive"):
+        yield from measure_exclusive(folder / "exclusive", calls=calls // 4)
     if only in (None, "fleet"):
         yield from measure_fleet(folder / "fleet")
     if only in (None, "demo"):

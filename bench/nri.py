@@ -29,7 +29,7 @@ CPUS = frozenset(range(NODES * CPUS_PER_NODE))
 OTHERS = 100
 ROUNDS, WARM_UP = 3, 30
 LIVES = 1000
-MAX_RSS_MIB = 70.0
+MAX_RSS_MIB, MAX_RATIO = 70.0, 5.0
 RESOURCE = "example.com/vf"
 ANSWER_SECONDS = 30.0
 
@@ -52,10 +52,10 @@ class GoRuntime:
     def until_connected(self) -> None:
         self._ask({"op": "connected"})
 
-    def create(self, cores: float) -> tuple[str, float]:
+    def create(self, cores: float, *, pod: str = "") -> tuple[str, float]:
         """Create a container of a Guaranteed pod; return its id and the seconds that the plugin took."""
         id_ = f"c{next(self._ids)}"
-        seconds = self._ask({"op": "create", "id": id_, "pod": id_, **_request(cores)})
+        seconds = self._ask({"op": "create", "id": id_, "pod": pod or id_, **_request(cores)})
         self.cpus.setdefault(id_, CPUS)
         return id_, seconds
 
@@ -100,9 +100,13 @@ def _request(cores: float) -> dict[str, object]:
     }
 
 
+def go_program() -> str:
+    return subprocess.run([str(BUILD)], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+
+
 def measure_nri(folder: Path, *, calls: int) -> Iterator[Row]:
     """Yield p50 and p99 of CreateContainer, memory, and how many cpusets are wrong after random lives."""
-    program = subprocess.run([str(BUILD)], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+    program = go_program()
     folder.mkdir()
     with contextlib.ExitStack() as stack:
         config = _node(folder, stack)
@@ -145,7 +149,8 @@ def _created(what: str, cores: float, bare: GoRuntime, ours: GoRuntime, *, calls
                 took[runtime].append(seconds * 1000)
     for percent in (50, 99):
         name = f"CreateContainer, a container that {what}, beside a plugin that does nothing: p{percent}"
-        yield Row(name, "ms", *middle_round(took[ours], took[bare], percent, rounds=ROUNDS))
+        figures = middle_round(took[ours], took[bare], percent, rounds=ROUNDS)
+        yield Row(name, "ms", *figures, max_ratio=MAX_RATIO if percent == 50 else None)
 
 
 def _random_lives(runtime: GoRuntime, restart: Any) -> int:

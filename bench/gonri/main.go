@@ -81,6 +81,10 @@ func (nothing) CreateContainer(context.Context, *api.PodSandbox, *api.Container)
 	return nil, nil, nil
 }
 
+func (nothing) PostStartContainer(context.Context, *api.PodSandbox, *api.Container) error {
+	return nil
+}
+
 func (nothing) UpdateContainer(context.Context, *api.PodSandbox, *api.Container, *api.LinuxResources) ([]*api.ContainerUpdate, error) {
 	return nil, nil
 }
@@ -173,6 +177,11 @@ func (r *runtime) do(one request) answer {
 	}
 	took := time.Since(started).Seconds()
 	r.apply(updates, cpus)
+	if one.Op == "create" && err == nil {
+		container := r.containers[one.ID]
+		container.State = api.ContainerState_CONTAINER_RUNNING
+		err = r.nri.PostStartContainer(ctx, &api.PostStartContainerRequest{Pod: r.pods[container.PodSandboxId], Container: container})
+	}
 	if err != nil {
 		return answer{Problem: err.Error()}
 	}

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import random
+
+import pytest
 from allocation_node import GPU, allocator, container, gpus, pod
 from numaplace.allocation.ledger import EMPTY, shared_bits
 from numaplace.allocation.pinning import Pinning, pinnings_of
 from numaplace.allocation.plan import plan
-from numaplace.engine.options import PolicyName
+from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName
 from numaplace.managers.cpu.bits import cpus_of
 from numaplace.model.names import Strategy
 
@@ -60,3 +63,31 @@ def test_the_strategy_counts():
     node = allocator(strategy=Strategy.LEAST_ALLOCATED)
     ledger = plan(node, EMPTY, pod("a", cpu=2)).ledger
     assert plan(node, ledger, pod("b", cpu=2)).containers["main"].affinity == 0b10
+
+
+@pytest.mark.parametrize("policy", PLACEMENT_POLICIES)
+@pytest.mark.parametrize("strategy", Strategy)
+def test_a_plan_without_explanation_is_the_same(policy, strategy):
+    rng, ledger, used = random.Random(1), EMPTY, set()
+    node = allocator(4, policy=policy, strategy=strategy)
+    for number in range(25):
+        shapes = [
+            container(
+                name, cpu=rng.choice((0.5, 1, 3, 9)), memory=rng.choice((1, 40)), gpu=rng.choice((0, 1, 5))
+            )
+            for name in "ab"[: rng.randint(1, 2)]
+        ]
+        full, quick = (
+            plan(node, ledger, pod(f"p{number}", *shapes), devices=gpus(*used, nodes=4), explain=explain)
+            for explain in (True, False)
+        )
+        assert (quick.ledger, bool(quick.refusal)) == (full.ledger, bool(full.refusal))
+        assert [one.affinity for one in quick.containers.values()] == [
+            one.affinity for one in full.containers.values()
+        ]
+        ledger = full.ledger if number % 6 else EMPTY
+        used = (
+            used.union(*(one.devices.get(GPU, ()) for one in full.containers.values()))
+            if number % 6
+            else set()
+        )

@@ -73,7 +73,14 @@ def reserve(
     }
     ledger, rest = _without_reservation(ledger, pod), _without(pod, finished | plain)
     planned = plan(
-        allocator, ledger, rest, devices=devices, held=held, at_seconds=at_seconds, interrupt=interrupt
+        allocator,
+        ledger,
+        rest,
+        devices=devices,
+        held=held,
+        at_seconds=at_seconds,
+        interrupt=interrupt,
+        explain=False,
     )
     if any(is_pinned(allocator, pod, candidate) for candidate in pod.in_order):
         return planned
@@ -112,7 +119,15 @@ def assign(
             if earlier.kind is ContainerKind.INIT
             or (earlier.kind is ContainerKind.APP and is_pinned(allocator, pod, earlier))
         }
-    planned = plan(allocator, ledger, _without(pod, skipped), devices=devices, held=held, interrupt=interrupt)
+    planned = plan(
+        allocator,
+        ledger,
+        _without(pod, skipped),
+        devices=devices,
+        held=held,
+        interrupt=interrupt,
+        explain=False,
+    )
     return planned.ledger.created(pod.uid, container), planned.containers
 
 

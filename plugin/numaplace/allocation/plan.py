@@ -7,13 +7,14 @@ cannot get exclusive CPUs runs in the shared pool, and one whose memory fits no 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.devices import Devices, HeldDevices, PlannedDevices
 from numaplace.allocation.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.allocation.quick_merge import quick_merge
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions
@@ -80,16 +81,20 @@ def plan(
     held: HeldDevices = NOTHING_HELD,
     at_seconds: float = 0.0,
     interrupt: Interrupt = never,
+    explain: bool = True,
 ) -> PodPlan:
     """Plan a pod that is being admitted, or one whose containers are being created.
 
     ``devices`` are those of all resources that have any, ours or not; ``held`` is what containers of this
     pod have been given before. What the ledger already holds for the pod stays as it is. Never refuses a pod
-    under ``best-effort``.
+    under ``best-effort``. Without ``explain`` the work is bounded and much less, but decisions lack
+    candidates that lose, and the last container's ``devices`` are not picked.
     """
     policy = allocator.settings.policy
     refusal = ""
-    admission = partial(_Admission, allocator, ledger, pod, devices=devices, held=held, interrupt=interrupt)
+    admission = partial(
+        _Admission, allocator, ledger, pod, devices=devices, held=held, interrupt=interrupt, explain=explain
+    )
     if policy is not PolicyName.BEST_EFFORT:
         strict = admission(policy=policy)
         if strict.outcome.admitted:
@@ -104,14 +109,23 @@ def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
 
 
 class _Manager:
-    """Makes a manager interruptible. With ``lacking``, a failed allocation is recorded there, not raised."""
+    """Makes a manager interruptible. With ``lacking``, a failed allocation is recorded there, not raised.
+
+    Nothing is allocated to the container ``skips``.
+    """
 
     def __init__(
-        self, manager: HintProvider, lacking: dict[str, list[str]] | None, interrupt: Interrupt
+        self,
+        manager: HintProvider,
+        lacking: dict[str, list[str]] | None,
+        interrupt: Interrupt,
+        *,
+        skips: Container | None = None,
     ) -> None:
         self._manager = manager
         self._lacking = lacking
         self._interrupt = interrupt
+        self._skips = skips
 
     def container_hints(self, pod: Pod, container: Container) -> Hints:
         self._interrupt()
@@ -122,6 +136,8 @@ class _Manager:
         return self._manager.pod_hints(pod)
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
+        if container is self._skips:
+            return
         self._interrupt()
         try:
             self._manager.allocate(pod, container, affinity)
@@ -144,6 +160,7 @@ class _Admission:
         held: HeldDevices,
         policy: PolicyName,
         interrupt: Interrupt,
+        explain: bool,
     ) -> None:
         settings, topology = allocator.settings, allocator.topology
         self._settings = settings
@@ -161,14 +178,18 @@ class _Admission:
             strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
         )
         lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
-        providers: Sequence[HintProvider] = (self._devices, self._cpu, self._memory)
-        managers = [_Manager(provider, lacking, interrupt) for provider in providers]
+        managers = (
+            _Manager(self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]),
+            _Manager(self._cpu, lacking, interrupt),
+            _Manager(self._memory, lacking, interrupt),
+        )
 
         def merge(hints: ProvidersHints) -> PolicyResult:
             interrupt()
-            return POLICIES[policy].merge(
-                hints, topology, settings.options_for(pod, aligned_resources(hints))
-            )
+            options = settings.options_for(pod, aligned_resources(hints))
+            if explain:
+                return POLICIES[policy].merge(hints, topology, options)
+            return quick_merge(policy, hints, topology, options)
 
         self.outcome: Outcome = admit(pod, managers, merge=merge, scope=settings.scope)
 

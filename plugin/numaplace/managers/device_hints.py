@@ -7,7 +7,6 @@ in KEP-6007 ("Topology Hint Score Plumbing").
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
@@ -17,8 +16,8 @@ from numaplace.engine.hint import Hint
 from numaplace.engine.score import utilization_score
 from numaplace.managers.device_manager import DeviceManager
 from numaplace.managers.pod import Container, Pod
-from numaplace.model.device import Device
-from numaplace.model.mask import MAX_NODE, masks_by_width, nodes_of, union_of
+from numaplace.model.device import Device, DeviceTable
+from numaplace.model.mask import masks_by_width, nodes_of, union_of
 from numaplace.model.names import DeviceId, ResourceName
 
 
@@ -100,7 +99,7 @@ def _hints_of(
         return []
     available = held or manager.free(resource)
     usable = frozenset() if held else reusable
-    if len(available | usable) < size:
+    if len(available) + len(usable - available) < size:
         return []
     request = HintRequest(size, available, usable, manager.in_use(resource))
     return device_hints(request, devices, numa_nodes=numa_nodes, over_all_nodes=over_all_nodes)
@@ -120,18 +119,22 @@ def device_hints(
     what kubelets before 1.36 do: nodes without devices are in the sets, too. The same ones are preferred.
     """
     known = sum(1 << node for node in numa_nodes)
-    mask_of = {one: _mask(device) for one, device in devices.items()}
-    bearing = nodes_of(union_of(mask_of.values()) & known)
+    table = DeviceTable.of(devices)
+    groups = table.by_mask
+    bearing = nodes_of(union_of(groups) & known)
     if over_all_nodes or not bearing:
         bearing = numa_nodes
     masks = _masks_over(bearing)
-    everything = _counts(Counter(mask_of.values()), masks)
-    available = _counts(Counter(mask_of.get(one, 0) for one in request.available), masks)
-    healthy = _counts(Counter(mask_of[one] for one, device in devices.items() if device.healthy), masks)
-    allocated = _counts(
-        Counter(mask_of[one] for one in request.in_use if one in devices and devices[one].healthy), masks
-    )
-    bound = [mask_of[one] for one in request.reusable if one in devices and devices[one].nodes]
+
+    def count(ids: AbstractSet[DeviceId]) -> dict[int, int]:
+        return _counts({mask: len(group & ids) for mask, group in groups.items()}, masks)
+
+    everything = _counts({mask: len(group) for mask, group in groups.items()}, masks)
+    available = count(request.available)
+    all_healthy = len(table.healthy) == len(table)
+    healthy = everything if all_healthy else count(table.healthy)
+    allocated = count(request.in_use if all_healthy else table.healthy & request.in_use)
+    bound = [mask for mask, group in groups.items() for id_ in group & request.reusable if table[id_].nodes]
     still_needed = request.size - len(bound)
     narrowest = next(
         (mask.bit_count() for mask in masks if everything[mask] >= request.size), masks[-1].bit_count()
@@ -160,8 +163,3 @@ def _counts(by_mask: Mapping[int, int], masks: Sequence[int]) -> dict[int, int]:
                 if mask & wide:
                     counts[mask] += number
     return counts
-
-
-def _mask(device: Device) -> int:
-    """Return the device's mask without ids above 63: the kubelet drops ids that it does not know."""
-    return sum(1 << node for node in set(device.nodes) if 0 <= node <= MAX_NODE)

@@ -24,7 +24,7 @@ from numaplace.managers.devices import (
     devices_to_allocate,
     natural_order,
 )
-from numaplace.model.device import Device
+from numaplace.model.device import Device, DeviceTable
 from numaplace.model.names import DeviceId, ResourceName
 
 PodUid = NewType("PodUid", str)
@@ -72,15 +72,15 @@ class DeviceManager:
 
     def __init__(self, pick: PickOrder = natural_order) -> None:
         self._pick = pick
-        self._devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        self._devices: dict[ResourceName, DeviceTable] = {}
         self._in_use: dict[ResourceName, set[DeviceId]] = {}
         self._held: dict[PodUid, dict[str, dict[ResourceName, DeviceNodes]]] = {}
         self._reusable: dict[ResourceName, set[DeviceId]] = {}
         self._reusable_of: PodUid | None = None
 
-    def publish(self, resource: ResourceName, devices: Iterable[Device]) -> None:
+    def publish(self, resource: ResourceName, devices: Iterable[Device] | Mapping[DeviceId, Device]) -> None:
         """Take a ListAndWatch message: it replaces all devices of the resource."""
-        self._devices[resource] = {device.id: device for device in devices}
+        self._devices[resource] = DeviceTable.of(devices)
 
     def lose(self, resource: ResourceName) -> None:
         """Turn the devices unhealthy, because the last plugin of the resource is gone; the resource stays."""
@@ -93,7 +93,7 @@ class DeviceManager:
 
     def restart(self) -> None:
         """Keep what the checkpoint keeps: allocations and resource names, but no device."""
-        self._devices = {resource: {} for resource in self._devices}
+        self._devices = {resource: DeviceTable() for resource in self._devices}
         self._reusable, self._reusable_of = {}, None
         self._count_in_use()
 
@@ -115,8 +115,8 @@ class DeviceManager:
         return tuple(self._devices)
 
     def free(self, resource: ResourceName) -> frozenset[DeviceId]:
-        healthy = {device.id for device in self._devices.get(resource, {}).values() if device.healthy}
-        return frozenset(healthy - self._in_use.get(resource, set()))
+        devices = self._devices.get(resource)
+        return NO_DEVICES if devices is None else devices.healthy.difference(self._in_use.get(resource, ()))
 
     def held(self, pod: PodUid, container: str) -> Mapping[ResourceName, DeviceNodes]:
         """Return what a container holds, by resource in the order of allocation."""
@@ -172,7 +172,7 @@ class DeviceManager:
             self._count_in_use()
             raise
         # A device that a ListAndWatch message has dropped meanwhile is kept without topology.
-        known = self._devices.get(resource, {})
+        known = self._devices.get(resource, DeviceTable())
         nodes = {one: known[one].nodes if one in known else () for one in chosen}
         self._held.setdefault(request.pod, {}).setdefault(request.name, {})[resource] = nodes
 

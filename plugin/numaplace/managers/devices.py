@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from numaplace.errors import AllocationError
-from numaplace.model.device import Device, natural_key
+from numaplace.model.device import Device, DeviceTable, natural_key
 from numaplace.model.names import DeviceId, ResourceName
 
 PickOrder = Callable[[Iterable[DeviceId]], Sequence[DeviceId]]
@@ -132,7 +132,7 @@ def _healthy_devices(request: AllocationRequest) -> frozenset[DeviceId]:
         raise AllocationError(
             f"no device plugin has registered {request.resource}", reason=Refusal.UNREGISTERED
         )
-    healthy = frozenset(device.id for device in request.devices.values() if device.healthy)
+    healthy = DeviceTable.of(request.devices).healthy
     if not healthy:
         raise AllocationError(f"{request.resource} has no healthy devices", reason=Refusal.NO_HEALTHY_DEVICES)
     if not (request.held or NO_DEVICES) <= healthy:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import cached_property, lru_cache
 
-from numaplace.model.mask import mask_of
+from numaplace.model.mask import MAX_NODE, mask_of
 from numaplace.model.names import DeviceId
 from numaplace.model.pci import DeviceKind, PciPath
 
@@ -109,6 +109,33 @@ class Device:
 
 _mask_of = lru_cache(maxsize=256)(mask_of)
 """Hundreds of devices share a few sets of nodes."""
+
+
+class DeviceTable(dict[DeviceId, Device]):
+    """A resource's devices by id, with sets that are derived once. It must not be changed."""
+
+    @classmethod
+    def of(cls, devices: Iterable[Device] | Mapping[DeviceId, Device]) -> DeviceTable:
+        if isinstance(devices, DeviceTable):
+            return devices
+        return cls(devices if isinstance(devices, Mapping) else {device.id: device for device in devices})
+
+    @cached_property
+    def healthy(self) -> frozenset[DeviceId]:
+        return frozenset(id_ for id_, device in self.items() if device.healthy)
+
+    @cached_property
+    def by_mask(self) -> Mapping[int, frozenset[DeviceId]]:
+        """The ids by their mask, without NUMA nodes above 63: the kubelet drops those."""
+        by_nodes: dict[tuple[int, ...], list[DeviceId]] = {}
+        for id_, device in self.items():
+            by_nodes.setdefault(device.nodes, []).append(id_)
+        groups: dict[int, frozenset[DeviceId]] = {}
+        for nodes, ids in by_nodes.items():
+            mask = sum(1 << node for node in set(nodes) if 0 <= node <= MAX_NODE)
+            groups[mask] = groups.get(mask, frozenset()).union(ids)
+        return groups
+
 
 _PCI_NAME = r"[0-9a-f]{4,8}:[0-9a-f]{2}(?::[0-9a-f]{2}\.[0-7])?"
 _NUMBER = re.compile(rf"({_PCI_NAME}|\d+)")

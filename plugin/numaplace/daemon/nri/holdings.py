@@ -138,7 +138,9 @@ class Holdings:
         self.release_ended()
         devices, interrupt = devices_for(pod, self._node.now), self._until(self._clock() + PLAN_SECONDS)
         try:
-            return plan(self.allocator, self.ledger, pod, devices=devices, interrupt=interrupt).refusal
+            return plan(
+                self.allocator, self.ledger, pod, devices=devices, interrupt=interrupt, explain=False
+            ).refusal
         except TimeoutError:
             # The same plan would be late in ``plan_for``, where that admits the pod.
             return ""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from numaplace.model.ranges import ranges
-
 
 def bits_of(cpus: Iterable[int]) -> int:
     """Return the bits of the CPU ids; ``ValueError`` for a negative id."""
@@ -28,4 +26,12 @@ def cpus_of(bits: int) -> frozenset[int]:
 
 def cpu_list(bits: int) -> str:
     """Return the CPU ids in the kernel's list format: ``0-3,8``."""
-    return ranges(ascending(bits))
+    parts = []
+    while bits:
+        low = bits & -bits
+        # Adding the lowest bit carries through its run of ones, to the bit behind the run.
+        behind = (bits + low) & ~bits
+        first, last = low.bit_length() - 1, behind.bit_length() - 2
+        parts.append(f"{first}-{last}" if last > first else str(first))
+        bits &= -behind
+    return ",".join(parts)
