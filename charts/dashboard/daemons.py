@@ -212,6 +212,7 @@ RUNTIME = Row(
             {
                 "connected": f"sum({by_node('numaplace_nri_connected')})",
                 "not connected": without(by_node("numaplace_nri_connected")),
+                "pinning nothing": f"sum({by_node('numaplace_nri_inactive')})",
                 "ended": f"sum(increase(numaplace_nri_disconnections_total{{{HERE}}}[5m]))",
             },
             decimals=0,

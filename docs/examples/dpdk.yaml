@@ -15,6 +15,8 @@ metadata:
   name: dpdk-try
   annotations:
     k8s.v1.cni.cncf.io/networks: dpdk
+    # With the runtime's default_validator, the container waits for numaplace. Remove this without nri.mode.
+    required-plugins.noderesource.dev/pod: '["numaplace"]'
 spec:
   containers:
     - name: main

@@ -25,7 +25,7 @@ def allocator(nodes: int = 2, *, memory: int = 32, **settings) -> Allocator:
         NumaTopology(tuple(range(nodes)), cpus),
         CpuTopology.of(details),
         memory=machine_memory({node: {MEMORY: memory * GI} for node in range(nodes)}, {}),
-        settings=PlacementSettings(**{"reserved_cpus": frozenset({0}), **settings}),
+        settings=PlacementSettings(**{"reserved_cpus": frozenset({0}), "shared_min": 1, **settings}),
     )
 
 

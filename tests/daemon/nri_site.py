@@ -8,8 +8,10 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from itertools import count
 from typing import Any
+from unittest import mock
 
 from daemon_site import Served, Site, fetch, http_anywhere, pod
+from numaplace.daemon.nri import part
 from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
 from numaplace.kubelet.emulator import Admission, PodSpec
 from numaplace.model.names import ResourceName
@@ -118,10 +120,11 @@ class Node:
         self, mode: str = "follow", *, connected: bool = True, **changes: Any
     ) -> AsyncIterator[Served]:
         nri = {"mode": mode, "socket": str(self.runtime.socket), **changes.pop("nri", {})}
-        async with self.site.serving(nri=nri, http=http_anywhere(), **changes) as served:
-            if connected:
-                await self.runtime.until_connected()
-            yield served
+        with mock.patch.object(part, "CONNECT_SECONDS", part.CONNECT_SECONDS if connected else 0):
+            async with self.site.serving(nri=nri, http=http_anywhere(), **changes) as served:
+                if connected:
+                    await self.runtime.until_connected()
+                yield served
 
 
 async def page(served: Served) -> dict[str, Any]:

@@ -38,7 +38,7 @@ def test_version_2(tmp_path: Path) -> None:
     group(tmp_path, "pods/pinned", {"cpuset.cpus": "2-3", "cpuset.mems": "0", "cpu.max": "200000 100000"})
     group(tmp_path, "pods/plain", {"cpuset.cpus": "", "cpuset.mems": "", "cpu.max": "max 100000"})
     assert read_limits(tmp_path, "pods/pinned") == Limits("2-3", "0", 200_000, 100_000)
-    assert read_limits(tmp_path, "pods/plain") == Limits()
+    assert read_limits(tmp_path, "pods/plain") == Limits(cpu_period=100000)
     assert read_limits(tmp_path, "pods/ended") is None
 
 

@@ -12,11 +12,11 @@ from effort import in_chunks
 from host_model import HostModel
 from in_memory import short_folder
 from numaplace.devices.cpu_topology import read_cpu_topology
-from numaplace.devices.cpuset import read_cpuset
 from numaplace.devices.fake import FakeHost
 from numaplace.devices.files import MAX_FILE_BYTES
 from numaplace.devices.host import read_topology
 from numaplace.devices.host_routes import default_route_carriers
+from numaplace.devices.machine import read_machine
 from numaplace.devices.memory import read_memory
 from numaplace.devices.places import PciPlaces
 from numaplace.devices.source import make_source
@@ -104,7 +104,7 @@ def read_the_rest(host: FakeHost) -> None:
     read_cpu_topology(sysfs, procfs=host.roots.procfs)
     for amounts in read_memory(sysfs, topology.nodes).values():
         assert max(amounts.values()) < 1 << 100
-    read_cpuset(sysfs, "kubepods")
+    read_machine(sysfs, sysfs.parent / "proc", memory=True)
     default_route_carriers(host.roots)
     places = PciPlaces(host.roots)
     addresses = sorted(set(_ADDRESS.findall(" ".join(PATHS))))

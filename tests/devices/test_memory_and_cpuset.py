@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from numaplace.devices.cpuset import Cpuset, pods_group, read_cpuset
+from numaplace.devices.cpuset import Cpuset, read_pods_cpuset
 from numaplace.devices.memory import read_memory
 
 
@@ -31,26 +31,33 @@ def test_memory_and_hugepages_by_numa_node(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.parametrize("file", ["fs/cgroup/{}/cpuset.{}.effective", "fs/cgroup/cpuset/{}/cpuset.{}"])
 @pytest.mark.parametrize(
-    ("parent", "group"),
+    "group",
     [
-        ("/kubepods/burstable/pod1", "kubepods"),
-        ("kubepods-burstable-pod1.slice", "kubepods.slice"),
-        ("/kubepods.slice/kubepods-pod1.slice", "kubepods.slice"),
-        ("/kubelet.slice/kubelet-kubepods.slice", "kubelet.slice"),
-        ("/", ""),
-        ("", ""),
-        ("/../../etc", ""),
+        "kubepods",
+        "kubepods.slice",
+        "kubelet/kubepods",
+        "kubelet.slice/kubelet-kubepods.slice",
+        "a/b/kubepods",
     ],
 )
-def test_the_group_of_all_pods(parent: str, group: str) -> None:
-    assert pods_group(parent) == group
+def test_the_pods_cpuset_with_each_driver_and_cgroup_version(tmp_path: Path, file: str, group: str) -> None:
+    assert read_pods_cpuset(tmp_path) == Cpuset()
+    write(tmp_path, file.format(".", "cpus"), "0-7\n")
+    write(tmp_path, file.format(".", "mems"), "0-1\n")
+    write(tmp_path, file.format("system.slice/docker-1.scope/kubepods", "cpus"), "7\n")
+    assert read_pods_cpuset(tmp_path) == Cpuset(frozenset(range(8)), frozenset({0, 1}))
+    write(tmp_path, file.format(group, "cpus"), "2-5\n")
+    assert read_pods_cpuset(tmp_path) == Cpuset(frozenset({2, 3, 4, 5}), frozenset({0, 1}))
 
 
-def test_the_groups_cpuset_on_both_versions(tmp_path: Path) -> None:
-    write(tmp_path, "fs/cgroup/kubepods/cpuset.cpus.effective", "2-5\n")
-    write(tmp_path, "fs/cgroup/cpuset/old/cpuset.cpus", "1\n")
-    write(tmp_path, "fs/cgroup/cpuset/old/cpuset.mems", "0-1\n")
-    assert read_cpuset(tmp_path, "kubepods") == Cpuset(frozenset({2, 3, 4, 5}))
-    assert read_cpuset(tmp_path, "old") == Cpuset(frozenset({1}), frozenset({0, 1}))
-    assert read_cpuset(tmp_path, "none") == Cpuset()
+def test_the_cgroup_of_a_former_driver_is_ignored(tmp_path: Path) -> None:
+    write(tmp_path, "fs/cgroup/kubepods/cpuset.cpus.effective", "0-7\n")
+    write(tmp_path, "fs/cgroup/kubepods.slice/cpuset.cpus.effective", "2\n")
+    write(
+        tmp_path,
+        "fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod1.slice/cpu.max",
+        "",
+    )
+    assert read_pods_cpuset(tmp_path).cpus == {2}

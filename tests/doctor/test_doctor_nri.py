@@ -11,7 +11,7 @@ from doctor_site import Patient, Report
 from numaplace.api.codec import decode
 from numaplace.api.nri import NriContainer, NriStatus
 from numaplace.doctor.checks.table import examine
-from numaplace.doctor.facts import DaemonFact, PathKind, Sample
+from numaplace.doctor.facts import DaemonFact, PathKind, Sample, SocketFact
 from numaplace.doctor.findings import Level
 from numaplace.model.podresources import Allocatable
 
@@ -82,3 +82,34 @@ async def test_the_socket_is_looked_at_and_not_connected_to(running: Patient) ->
 @pytest.mark.parametrize("text", ["", "[]", '{"containers": 1}'])
 def test_a_page_that_is_none(text: str) -> None:
     assert decode(text, NriStatus) is None
+
+
+@pytest.mark.parametrize("mode", ["follow", "exclusive"])
+async def test_isolated_cpus_are_named(running: Patient, mode: str) -> None:
+    nri = {**FOLLOW["nri"], "mode": mode}
+    running.site.host.tree.file("sys/devices/system/cpu/isolated", "4-7,12-15")
+    (await running.examine(nri=nri)).one("nri", Level.OK, "CPUs 4-7,12-15 are isolated")
+    running.site.host.tree.file("sys/fs/cgroup/kubepods/cpuset.cpus.effective", "4-7")
+    assert "isolcpus" in (await running.examine(nri=nri)).warning("nri", "pods have no others").advice
+
+
+async def test_the_pods_quota_is_named_unless_the_kubelet_sets_none(running: Patient) -> None:
+    facts = await running.facts(nri={**FOLLOW["nri"], "mode": "exclusive"})
+    Report(examine(facts)).one("nri", Level.OK, "cpuCFSQuota: false")
+    without = replace(facts, kubelet=replace(facts.kubelet, document={"cpuCFSQuota": False}))
+    assert not [finding for finding in examine(without) if "quota" in finding.summary]
+
+
+async def test_settings_that_do_not_fit_the_node(running: Patient) -> None:
+    facts = await running.facts(nri={**FOLLOW["nri"], "mode": "exclusive", "reservedCPUs": "99"})
+    assert "99" in Report(examine(replace(facts, daemon=None))).problem("nri", "cannot work").detail
+    samples = (Sample("numaplace_nri_inactive", {"reason": "settings"}, 1),)
+    daemon = DaemonFact("", 200, "ready", samples, nri=NriStatus("exclusive", reason="too many"))
+    assert Report(examine(replace(facts, daemon=daemon))).problem("nri", "cannot work").detail == "too many"
+
+
+async def test_dra_driver_cpu_is_named(running: Patient) -> None:
+    registry = (await running.facts()).registry
+    driver = SocketFact(registry.path / "dra.cpu-reg.sock", PathKind.SOCKET)
+    report = await examined(running, None, registry=replace(registry, sockets=(driver,)))
+    report.warning("nri", "dra-driver-cpu and nri.mode exclude each other")

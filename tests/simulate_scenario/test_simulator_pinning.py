@@ -145,3 +145,19 @@ def test_explain_shows_a_whole_plan(tmp_path):
     assert "Container second: 1 x/vf, 2 CPUs" in text
     assert "no: 1 of 2 free" in text, "what the first container has is gone for the second"
     assert "NUMA 1" in text
+
+
+def test_numa_nodes_without_cpus_do_not_count_and_the_kubelets_reservation_does():
+    nodes = [{"id": 0, "cpus": "0-7"}, {"id": 1, "cpus": "8-15"}, *({"id": id_} for id_ in range(2, 34))]
+    steps = played(
+        {
+            "node": {"numaNodes": [{**node, "memory": "64Gi"} for node in nodes]},
+            "kubelet": {"kubeReserved": {"cpu": "1500m"}},
+            "placement": {"enforcement": "nri", "nri": {"memory": True}},
+            "steps": [
+                {"create": {"name": f"p{cpu}", "containers": [{"name": "main", "cpu": cpu, "memory": "1Gi"}]}}
+                for cpu in (8, 6)
+            ],
+        }
+    )
+    assert [step["containers"][0]["cpus"] for step in steps] == ["8-15", "2-7"]

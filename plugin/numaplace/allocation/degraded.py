@@ -38,9 +38,7 @@ def placement_faults(
     bits, topology = holding.cpu_bits, allocator.cpu.topology
     if not bits:
         return
-    near = (
-        topology.bits_in_numa(nodes_of(device_mask)) & allocator.cpu.allocatable_bits & ~allocator.kept_bits
-    )
+    near = topology.bits_in_numa(nodes_of(device_mask)) & allocator.assignable_bits
     # A container that is larger than its devices' NUMA nodes has to extend beyond them.
     fits = bits.bit_count() <= near.bit_count()
     if near and (bits & ~topology.bits_in_numa(nodes_of(device_mask)) if fits else not bits & near):

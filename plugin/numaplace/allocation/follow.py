@@ -38,10 +38,15 @@ class LeftAlone(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """What containers may use, by NUMA node. Without ``memory_bytes`` their memory is not pinned."""
+    """What containers may use, by NUMA node. Without ``memory_bytes`` their memory is not pinned.
+
+    Containers that share CPUs stay off the ``isolated`` ones. Pinned memory includes ``gpu_memory_nodes``.
+    """
 
     cpus: Mapping[int, frozenset[int]]
     memory_bytes: Mapping[int, int] = field(default_factory=dict)
+    isolated: frozenset[int] = frozenset()
+    gpu_memory_nodes: tuple[int, ...] = ()
 
     @property
     def all_cpus(self) -> frozenset[int]:
@@ -77,11 +82,12 @@ class Pinned:
     need: Need = Need()
     in_memory: bool = False
     given: bool = False
+    gpu_memory_nodes: tuple[int, ...] = ()
 
     @property
     def pinning(self) -> Pinning:
         cpus = "" if self.given else ranges(self.cpus)
-        return Pinning(cpus, ranges(nodes_of(self.mask)) if self.in_memory else "")
+        return Pinning(cpus, ranges({*nodes_of(self.mask), *self.gpu_memory_nodes}) if self.in_memory else "")
 
 
 def nodes_beside(masks: Iterable[int]) -> int:
@@ -93,17 +99,22 @@ def nodes_beside(masks: Iterable[int]) -> int:
 def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinned]) -> Pinned | LeftAlone:
     """Return where a container runs whose devices have these NUMA nodes; ``others`` are pinned already."""
     mask = nodes_beside(masks)
-    cpus = host.cpus_of(mask)
+    cpus = host.cpus_of(mask) - host.isolated
     if not cpus:
         return LeftAlone.NO_TOPOLOGY
-    if cpus == host.all_cpus:
+    if cpus == host.all_cpus - host.isolated:
         return LeftAlone.ALL_NODES
     load = _largest_load(
-        mask, ((one.mask, one.need.milli_cpus, 1000 * len(host.cpus_of(one.mask))) for one in others)
+        mask,
+        (
+            (one.mask, one.need.milli_cpus, 1000 * len(host.cpus_of(one.mask) - host.isolated))
+            for one in others
+        ),
     )
     if load + need.milli_cpus / (1000 * len(cpus)) > 1:
         return LeftAlone.NO_ROOM
-    return Pinned(mask, cpus, need, in_memory=_has_memory(host, mask, need, others))
+    in_memory = _has_memory(host, mask, need, others)
+    return Pinned(mask, cpus, need, in_memory=in_memory, gpu_memory_nodes=host.gpu_memory_nodes)
 
 
 def follow_cpus(
@@ -118,7 +129,7 @@ def follow_cpus(
     is_alone = need.milli_cpus == 1000 * len(cpus)
     if not is_alone or host.cpus_of(mask) == host.all_cpus or not _has_memory(host, mask, need, others):
         return LeftAlone.OTHERS
-    return Pinned(mask, cpus, need, in_memory=True, given=True)
+    return Pinned(mask, cpus, need, in_memory=True, given=True, gpu_memory_nodes=host.gpu_memory_nodes)
 
 
 def _has_memory(host: Host, mask: int, need: Need, others: Iterable[Pinned]) -> bool:

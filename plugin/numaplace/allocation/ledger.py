@@ -105,17 +105,21 @@ def shared_bits(allocator: Allocator, ledger: Ledger) -> int:
     CPUs that somebody else has given to a container are in it: they were open to everyone before. So are
     those that are only planned: their pod may never come.
     """
+    return allocator.shared_bits & ~exclusive_bits(ledger) or allocator.shared_bits
+
+
+def exclusive_bits(ledger: Ledger) -> int:
     taken = 0
     for (pod, _), holding in ledger.holdings.items():
         if not holding.foreign and pod not in ledger.planned_at:
             taken |= holding.cpu_bits
-    return allocator.shared_bits & ~taken or allocator.shared_bits
+    return taken
 
 
 def cpu_state(allocator: Allocator, ledger: Ledger) -> CpuState:
     """Return the CPU manager's state. CPUs that stay in the shared pool are not in it: none can be taken."""
     assigned = {key: one.cpu_bits for key, one in ledger.holdings.items() if one.cpu_bits}
-    state = CpuState(allocator.shared_bits & ~allocator.kept_bits, assigned)
+    state = CpuState(allocator.assignable_bits, assigned)
     return replace(state, default_bits=state.default_bits & ~state.exclusive_bits)
 
 

@@ -9,7 +9,6 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.ledger import Ledger, shared_bits
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.state import ContainerKey
-from numaplace.model.ranges import ranges
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,4 +31,4 @@ def pinnings_of(
         elif holding.foreign:
             yield None
         else:
-            yield Pinning(cpu_list(holding.cpu_bits) or shared.cpus, ranges(holding.memory_nodes))
+            yield Pinning(cpu_list(holding.cpu_bits) or shared.cpus, allocator.mems(holding.memory_nodes))

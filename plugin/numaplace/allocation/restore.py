@@ -7,7 +7,7 @@ annotation only breaks ties.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
 
@@ -59,7 +59,7 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
         if container.is_foreign:
             holdings[container.key] = foreign_holding(allocator, container.cpu_bits)
             continue
-        bits = container.cpu_bits & allocator.cpu.topology.all_bits
+        bits = container.cpu_bits & allocator.usable_bits
         if bits & taken or not _is_own(allocator, container, pools):
             bits = 0
         taken |= bits
@@ -84,6 +84,20 @@ def with_idle(restored: Ledger, previous: Ledger, existing: Collection[Container
         and not holding.cpu_bits & taken & ~by_pod.get(key[0], 0)
     }
     return Ledger({**restored.holdings, **idle})
+
+
+def within(allocator: Allocator, ledger: Ledger) -> Ledger:
+    """Return the ledger without CPUs that pods can no longer use, and without memory that is not assigned."""
+    nodes = allocator.memory.initial_state().machine.nodes.keys()
+    holdings = {
+        key: replace(
+            holding,
+            cpu_bits=holding.cpu_bits & allocator.usable_bits,
+            memory=holding.memory if nodes >= set(holding.memory_nodes) else (),
+        )
+        for key, holding in ledger.holdings.items()
+    }
+    return replace(ledger, holdings=holdings)
 
 
 def foreign_holding(allocator: Allocator, cpu_bits: int) -> Holding:
@@ -111,8 +125,9 @@ def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) 
 
 
 def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
-    machine, nodes = allocator.memory.initial_state().machine, tuple(sorted(container.memory_nodes))
-    if not nodes or not container.memory_nodes <= machine.nodes.keys():
+    machine = allocator.memory.initial_state().machine
+    nodes = tuple(sorted(container.memory_nodes.difference(allocator.gpu_memory_nodes)))
+    if not nodes or not machine.nodes.keys() >= set(nodes):
         return ()
     # All NUMA nodes are also what an unbound container has.
     is_bound = len(nodes) < len(machine.nodes) or nodes == (container.annotated or Holding()).memory_nodes

@@ -20,7 +20,7 @@ def ledger_view(allocator: Allocator, ledger: Ledger, names: Mapping[PodUid, Pod
     A pod that is missing from ``names`` is named by its UID. Each CPU has one holder. A planned init
     container shares CPUs with later containers of its pod, and foreign cpusets may overlap any other.
     """
-    assignable = allocator.cpu.allocatable_bits & ~allocator.kept_bits
+    assignable = allocator.assignable_bits
     unclaimed = assignable
     containers: dict[PodKey, list[ContainerUse]] = {}
     # App containers follow init containers in the ledger, and they keep the CPUs.

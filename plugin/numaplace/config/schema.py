@@ -236,14 +236,14 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
         bool, Leaf(BOOL, "whether their memory has to come from these NUMA nodes, too, if it fits")
     ] = False
     reserved_cpus: Annotated[
-        str, Leaf(CPU_LIST, "CPUs that no container gets alone; the kubelet's reservedSystemCPUs if empty")
+        str, Leaf(CPU_LIST, "CPUs that no container gets alone; the kubelet's reservation if empty")
     ] = msgspec.field(default="", name="reservedCPUs")
     policy_options: Annotated[
         Mapping[str, str], CpuOptionsReader("how exclusive CPUs are chosen: cpuManagerPolicyOptions")
     ] = msgspec.field(default_factory=dict, name="policyOptions")
     shared_min: Annotated[
-        int, Leaf(integer(1, 64), "how many CPUs of each NUMA node are always left to be shared")
-    ] = msgspec.field(default=1, name="sharedMin")
+        int | None, Leaf(integer(0, 64), "how many CPUs of each NUMA node are always left to be shared")
+    ] = msgspec.field(default=None, name="sharedMin")
     require_exclusive_cpus: Annotated[
         bool, Leaf(BOOL, "whether a container that gets no exclusive CPUs fails instead of sharing")
     ] = msgspec.field(default=False, name="requireExclusiveCPUs")

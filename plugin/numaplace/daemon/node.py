@@ -169,6 +169,7 @@ class Node:
             external=self._plugins.relayed,
             checkpoint=self._kubelet.checkpoint,
             on_accepted=self._accepted,
+            before_first=None if nri is None else nri.until_connected,
         )
         self._places = PlaceFinder(self._node_state, roots_of(config.host), log)
         self._pages = NodePages(
@@ -206,6 +207,7 @@ class Node:
             self._metrics.nri,
             self._log,
             self._clock,
+            rescan_seconds=lambda: self._config.rescan_interval_seconds,
             send=None if self._cluster is None else self._cluster.send,
         )
         return NriPart(self._config, context)

@@ -52,7 +52,7 @@ class PlacementSettings:
     pin_memory: bool = False
     reserved_cpus: frozenset[int] = frozenset()
     cpu_options: Mapping[str, str] = field(default_factory=dict)
-    shared_min: int = 1
+    shared_min: int | None = None
 
     # Steering. ``trusted``: only the declared ``requests`` arrive. ``always``: also steer requests that are
     # not interchangeable. A decision that needs more than ``max_predictions`` withholds nothing.

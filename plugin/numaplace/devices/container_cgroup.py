@@ -19,7 +19,8 @@ _CRUN_GROUP = "container"
 class Limits:
     """``cpus`` and ``mems`` are lists in the kernel's format; empty where none were set.
 
-    ``cpu_quota`` is microseconds of CPU time in ``cpu_period`` microseconds; 0 for no limit.
+    ``cpu_quota`` is microseconds of CPU time in ``cpu_period`` microseconds; 0 for no limit. The period is
+    0 if the cgroup has no CPU controller.
     """
 
     cpus: str = ""
@@ -51,9 +52,10 @@ def read_limits(sysfs: Path, cgroup: str) -> Limits | None:
         return None
     if os.path.isdir(own):
         groups = (own / _CRUN_GROUP, own)
-        quotas = (read_text(group / "cpu.max").partition(" ") for group in groups)
-        quota, period = next(((found, to_int(of)) for one, _, of in quotas if (found := to_int(one))), (0, 0))
-        return Limits(_first(groups, "cpuset.cpus"), _first(groups, "cpuset.mems"), quota, period or 0)
+        quotas = [read_text(group / "cpu.max").partition(" ") for group in groups]
+        quota, _, period = next((parts for parts in quotas if to_int(parts[0])), quotas[-1])
+        cpus, mems = _first(groups, "cpuset.cpus"), _first(groups, "cpuset.mems")
+        return Limits(cpus, mems, to_int(quota) or 0, to_int(period) or 0)
     cpuset, cpu = base / "cpuset" / cgroup, base / "cpu" / cgroup
     if not os.path.isdir(cpuset):
         return None

@@ -1,14 +1,15 @@
-"""What the cgroup of all pods lets them use: on cgroup version 1 a container with more does not start."""
+"""The cpuset of the cgroup of all pods. On cgroup version 1, a container with a larger one does not start."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.devices.files import read_text
+from numaplace.devices.files import names_in, read_text
 from numaplace.devices.host import parse_cpulist
 
-_VERSION_1 = "cpuset"
+_DEPTH = 3
+"""The kubelet's ``cgroupRoot`` may put the pods' cgroup this many levels below the root."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,26 +20,39 @@ class Cpuset:
     mems: frozenset[int] = frozenset()
 
 
-def pods_group(cgroup_parent: str) -> str:
-    """Return the first folder of a pod's cgroup path, which all pods of the kubelet share.
+def read_pods_cpuset(sysfs: Path) -> Cpuset:
+    """Return the cpuset of the pods' cgroup, or of its nearest parent that has one. Never raises."""
+    root, suffix = sysfs / "fs/cgroup", ".effective"
+    if names_in(root / "cpuset"):
+        root, suffix = root / "cpuset", ""
+    group = _pods_group(root).relative_to(root)
+    upwards = [root / path for path in (group, *group.parents)]
 
-    The kubelet writes ``/kubepods/burstable/pod…``, or, with systemd, ``kubepods-burstable-pod….slice``.
+    def nearest(name: str) -> frozenset[int]:
+        lists = (parse_cpulist(read_text(path / f"{name}{suffix}")) for path in upwards)
+        return next(filter(None, lists), frozenset())
+
+    return Cpuset(nearest("cpuset.cpus"), nearest("cpuset.mems"))
+
+
+def _pods_group(root: Path) -> Path:
+    """Find ``kubepods`` (cgroupfs driver) or ``[PARENT-]kubepods.slice`` (systemd); else return the root.
+
+    A change of the driver leaves the former cgroup behind, so the cgroup with the most pods counts.
     """
-    first = cgroup_parent.strip("/").partition("/")[0]
-    if first in (".", ".."):
-        return ""
-    return f"{first.partition('-')[0]}.slice" if "-" in first and first.endswith(".slice") else first
+    level = [root]
+    for _ in range(_DEPTH):
+        level = [path / name for path in level for name in names_in(path) if _is_group(name)]
+        if found := [path for path in level if path.name.removesuffix(".slice").endswith("kubepods")]:
+            return max(found, key=_pod_count)
+    return root
 
 
-def read_cpuset(sysfs: Path, group: str) -> Cpuset:
-    """Return the cpuset of a top-level cgroup, or of the root (empty ``group``). Never raises."""
-    base = sysfs / "fs/cgroup"
-    version_1 = base / _VERSION_1 / group
-    return Cpuset(
-        _list(base / group / "cpuset.cpus.effective", version_1 / "cpuset.cpus"),
-        _list(base / group / "cpuset.mems.effective", version_1 / "cpuset.mems"),
-    )
+def _is_group(name: str) -> bool:
+    """Skip the kernel's files, and systemd's services and scopes: they all have a dot."""
+    return "." not in name.removesuffix(".slice")
 
 
-def _list(*paths: Path) -> frozenset[int]:
-    return next((found for path in paths if (found := parse_cpulist(read_text(path)))), frozenset())
+def _pod_count(group: Path) -> int:
+    parents = [group, *(group / name for name in names_in(group) if _is_group(name))]
+    return sum(name.startswith("pod") or "-pod" in name for path in parents for name in names_in(path))

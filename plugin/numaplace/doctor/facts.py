@@ -12,6 +12,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
+from numaplace.devices.machine import Machine
 from numaplace.devices.places import Place
 from numaplace.devices.scan import Scan
 from numaplace.kubelet.config.distributions import Distribution
@@ -172,6 +173,8 @@ class Facts:
     daemon: DaemonFact | None = None
     limits: LimitsFact = field(default_factory=LimitsFact)
     nri_socket: PathKind = PathKind.MISSING
+    machine: Machine | None = None
+    """The CPUs and memory that pods can use; read only with ``nri.mode``."""
     places: Mapping[DeviceId, Place] = field(default_factory=dict)
     """The PCI paths of the kubelet's allocatable devices, as far as their ids lead to one."""
     topology_file_problems: tuple[str, ...] = ()

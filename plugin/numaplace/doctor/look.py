@@ -19,11 +19,12 @@ from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
-from numaplace.config.schema import Config
+from numaplace.config.schema import Config, NriMode
 from numaplace.devices.cpu_topology import read_cpu_topology
 from numaplace.devices.files import names_in, read_int, read_text
 from numaplace.devices.functions_by_id import find_places
 from numaplace.devices.host import read_topology
+from numaplace.devices.machine import read_machine
 from numaplace.devices.memory import read_memory
 from numaplace.devices.pci import PCI_ADDRESS, PCI_DEVICES
 from numaplace.devices.places import topology_file_problems
@@ -129,6 +130,9 @@ async def look(options: ProbeOptions) -> Facts:
         scans=scans,
         daemon=daemon,
         limits=_limits(options),
+        machine=read_machine(sysfs, roots.procfs, memory=config.nri.memory)
+        if config.nri.mode is not NriMode.OFF
+        else None,
         nri_socket=kind_of(config.nri.socket),
         places=await in_thread(partial(find_places, roots, ids), name="PCI paths"),
         topology_file_problems=await in_thread(partial(topology_file_problems, roots), name="topology file"),

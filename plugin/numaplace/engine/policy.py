@@ -140,7 +140,8 @@ def policy_for(name: str, *, topology: NumaTopology, options: PolicyOptions) -> 
     limit = options.max_allowable_numa_nodes
     if policy.name != PolicyName.NONE and len(topology.nodes) > limit:
         raise InputError(
-            f"Topology Manager policy {name!r} supports at most {limit} NUMA nodes, this machine has "
-            f"{len(topology.nodes)} (raise the policy option {MAX_ALLOWABLE_NUMA_NODES}, or use 'none')"
+            f"Topology Manager policy {policy.name.value!r} supports at most {limit} NUMA nodes, this "
+            f"machine has {len(topology.nodes)} (raise the policy option {MAX_ALLOWABLE_NUMA_NODES}, or use "
+            "'none')"
         )
     return policy

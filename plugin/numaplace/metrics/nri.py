@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from enum import StrEnum
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
@@ -11,6 +12,13 @@ from numaplace.metrics.family import PREFIX, Families
 
 PINNED = "pinned"
 """``result`` of a container that was pinned; all others say why not (``allocation.follow.LeftAlone``)."""
+
+
+class Inactive(StrEnum):
+    """Why no container is pinned: the settings do not fit the node, or the kubelet's managers are on."""
+
+    SETTINGS = "settings"
+    KUBELET = "kubelet"
 
 
 class NriMetrics:
@@ -51,6 +59,9 @@ class NriMetrics:
         """Set how many CPUs of each NUMA node are shared and exclusive; empty where none can be exclusive."""
         self._live.cpus = cpus
 
+    def set_inactive(self, reasons: Mapping[Inactive, bool]) -> None:
+        self._live.inactive = reasons
+
     def lost(self) -> None:
         self._losses.inc()
 
@@ -65,6 +76,7 @@ class NriMetrics:
 class _LiveCollector(Collector):
     def __init__(self) -> None:
         self.connected: bool | None = None
+        self.inactive: Mapping[Inactive, bool] = {}
         self.cpus: Mapping[int, tuple[int, int]] = {}
         self.degraded: Mapping[str, int] = {}
 
@@ -82,6 +94,11 @@ class _LiveCollector(Collector):
         for node, (shared, exclusive) in self.cpus.items():
             cpus.add_metric((str(node), "shared"), shared)
             cpus.add_metric((str(node), "exclusive"), exclusive)
+        inactive = GaugeMetricFamily(
+            f"{PREFIX}_nri_inactive", "1 while nri.mode cannot act for this reason.", labels=("reason",)
+        )
+        for cause, applies in self.inactive.items() if self.connected is not None else ():
+            inactive.add_metric((cause,), float(applies))
         degraded = GaugeMetricFamily(
             f"{PREFIX}_nri_degraded_containers",
             "Containers that lack the CPUs or memory that their spec entitles them to.",
@@ -89,4 +106,4 @@ class _LiveCollector(Collector):
         )
         for reason, count in self.degraded.items():
             degraded.add_metric((reason,), count)
-        return (connected, cpus, degraded)
+        return (connected, inactive, cpus, degraded)

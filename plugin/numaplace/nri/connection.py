@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NoReturn, Protocol
@@ -22,6 +23,8 @@ from numaplace.nri.values import Update
 RUNTIME_SERVICE = "nri.pkg.api.v1alpha1.Runtime"
 REGISTRATION_TIMEOUT_SECONDS = 30.0
 """The runtime takes up one plugin after the other, each for up to 5 s, while the others' connections wait."""
+LOOK_SECONDS = 0.2
+"""How often a pause is interrupted to look for a new socket, which ends it."""
 UPDATE_TIMEOUT_SECONDS = 60.0
 """The call waits for the runtime's other events, each of which may change hundreds of containers."""
 
@@ -45,7 +48,7 @@ async def serve(
     ``Plugin.synchronize``, so nothing has to be remembered over a lost one.
     """
     while True:
-        session = _Session(plugin, observer)
+        session, tried = _Session(plugin, observer), _stamp(socket)
         try:
             reason = await asyncio.create_task(session.run(socket, identity))
         except OSError as error:
@@ -56,7 +59,20 @@ async def serve(
         observer.disconnected(reason)
         if session.synchronized:
             pauses.reset()
-        await asyncio.sleep(pauses.pause())
+        with suppress(TimeoutError):
+            async with asyncio.timeout(pauses.pause()):
+                while _stamp(socket) in (None, tried):  # noqa: ASYNC110 - its directory may be missing, too
+                    await asyncio.sleep(LOOK_SECONDS)
+                pauses.reset()
+
+
+def _stamp(socket: Path) -> tuple[int, int] | None:
+    """Return a value that differs for each new socket at the path; ``None`` without a socket."""
+    try:
+        status = socket.stat()
+    except OSError:
+        return None
+    return status.st_ino, status.st_ctime_ns
 
 
 class _Session:

@@ -48,8 +48,8 @@ def resources_of(message: pb.LinuxResources) -> Resources:
 def created_message(created: Created) -> pb.CreateContainerResponse:
     adjustment = created.adjustment
     message = pb.CreateContainerResponse(update=update_messages(created.updates))
-    if adjustment.cpus or adjustment.mems:
-        message.adjust.linux.resources.cpu.CopyFrom(pb.LinuxCPU(cpus=adjustment.cpus, mems=adjustment.mems))
+    if adjustment.cpus or adjustment.mems or adjustment.cpu_quota:
+        message.adjust.linux.resources.cpu.CopyFrom(_cpu_message(adjustment))
     if adjustment.annotations:
         message.adjust.annotations.update(adjustment.annotations)
     return message
@@ -59,13 +59,16 @@ def update_messages(updates: Iterable[Update]) -> list[pb.ContainerUpdate]:
     return [
         pb.ContainerUpdate(
             container_id=update.container_id,
-            linux=pb.LinuxContainerUpdate(
-                resources=pb.LinuxResources(cpu=pb.LinuxCPU(cpus=update.cpus, mems=update.mems))
-            ),
+            linux=pb.LinuxContainerUpdate(resources=pb.LinuxResources(cpu=_cpu_message(update))),
             ignore_failure=True,
         )
         for update in updates
     ]
+
+
+def _cpu_message(change: Adjustment | Update) -> pb.LinuxCPU:
+    quota = pb.OptionalInt64(value=change.cpu_quota) if change.cpu_quota else None
+    return pb.LinuxCPU(cpus=change.cpus, mems=change.mems, quota=quota)
 
 
 def pod_message(pod: Pod) -> pb.PodSandbox:
@@ -113,11 +116,9 @@ def resources_message(resources: Resources) -> pb.LinuxResources:
 
 def adjustment_of(message: pb.ContainerAdjustment) -> Adjustment:
     cpu = message.linux.resources.cpu
-    return Adjustment(cpu.cpus, cpu.mems, dict(message.annotations))
+    return Adjustment(cpu.cpus, cpu.mems, dict(message.annotations), cpu.quota.value)
 
 
 def updates_of(messages: Iterable[pb.ContainerUpdate]) -> tuple[Update, ...]:
-    return tuple(
-        Update(one.container_id, one.linux.resources.cpu.cpus, one.linux.resources.cpu.mems)
-        for one in messages
-    )
+    changes = ((message.container_id, message.linux.resources.cpu) for message in messages)
+    return tuple(Update(id_, cpu.cpus, cpu.mems, cpu.quota.value) for id_, cpu in changes)

@@ -233,4 +233,7 @@ class FakeRuntime:
 
 def _with_cpuset(container: Container, cpu: pb.LinuxCPU) -> Container:
     was = container.resources
-    return replace(container, resources=replace(was, cpus=cpu.cpus or was.cpus, mems=cpu.mems or was.mems))
+    now = replace(
+        was, cpus=cpu.cpus or was.cpus, mems=cpu.mems or was.mems, cpu_quota=cpu.quota.value or was.cpu_quota
+    )
+    return replace(container, resources=now)

@@ -81,4 +81,9 @@ class RepeatedUpdates:
 def _on_top(older: Update | None, newer: Update) -> Update:
     if older is None:
         return newer
-    return Update(newer.container_id, newer.cpus or older.cpus, newer.mems or older.mems)
+    return Update(
+        newer.container_id,
+        newer.cpus or older.cpus,
+        newer.mems or older.mems,
+        newer.cpu_quota or older.cpu_quota,
+    )

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 
+NO_QUOTA = -1
+
 
 class ContainerState(IntEnum):
     """A container's state; runtimes may send others."""
@@ -89,11 +91,12 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Adjustment:
-    """What a container that is being created gets."""
+    """What a container that is being created gets. A ``cpu_quota`` of 0 changes nothing."""
 
     cpus: str = ""
     mems: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
+    cpu_quota: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +106,7 @@ class Update:
     container_id: str
     cpus: str = ""
     mems: str = ""
+    cpu_quota: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -110,6 +110,7 @@ class NodeView:
             self,
             snapshot=replace(
                 own,
+                topology=replace(own.topology, cpus={**own.topology.cpus, **other.topology.cpus}),
                 pods=tuple(_joined_pods(own.pods, other.pods)),
                 tallies=tallies,
                 memory_groups=other.memory_groups,

@@ -366,12 +366,12 @@
     nri:
       mode: on
       reservedCPUs: 3-1
-      sharedMin: 0
+      sharedMin: 65
       policyOptions: {full-pcpus: true}
   problems:
     - 'FILE:2: nri.mode: "on" is not allowed: allowed is off, follow, exclusive'
     - 'FILE:3: nri.reservedCPUs: "3-1" is not allowed: allowed is CPUs such as "0-1,8", or empty'
-    - 'FILE:4: nri.sharedMin: "0" is not allowed: allowed is a whole number from 1 to 64'
+    - 'FILE:4: nri.sharedMin: "65" is not allowed: allowed is a whole number from 0 to 64'
     - "FILE:5: nri.policyOptions: unknown CPU Manager policy option 'full-pcpus' (known: align-by-socket, distribute-cpus-across-cores, distribute-cpus-across-numa, full-pcpus-only, prefer-align-cpus-by-uncorecache, strict-cpu-reservation)"
 - id: nri options that exclude each other
   text: |

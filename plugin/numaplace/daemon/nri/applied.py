@@ -14,7 +14,9 @@ from numaplace.threads import in_thread
 
 async def other_cpus(containers: Iterable[Running], *, sysfs: Path, all_cpus: str) -> Mapping[str, str]:
     """Return, by container id, the cgroup's CPUs where they differ. Invisible cgroups are skipped."""
-    wanted = [(running.id, running.cgroups_path, running.cpus or all_cpus) for running in containers]
+    wanted = [
+        (running.id, running.container.cgroups_path, running.cpus or all_cpus) for running in containers
+    ]
     return await in_thread(partial(_read, sysfs, wanted, all_cpus), name="cgroups of containers")
 
 

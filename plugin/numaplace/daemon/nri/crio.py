@@ -10,14 +10,16 @@ from functools import partial
 from pathlib import Path
 
 from numaplace.allocation.annotation import ANNOTATION, from_annotation
-from numaplace.daemon.nri.specs import SHARES_PER_CPU
+from numaplace.daemon.nri.specs import MOST_SHARES, SHARES_PER_CPU, limit_quota
 from numaplace.devices.container_cgroup import Limits, cgroup_of, read_limits
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.ranges import ranges
-from numaplace.nri.values import Container, Pod, Resources, Runtime
+from numaplace.nri.values import NO_QUOTA, Container, Pod, Resources, Runtime
 from numaplace.threads import in_thread
 
 _CREATED = "io.kubernetes.cri-o.Created"
+_OWN_QUOTA = "cpu-quota.crio.io"
+"""With this annotation CRI-O lifts the quota itself, also of a container that shares its CPUs."""
 _WORKLOAD = "target.workload.openshift.io/"
 
 
@@ -43,31 +45,31 @@ def _look(sysfs: Path, containers: Sequence[Container]) -> Shown:
         if limits is None:
             old.append(one)
         else:
-            now.append(replace(one, resources=_with(one.resources, limits)))
+            now.append(replace(one, resources=_with(one, limits)))
     return Shown(now, old)
 
 
-def _with(created: Resources, now: Limits) -> Resources:
+def _with(container: Container, now: Limits) -> Resources:
     """Return a container's resources with what its cgroup says.
 
     The kernel does not keep the shares exactly. They follow the limit where the two were equal: no resize
-    changes the class of a pod.
+    changes the class of a pod. Where the quota is lifted, the limit is the number of CPUs.
     """
-    shares = created.cpu_shares
-    if now.cpu_quota and shares == _shares(created.cpu_quota, created.cpu_period):
-        shares = _shares(now.cpu_quota, now.cpu_period)
+    created = container.resources
+    shares, quota, period = created.cpu_shares, now.cpu_quota, now.cpu_period
+    if (limit := limit_quota(created)) and shares == _shares(limit, created.cpu_period):
+        if quota:
+            shares = _shares(quota, period)
+        elif period and now.cpus and _OWN_QUOTA not in container.annotations:
+            quota, period = NO_QUOTA, created.cpu_period
+            shares = _shares(len(parse_cpulist(now.cpus)), 1)
     return replace(
-        created,
-        cpu_shares=shares,
-        cpu_quota=now.cpu_quota,
-        cpu_period=now.cpu_period,
-        cpus=now.cpus,
-        mems=now.mems,
+        created, cpu_shares=shares, cpu_quota=quota, cpu_period=period, cpus=now.cpus, mems=now.mems
     )
 
 
 def _shares(quota: int, period: int) -> int:
-    return max(quota, 0) * SHARES_PER_CPU // (period or 1)
+    return min(quota * SHARES_PER_CPU // (period or 1), MOST_SHARES)
 
 
 def is_partitioned(pod: Pod) -> bool:

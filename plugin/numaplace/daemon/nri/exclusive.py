@@ -17,8 +17,8 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.annotation import ANNOTATION, to_annotation
 from numaplace.allocation.degraded import Degraded
 from numaplace.allocation.follow import LeftAlone
-from numaplace.allocation.ledger import Holding, Ledger, shared_bits
-from numaplace.allocation.restore import RunningContainer, foreign_holding, restore, with_idle
+from numaplace.allocation.ledger import Holding, Ledger, exclusive_bits, shared_bits
+from numaplace.allocation.restore import RunningContainer, foreign_holding, restore, with_idle, within
 from numaplace.api.nri import DegradedContainer
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.applied import other_cpus
@@ -27,7 +27,15 @@ from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.holdings import BY_CPU, PLAN_SECONDS, Holdings
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.nri.running import UNKNOWN, Running, RunningContainers
-from numaplace.daemon.nri.specs import annotated, as_found, has_pods_shares, known_spec, resized_spec, spec_of
+from numaplace.daemon.nri.specs import (
+    after_update,
+    annotated,
+    as_found,
+    has_pods_shares,
+    known_spec,
+    resized_spec,
+    spec_of,
+)
 from numaplace.daemon.nri.starts import FailedStarts, with_their_pods
 from numaplace.daemon.preference.decider import Pods
 from numaplace.devices.host import parse_cpulist
@@ -123,8 +131,9 @@ class ExclusiveCpus(Plugin):
     def pool(self) -> Mapping[int, CpuUse]:
         """The shared and the exclusive CPUs of each NUMA node."""
         shared = cpus_of(shared_bits(self._allocator, self.ledger))
+        exclusive = cpus_of(exclusive_bits(self.ledger))
         return {
-            node: CpuUse(cpus & shared, cpus - shared)
+            node: CpuUse(cpus & shared, cpus & exclusive)
             for node, cpus in self._allocator.topology.cpus.items()
             if cpus
         }
@@ -202,9 +211,8 @@ class ExclusiveCpus(Plugin):
             # A cpuset that the kernel rejects fails a start, but not an update: it follows after the start.
             running.frozen = True
         elif not running.cpus and (own := self._running.updates(self._effective(), [running])):
-            adjustment = replace(
-                adjustment, cpus=own[0].cpus, mems="" if container.resources.mems else own[0].mems
-            )
+            mems = "" if container.resources.mems else own[0].mems
+            adjustment = replace(adjustment, cpus=own[0].cpus, mems=mems, cpu_quota=own[0].cpu_quota)
         return Created(adjustment, updates)
 
     async def _create(self, running: Running, container: Container) -> Adjustment:
@@ -276,6 +284,10 @@ class ExclusiveCpus(Plugin):
             )
             if not had and self.holdings.cpu_bits(running):
                 self._report.pinned(self.holdings.shown(pod, running.name, self.ledger.holdings[running.key]))
+        resources = after_update(running.container.resources, requested)
+        running.container = replace(running.container, resources=resources)
+        if requested.cpu_quota:
+            running.cpu_quota, self._sent = requested.cpu_quota, None
         return self._updates()
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
@@ -324,6 +336,27 @@ class ExclusiveCpus(Plugin):
                 unverified, self._running.updated = self._running.updated, set()
             self.holdings.release_ended()
             push(self._updates())
+
+    def change_host(self, allocator: Allocator) -> None:
+        """Follow a change of the host. Lost CPUs are replaced, and containers that lack CPUs get new ones."""
+        holdings, before = self.holdings, self.ledger
+        holdings.allocator = self._running.allocator = allocator
+        holdings.ledger = within(allocator, before)
+        if self._others_pin():
+            return
+        until_seconds = self._clock() + PLAN_SECONDS
+        for running in self._running.by_id.values():
+            had = before.holdings.get(running.key)
+            if running.frozen or (had is not None and had.foreign):
+                continue
+            running.cpus = UNKNOWN
+            if had is None or (had == self.ledger.holdings[running.key] and not running.degraded):
+                continue
+            holdings.fit(running, self._spec(running.pod, running.container), until_seconds=until_seconds)
+            if holdings.cpu_bits(running) & ~had.cpu_bits:
+                holdings.note_late(running, "was moved to other CPUs, because the node's CPUs have changed")
+        self._sent = None
+        self._wake.set()
 
     # What the kubelet knows.
 

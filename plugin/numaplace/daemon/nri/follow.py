@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from numaplace.allocation.annotation import ANNOTATION, to_annotation
 from numaplace.allocation.follow import Host, LeftAlone, Need, Pinned, follow, follow_cpus
 from numaplace.allocation.ledger import Holding
 from numaplace.daemon.nri.crio import as_they_run
 from numaplace.daemon.nri.device_nodes import DeviceNodes
-from numaplace.daemon.nri.host import HostLook
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
+from numaplace.daemon.nri.specs import limit_quota
 from numaplace.daemon.nri.starts import FailedStarts, Key, with_their_pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.mask import nodes_of
@@ -48,12 +49,14 @@ class _Follower:
 class FollowDevices(Plugin):
     """The plugin. The runtime makes its calls one after the other."""
 
-    def __init__(self, devices: DeviceNodes, host: HostLook, report: NriReport) -> None:
+    def __init__(self, devices: DeviceNodes, host: Host, report: NriReport, *, sysfs: Path) -> None:
         self._devices = devices
         self._host = host
         self._report = report
+        self._sysfs = sysfs
         self._starts = FailedStarts()
         self._followers: dict[str, _Follower] = {}
+        self._push: Callable[[Sequence[Update]], None] = lambda _: None
 
     @property
     def containers(self) -> Sequence[PinnedContainer]:
@@ -68,8 +71,7 @@ class FollowDevices(Plugin):
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
         """Pin what has started without us, where there is room beside what is pinned already."""
-        self._host.forget()
-        shown = await as_they_run(runtime, containers, sysfs=self._host.sysfs)
+        shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, (*shown.now, *shown.old))
         await self._devices.refresh([(pod, one.name) for pod, one in found], always=True)
         self._followers = {}
@@ -79,9 +81,32 @@ class FollowDevices(Plugin):
                 updates += await self._take_over(pod, container, masks)
             elif ANNOTATION in container.annotations and container.resources.cpus:
                 # It has run in the shared pool of mode exclusive.
-                everything = (await self._host.of_pod(pod.cgroup_parent)).all_cpus
-                updates.append(Update(container.id, ranges(everything)))
-        return updates
+                updates.append(Update(container.id, ranges(self._host.all_cpus)))
+        # A container that loses the exclusive CPUs of mode exclusive gets its CFS quota back.
+        lifted = {one.id: limit_quota(one.resources) for _, one in found if one.resources.cpu_quota < 0}
+        return [
+            replace(update, cpu_quota=lifted.get(update.container_id, 0)) if update.cpus else update
+            for update in updates
+        ]
+
+    async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
+        self._push = push
+
+    def change_host(self, host: Host) -> None:
+        """Give each pinned container the CPUs that its NUMA nodes have now, or all CPUs if they have none."""
+        self._host, updates = host, []
+        for id_, follower in [*self._followers.items()]:
+            was = follower.pinned
+            cpus = was.cpus if was.given else host.cpus_of(was.mask) - host.isolated
+            now = replace(was, cpus=cpus, gpu_memory_nodes=host.gpu_memory_nodes)
+            if not cpus:
+                del self._followers[id_]
+                self._report.left_alone(follower.pod, follower.name, LeftAlone.NO_TOPOLOGY)
+                updates.append(Update(id_, ranges(host.all_cpus), ranges(host.memory_bytes)))
+            elif now.pinning != was.pinning:
+                self._followers[id_] = replace(follower, pinned=now)
+                updates.append(Update(id_, now.pinning.cpus, now.pinning.mems))
+        self._push(updates)
 
     async def create_container(self, pod: Pod, container: Container) -> Created:
         for former in [id_ for id_, one in self._followers.items() if one.key == (pod.uid, container.name)]:
@@ -107,7 +132,7 @@ class FollowDevices(Plugin):
         before = self._followers.get(container.id)
         if before is None:
             return ()
-        host, was = await self._host.of_pod(pod.cgroup_parent), container.resources
+        host, was = self._host, container.resources
         if before.pinned.given and host.mask_of(parse_cpulist(requested.cpus)) in (0, before.pinned.mask):
             return ()
         if requested.cpus:
@@ -148,7 +173,7 @@ class FollowDevices(Plugin):
             return LeftAlone.REFUSED
         if container.resources.cpus:
             return await self._beside_cpus(pod, container)
-        return self._place(await self._host.of_pod(pod.cgroup_parent), container, masks)
+        return self._place(self._host, container, masks)
 
     def _place(self, host: Host, container: Container, masks: Sequence[int]) -> Pinned | LeftAlone:
         others = [one.pinned for one in self._followers.values()]
@@ -156,7 +181,7 @@ class FollowDevices(Plugin):
 
     async def _beside_cpus(self, pod: Pod, container: Container) -> Pinned | LeftAlone:
         """Return where the memory comes from if somebody else has set the CPUs, but not that."""
-        host, has = await self._host.of_pod(pod.cgroup_parent), container.resources
+        host, has = self._host, container.resources
         others = [one.pinned for one in self._followers.values()]
         found = follow_cpus(host, parse_cpulist(has.cpus), _need(has), others)
         if isinstance(found, Pinned) and has.mems in ("", found.pinning.mems):
@@ -165,7 +190,7 @@ class FollowDevices(Plugin):
 
     async def _take_over(self, pod: Pod, container: Container, masks: Sequence[int]) -> Sequence[Update]:
         """Note a container that is there already, or pin it."""
-        found = self._place(await self._host.of_pod(pod.cgroup_parent), container, masks)
+        found = self._place(self._host, container, masks)
         has = container.resources
         is_there = isinstance(found, Pinned) and has.cpus == found.pinning.cpus
         if has.cpus and not is_there and ANNOTATION not in container.annotations:

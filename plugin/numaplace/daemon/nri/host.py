@@ -1,88 +1,63 @@
-"""What the node has for containers."""
+"""Reads the inputs of pinning, and notices when they change: CPUs, memory, cgroup, kubelet reservation."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
-from numaplace.allocation.allocator import (
-    NO_MEMORY,
-    Allocator,
-    allocator_for,
-    kept_memory,
-)
+from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.follow import Host
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config
 from numaplace.devices.cpu_topology import read_cpu_topology
-from numaplace.devices.cpuset import Cpuset, pods_group, read_cpuset
+from numaplace.devices.files import noting_trouble
 from numaplace.devices.host import parse_cpulist
-from numaplace.devices.memory import read_memory
-from numaplace.errors import InputError
-from numaplace.managers.memory.machine import machine_memory
+from numaplace.devices.machine import Machine, read_machine
+from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.model.names import MEMORY
-from numaplace.model.topology import NumaTopology
 from numaplace.threads import in_thread
 
-MOST_NUMA_NODES = 10
-"""All sets of NUMA nodes are compared while the runtime waits: with each node the work doubles."""
+
+@dataclass(frozen=True, slots=True)
+class HostState:
+    """The machine, and the kubelet's CPU reservation where ``nri.reservedCPUs`` is empty."""
+
+    machine: Machine
+    reserved_cpus: str = ""
+    reserved_millicores: int = 0
 
 
-async def read_allocator(config: Config, topology: NumaTopology, *, reserved_cpus: str) -> Allocator:
-    """Return the allocator of this node by the configuration. ``InputError`` where the two do not fit."""
-    if len(topology.nodes) > MOST_NUMA_NODES:
-        raise InputError(
-            f"nri.mode exclusive: {len(topology.nodes)} NUMA nodes are too many; at most {MOST_NUMA_NODES} "
-            "are allowed"
-        )
-    host = config.host
+async def read_host(config: Config, kubelet: KubeletSettings | None, last: HostState | None) -> HostState:
+    """Return the present state. Parts that cannot be read now stay as in ``last``."""
+    machine, complete = await in_thread(partial(_read, config), name="CPUs and memory")
+    state = HostState(machine) if last is None else replace(last, machine=machine) if complete else last
+    if kubelet is None or config.nri.reserved_cpus:
+        return state
+    return HostState(state.machine, kubelet.reserved_cpus, kubelet.reserved_millicores)
+
+
+def _read(config: Config) -> tuple[Machine, bool]:
+    with noting_trouble() as trouble:
+        machine = read_machine(config.host.sysfs, config.host.procfs, memory=config.nri.memory)
+    return machine, not trouble
+
+
+async def read_allocator(config: Config, state: HostState) -> Allocator:
+    """Return the allocator of mode ``exclusive``; ``InputError`` if the settings do not fit the node."""
+    host, settings = config.host, placement_settings(config)
     cpus = await in_thread(partial(read_cpu_topology, host.sysfs, procfs=host.procfs), name="CPU topology")
-    if cpus is None:
-        raise InputError(f"nri.mode exclusive: the cores of the CPUs cannot be read in {host.sysfs}")
-    sizes = await in_thread(partial(read_memory, host.sysfs, topology.nodes), name="memory of NUMA nodes")
-    settings = replace(placement_settings(config), reserved_cpus=parse_cpulist(reserved_cpus))
-    memory = machine_memory(sizes, kept_memory(sizes)) if settings.pin_memory else NO_MEMORY
-    return allocator_for(topology, cpus, memory=memory, settings=settings)
+    if state.reserved_cpus:
+        settings = replace(settings, reserved_cpus=parse_cpulist(state.reserved_cpus))
+    return state.machine.allocator(cpus, settings, reserved_millicores=state.reserved_millicores)
 
 
-class HostLook:
-    """What containers may use, read once for each connection and for each cgroup that has pods.
-
-    ``memory``: whether the memory of containers is to be pinned, too.
-    """
-
-    def __init__(self, sysfs: Path, topology: NumaTopology, *, memory: bool) -> None:
-        self.sysfs = sysfs
-        self._topology = topology
-        self._memory = memory
-        self._known: dict[str, Host] = {}
-
-    def forget(self) -> None:
-        """Read again what may have changed."""
-        self._known = {}
-
-    async def of_pod(self, cgroup_parent: str) -> Host:
-        group = pods_group(cgroup_parent)
-        if group not in self._known:
-            self._known[group] = await in_thread(partial(self._read, group), name="cpuset")
-        return self._known[group]
-
-    def _read(self, group: str) -> Host:
-        nodes = self._topology.nodes
-        memory = read_memory(self.sysfs, nodes) if self._memory else {}
-        return allowed(
-            self._topology,
-            {node: amounts[MEMORY] for node, amounts in memory.items()},
-            read_cpuset(self.sysfs, group),
-        )
-
-
-def allowed(topology: NumaTopology, memory_bytes: dict[int, int], cpuset: Cpuset) -> Host:
-    """Return what the cpuset leaves; all of it where the cpuset is not known."""
-    cpus = {node: cpus & cpuset.cpus if cpuset.cpus else cpus for node, cpus in topology.cpus.items() if cpus}
-    mems = cpuset.mems or memory_bytes.keys()
+def host_of(machine: Machine) -> Host:
+    """Return the CPUs and memory that mode ``follow`` can use."""
+    limits = machine.limits
+    cpus = {node: online - limits.excluded for node, online in machine.topology.cpus.items()}
     return Host(
-        {node: left for node, left in cpus.items() if left},
-        {node: size for node, size in memory_bytes.items() if node in mems},
+        {node: usable for node, usable in cpus.items() if usable},
+        {node: amounts[MEMORY] for node, amounts in machine.memory.items()},
+        limits.isolated,
+        limits.gpu_memory_nodes,
     )

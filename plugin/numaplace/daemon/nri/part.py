@@ -6,6 +6,7 @@ import asyncio
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Protocol
@@ -19,12 +20,12 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import Checkpoint, DeviceNodes, Lists
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.follow import FollowDevices
-from numaplace.daemon.nri.host import HostLook, read_allocator
+from numaplace.daemon.nri.host import HostState, host_of, read_allocator, read_host
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.preference.decider import Planner, Pods
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError
-from numaplace.metrics.nri import NriMetrics
+from numaplace.metrics.nri import Inactive, NriMetrics
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import Backoff
@@ -39,6 +40,8 @@ IDENTITY = Identity("numaplace", "95")
 
 FIRST_PAUSE_SECONDS = 0.5
 LONGEST_PAUSE_SECONDS = 30.0
+CONNECT_SECONDS = 3.0
+"""How long the first registration of devices waits for the container runtime."""
 KUBELET_SECONDS = 15.0
 """How often to look whether the kubelet has begun or ceased to pin CPUs; twice in a row, to believe it."""
 
@@ -70,6 +73,7 @@ class NriContext:
     metrics: NriMetrics
     log: EventLog
     clock: Callable[[], float]
+    rescan_seconds: Callable[[], float]
     send: Callable[[Note], None] | None = None
 
 
@@ -82,59 +86,90 @@ class NriPart:
         self._report = NriReport(context.log, context.metrics, clock=context.clock, send=context.send)
         self._devices = DeviceNodes(context.node, context.lists, context.checkpoint, ours=context.ours)
         self._plugin: Pinner | None = None
+        self._unusable = False
 
     async def run(self) -> None:
         # Before the first List it is not known who has devices.
         await self._context.node.first_list.wait()
-        try:
-            self._plugin = plugin = await self._make()
-        except InputError as error:
-            # Devices are served all the same.
-            self._report.unusable(str(error))
-            await asyncio.Event().wait()
-            return
+        exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
+        known = await self._context.kubelet.read() if exclusive else None
+        host = await read_host(self._config, known.settings if known else None, None)
+        self._plugin = None
         while True:
-            await self._serve(plugin)
+            if await self._use(host):
+                async with asyncio.TaskGroup() as group:
+                    serving = group.create_task(self._serve())
+                    while await self._use(host := await self._changed(host)):
+                        pass
+                    serving.cancel()
+            host = await self._changed(host)
 
-    async def _serve(self, plugin: Pinner) -> None:
-        """Keep the runtime connected until the kubelet begins or ceases to pin CPUs.
+    async def until_connected(self) -> None:
+        """Wait until new containers are pinned from their start, for ``CONNECT_SECONDS`` at most."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CONNECT_SECONDS):
+                await self._report.settled.wait()
+
+    async def _changed(self, host: HostState) -> HostState:
+        exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
+        while True:
+            await asyncio.sleep(self._context.rescan_seconds())
+            kubelet = self._context.kubelet.known.settings if exclusive else None
+            if (now := await read_host(self._config, kubelet, host)) != host:
+                self._context.log.info("the CPUs or memory for pods have changed")
+                return now
+
+    async def _serve(self) -> None:
+        """Keep the runtime connected, and connect again when the kubelet begins or ceases to pin CPUs.
 
         With the next connection the plugin takes up all containers anew, by who pins them now.
         """
-        pauses = Backoff(
-            first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS, chance=random.random
-        )
-        pinned_by, changed = self._others_pin(), 0
-        async with asyncio.TaskGroup() as group:
-            connection = group.create_task(
-                serve(self._config.nri.socket, plugin, IDENTITY, observer=self._report, pauses=pauses)
+        while (plugin := self._plugin) is not None:
+            pauses = Backoff(
+                first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS, chance=random.random
             )
-            while changed < 2:
-                await asyncio.sleep(KUBELET_SECONDS)
-                changed = changed + 1 if self._others_pin() != pinned_by else 0
-            connection.cancel()
+            pinned_by, changed = self._others_pin(), 0
+            async with asyncio.TaskGroup() as group:
+                connection = group.create_task(
+                    serve(self._config.nri.socket, plugin, IDENTITY, observer=self._report, pauses=pauses)
+                )
+                while changed < 2:
+                    await asyncio.sleep(KUBELET_SECONDS)
+                    changed = changed + 1 if self._others_pin() != pinned_by else 0
+                connection.cancel()
 
-    async def _make(self) -> Pinner:
+    async def _use(self, host: HostState) -> bool:
+        """Make the plugin, or tell it of the host's change. Return False if the settings do not fit."""
         config, context, sysfs = self._config, self._context, self._config.host.sysfs
-        topology = context.node.now.topology
         if config.nri.mode is NriMode.FOLLOW:
-            host = HostLook(sysfs, topology, memory=config.nri.memory)
-            return FollowDevices(self._devices, host, self._report)
-        reserved = config.nri.reserved_cpus
-        if not reserved:
-            known = await context.kubelet.read()
-            reserved = known.settings.reserved_cpus if known.settings else ""
-        return ExclusiveCpus(
-            await read_allocator(config, topology, reserved_cpus=reserved),
-            sysfs=sysfs,
-            node=context.node,
-            devices=self._devices,
-            pods=context.pods,
-            others_pin=self._others_pin,
-            report=self._report,
-            clock=context.clock,
-            required=config.nri.require_exclusive_cpus,
-        )
+            if isinstance(self._plugin, FollowDevices):
+                self._plugin.change_host(host_of(host.machine))
+            else:
+                self._plugin = FollowDevices(self._devices, host_of(host.machine), self._report, sysfs=sysfs)
+            return True
+        try:
+            allocator = await read_allocator(config, host)
+        except InputError as error:
+            # Devices are served all the same.
+            self._plugin, self._unusable = None, True
+            self._report.unusable(str(error))
+            return False
+        self._unusable = False
+        if isinstance(self._plugin, ExclusiveCpus):
+            self._plugin.change_host(allocator)
+        else:
+            self._plugin = ExclusiveCpus(
+                allocator,
+                sysfs=sysfs,
+                node=context.node,
+                devices=self._devices,
+                pods=context.pods,
+                others_pin=self._others_pin,
+                report=self._report,
+                clock=context.clock,
+                required=config.nri.require_exclusive_cpus,
+            )
+        return True
 
     def _others_pin(self) -> str:
         """Return why the kubelet is to be left to it: it would set the same CPUs, again and again."""
@@ -194,6 +229,8 @@ class NriPart:
             counts.update(dict.fromkeys(Degraded, 0))
             counts.update(container.reason for container in self._plugin.degraded)
         self._context.metrics.set_degraded(counts)
+        stands_back = self._config.nri.mode is NriMode.EXCLUSIVE and bool(self._others_pin())
+        self._context.metrics.set_inactive({Inactive.SETTINGS: self._unusable, Inactive.KUBELET: stands_back})
 
 
 def _container(pinned: PinnedContainer) -> NriContainer:

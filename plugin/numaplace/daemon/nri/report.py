@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -78,9 +79,12 @@ class NriReport:
         )
         self.runtime: Runtime | None = None
         self.trouble = "not tried yet"
+        self.settled = asyncio.Event()
+        """Set by the first connection, or when the settings rule one out."""
 
     def connected(self, runtime: Runtime) -> None:
         self.runtime, self.trouble = runtime, ""
+        self.settled.set()
         self._metrics.set_connected(connected=True)
         self._away.ended()
         self._log.info("connected to the container runtime", runtime=runtime.name, version=runtime.version)
@@ -94,7 +98,9 @@ class NriReport:
 
     def unusable(self, reason: str) -> None:
         """Say that no runtime will be connected: the settings do not fit this node."""
-        self.trouble = reason
+        self.runtime, self.trouble = None, reason
+        self.settled.set()
+        self._metrics.set_connected(connected=False)
         self._log.error("containers are not pinned: the settings do not fit this node", reason=reason)
 
     def answered(self, method: str, outcome: str, seconds: float) -> None:

@@ -9,12 +9,12 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.degraded import Degraded
 from numaplace.allocation.ledger import Ledger
 from numaplace.allocation.pinning import pinnings_of
+from numaplace.daemon.nri.specs import limit_quota
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.state import ContainerKey
 from numaplace.managers.device_manager import PodUid
 from numaplace.model.names import PodKey
-from numaplace.model.ranges import ranges
-from numaplace.nri.values import Container, ContainerState, Pod, Update
+from numaplace.nri.values import NO_QUOTA, Container, ContainerState, Pod, Update
 
 UNKNOWN = "?"
 """Stands for an unknown cpuset, which is always set again."""
@@ -24,7 +24,8 @@ UNKNOWN = "?"
 class Running:
     """A container that has not ended. ``cpus`` and ``mems`` are the last ones sent or seen; empty for none.
 
-    A ``frozen`` container gets no updates. ``degraded`` has a clause for each thing that it lacks.
+    So is ``cpu_quota``; ``container`` has the kubelet's limits. A ``frozen`` container gets no updates.
+    ``degraded`` has a clause for each thing that it lacks.
     """
 
     id: str
@@ -32,7 +33,8 @@ class Running:
     pod: Pod
     cpus: str
     mems: str
-    cgroups_path: str
+    cpu_quota: int
+    container: Container
     started: bool = False
     frozen: bool = False
     degraded: dict[Degraded, str] = field(default_factory=dict)
@@ -46,14 +48,17 @@ class RunningContainers:
     """At most one container per pod and name. ``updated`` collects the ids of updated containers."""
 
     def __init__(self, allocator: Allocator) -> None:
-        self._allocator = allocator
-        self.all_cpus = cpu_list(allocator.cpu.topology.all_bits)
-        self._all_mems = ranges(allocator.memory.initial_state().machine.nodes)
+        self.allocator = allocator
         self.by_id: dict[str, Running] = {}
         self._by_pod: dict[PodUid, dict[str, Running]] = {}
         self.started_pods: dict[PodUid, PodKey] = {}
         """Pods with a running process. containerd reports no end of a container that failed to start."""
         self.updated: set[str] = set()
+
+    @property
+    def all_cpus(self) -> str:
+        """The CPUs of a container without a cpuset."""
+        return cpu_list(self.allocator.usable_bits)
 
     def of_pod(self, uid: PodUid) -> Mapping[str, Running]:
         return self._by_pod.get(uid, {})
@@ -73,7 +78,8 @@ class RunningContainers:
             pod,
             resources.cpus,
             resources.mems,
-            container.cgroups_path,
+            resources.cpu_quota,
+            container,
         )
         self.by_id[container.id] = self._by_pod.setdefault(uid, {})[container.name] = running
         if container.state in (ContainerState.RUNNING, ContainerState.PAUSED):
@@ -95,17 +101,32 @@ class RunningContainers:
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
         """Return the updates that are needed, and note them as sent."""
         open_ = [r for r in (self.by_id.values() if containers is None else containers) if not r.frozen]
-        updates = []
-        pinnings = pinnings_of(self._allocator, ledger, [running.key for running in open_])
+        updates, all_cpus = [], self.all_cpus
+        pinnings = pinnings_of(self.allocator, ledger, [running.key for running in open_])
         for running, pinning in zip(open_, pinnings, strict=True):
             if pinning is None:
                 continue
-            cpus = pinning.cpus if pinning.cpus != (running.cpus or self.all_cpus) else ""
+            cpus = pinning.cpus if pinning.cpus != (running.cpus or all_cpus) else ""
             # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
-            mems = pinning.mems or (running.mems and self._all_mems)
+            mems = pinning.mems or (running.mems and self.allocator.all_mems)
             mems = mems if mems != running.mems else ""
-            if cpus or mems:
-                updates.append(Update(running.id, cpus, mems))
+            quota = _quota(running, ledger)
+            if cpus or mems or quota:
+                updates.append(Update(running.id, cpus, mems, quota))
+                running.cpu_quota = quota or running.cpu_quota
                 running.cpus, running.mems = cpus or running.cpus, mems or running.mems
                 self.updated.add(running.id)
         return updates
+
+
+def _quota(running: Running, ledger: Ledger) -> int:
+    """Return the CFS quota to set; 0 for no change.
+
+    It is lifted while exclusive CPUs enforce the same limit (``DisableCPUQuotaWithExclusiveCPUs``). The
+    kubelet would also lift the quota of the pod's cgroup, which NRI cannot.
+    """
+    resources, holding = running.container.resources, ledger.holdings.get(running.key)
+    quota = limit_quota(resources)
+    if quota and holding is not None and quota == holding.cpu_bits.bit_count() * resources.cpu_period:
+        quota = NO_QUOTA
+    return quota if quota != running.cpu_quota else 0

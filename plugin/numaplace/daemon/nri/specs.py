@@ -83,7 +83,28 @@ def amounts_of(resources: Resources) -> Amounts:
 
 def _limit_of(resources: Resources) -> int:
     """Return the CPU limit in thousandths; 0 where there is none, or where the kubelet sets no quota."""
-    return max(resources.cpu_quota, 0) * 1000 // (resources.cpu_period or 1)
+    return limit_quota(resources) * 1000 // (resources.cpu_period or 1)
+
+
+def limit_quota(resources: Resources) -> int:
+    """Return the CFS quota of the container's CPU limit, even if it is lifted for exclusive CPUs; or 0."""
+    if resources.cpu_quota >= 0:
+        return resources.cpu_quota
+    cpus = len(parse_cpulist(resources.cpus))
+    return (
+        cpus * resources.cpu_period if min(cpus * SHARES_PER_CPU, MOST_SHARES) == resources.cpu_shares else 0
+    )
+
+
+def after_update(was: Resources, changes: Resources) -> Resources:
+    """Return a container's limits after the kubelet's update."""
+    return replace(
+        was,
+        cpu_shares=changes.cpu_shares or was.cpu_shares,
+        cpu_quota=changes.cpu_quota or was.cpu_quota,
+        cpu_period=changes.cpu_period or was.cpu_period,
+        memory_limit_bytes=changes.memory_limit_bytes or was.memory_limit_bytes,
+    )
 
 
 def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requested.Pod:
@@ -132,16 +153,7 @@ def _as_given(spec: requested.Pod, container: Container) -> requested.Pod:
 
 def resized_spec(spec: requested.Pod, container: Container, changes: Resources) -> requested.Pod:
     """Update the known spec, which may be stale, with the resources of a resize."""
-    was = container.resources
-    amounts = amounts_of(
-        replace(
-            was,
-            cpu_shares=changes.cpu_shares or was.cpu_shares,
-            cpu_quota=changes.cpu_quota or was.cpu_quota,
-            cpu_period=changes.cpu_period or was.cpu_period,
-            memory_limit_bytes=changes.memory_limit_bytes or was.memory_limit_bytes,
-        )
-    )
+    amounts = amounts_of(after_update(container.resources, changes))
 
     def changed(one: requested.Container) -> requested.Container:
         if one.name != container.name:

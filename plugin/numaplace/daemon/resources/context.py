@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Set
+from collections.abc import Awaitable, Callable, Collection, Set
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -45,6 +45,7 @@ class ResourceContext:
 
     ``external`` returns the resources that another process supplies: their ids may be any. ``checkpoint`` is
     the kubelet's. ``on_accepted`` is called after each registration that the kubelet has accepted.
+    ``before_first`` is awaited before the first registration.
     """
 
     node_state: NodeStateHolder
@@ -58,6 +59,7 @@ class ResourceContext:
     external: Callable[[], Set[ResourceName]] = frozenset
     checkpoint: Checkpoint | None = None
     on_accepted: Callable[[], None] = lambda: None
+    before_first: Callable[[], Awaitable[None]] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -52,6 +52,7 @@ class RunningResource:
         self._supply = supply
         self._after = _before_in_turn(supply, after)
         self._on_accepted = context.on_accepted
+        self._before_first = context.before_first
         self._metrics = context.metrics
         self._log = context.log
         self._refused = TroubleLog(context.log, "registration failed; will retry", clock=time.monotonic)
@@ -62,7 +63,7 @@ class RunningResource:
             watch,
             on_registered=self._registered,
             on_error=self._caught,
-            before_first=self._until_vacant,
+            before_first=self._until_ready,
         )
         self._looked = asyncio.Event()
         self._shown = asyncio.Event()
@@ -103,6 +104,7 @@ class RunningResource:
     def attach(self, context: ResourceContext) -> None:
         """Serve for another node, which learns the devices at once. The kubelet notices nothing."""
         self._on_accepted = context.on_accepted
+        self._before_first = context.before_first
         self._vacancy.others = context.others
         # The new node has not been asked for any of the devices that pods hold.
         self._rival.registered()
@@ -196,7 +198,9 @@ class RunningResource:
         finally:
             await _end(registering)
 
-    async def _until_vacant(self) -> None:
+    async def _until_ready(self) -> None:
+        if self._before_first is not None:
+            await self._before_first()
         # A vendor's plugin that is connected to us may be known to the kubelet still.
         await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
 

@@ -5,9 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.api.nri import NriStatus
+from numaplace.config.placement import placement_settings
 from numaplace.config.schema import NriMode
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding, Level
+from numaplace.errors import InputError
+from numaplace.metrics.nri import Inactive
+from numaplace.model.ranges import ranges
+
+DRA_CPU_DRIVER = "dra.cpu-"
+"""The start of the name of dra-driver-cpu's registration socket."""
 
 SWITCH_ON = (
     "containerd 2 has it on unless it was disabled; in containerd 1.7 set disable = false under "
@@ -21,11 +28,82 @@ def nri(facts: Facts) -> Iterator[Finding]:
         yield Finding(Level.OK, "numaplace does not pin containers (nri.mode is off)")
         return
     page = facts.daemon.nri if facts.daemon else None
-    if page is None or not page.connected:
+    if problem := _unusable(facts, page):
+        yield Finding(
+            Level.PROBLEM,
+            "nri.mode exclusive cannot work on this node, so no container is pinned",
+            problem,
+            "change the setting that is named, or set nri.mode to follow",
+        )
+    elif page is None or not page.connected:
         yield _not_connected(facts, page)
     elif not page.reason:
         yield Finding(Level.OK, f"{page.runtime} is connected: {len(page.containers)} containers are pinned")
     yield from _others(facts, page)
+    yield from _dra_driver(facts)
+    yield from _host(facts)
+    yield from _quota(facts)
+
+
+def _unusable(facts: Facts, page: NriStatus | None) -> str:
+    """Return why the settings do not fit the node: the daemon's reason or, without a daemon, doctor's."""
+    if facts.daemon is not None and page is not None:
+        samples = facts.daemon.values("numaplace_nri_inactive")
+        unusable = any(sample.value for sample in samples if sample.labels.get("reason") == Inactive.SETTINGS)
+        return page.reason if unusable else ""
+    if facts.machine is not None and facts.config.nri.mode is NriMode.EXCLUSIVE:
+        try:
+            facts.machine.allocator(
+                facts.cpu_topology, placement_settings(facts.config), reserved_millicores=0
+            )
+        except InputError as error:
+            return str(error)
+    return ""
+
+
+def _dra_driver(facts: Facts) -> Iterator[Finding]:
+    for socket in facts.registry.listeners(DRA_CPU_DRIVER)[:1]:
+        yield Finding(
+            Level.WARNING,
+            "dra-driver-cpu and nri.mode exclude each other: the driver sets the CPUs of all containers",
+            f"{socket.path} has a listener",
+            "set nri.mode: off on this node, or remove the driver from it",
+        )
+
+
+def _host(facts: Facts) -> Iterator[Finding]:
+    if facts.machine is None:
+        return
+    limits = facts.machine.limits
+    usable = frozenset(facts.machine.topology.node_of_cpu()) - limits.excluded
+    if limits.excluded:
+        yield Finding(
+            Level.OK, f"CPUs {ranges(limits.excluded)} are outside the pods' cgroup, and are not used"
+        )
+    if not (isolated := limits.isolated & usable):
+        return
+    named = f"CPUs {ranges(isolated)} are isolated (isolcpus)"
+    if isolated == usable:
+        yield Finding(
+            Level.WARNING,
+            f"{named}, and pods have no others: the kernel does not balance their load",
+            "devices/system/cpu/isolated in host.sysfs",
+            "leave some CPUs of the pods' cgroup out of isolcpus",
+        )
+    elif facts.config.nri.mode is NriMode.EXCLUSIVE:
+        yield Finding(Level.OK, f"{named}: they are assigned first as exclusive CPUs, and are never shared")
+    else:
+        yield Finding(Level.OK, f"{named}: pinned containers do not run on them")
+
+
+def _quota(facts: Facts) -> Iterator[Finding]:
+    off = str(facts.kubelet.document.get("cpuCFSQuota")).lower() == "false"
+    if facts.config.nri.mode is NriMode.EXCLUSIVE and not off:
+        yield Finding(
+            Level.OK,
+            "containers with exclusive CPUs have no CFS quota, but NRI cannot lift the quota of their pod; "
+            "for busy polling, set cpuCFSQuota: false in the kubelet's configuration",
+        )
 
 
 def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
@@ -84,6 +162,6 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
             Level.WARNING,
             f"somebody else sets the CPUs of containers with devices: {count:.0f} times since the start",
             "they had a cpuset already when numaplace was asked",
-            "most likely another NRI plugin (see the container runtime's log for plugins that register): "
-            "choose one of the two",
+            "most likely another NRI plugin, such as dra-driver-cpu or nri-plugins (the container runtime's "
+            "log names them): choose one of the two",
         )

@@ -18,7 +18,7 @@ from numaplace.devices.files import read_text
 from numaplace.kubelet.config.embedded import embedded_flags
 from numaplace.kubelet.config.within import KIND, configuration_within
 from numaplace.kubelet.sockets import trusted_listener
-from numaplace.model.quantity import parse_quantity
+from numaplace.model.quantity import parse_quantity, rounded_up
 from numaplace.reading.document import load_plain
 from numaplace.reading.files import read_regular
 
@@ -31,6 +31,7 @@ _FLAGS = {
     "cpu-manager-policy": "cpuManagerPolicy",
     "cpu-manager-policy-options": "cpuManagerPolicyOptions",
     "memory-manager-policy": "memoryManagerPolicy",
+    "cpu-cfs-quota": "cpuCFSQuota",
     "reserved-cpus": "reservedSystemCPUs",
     "reserved-memory": "reservedMemory",
     "system-reserved": "systemReserved",
@@ -53,7 +54,8 @@ class KubeletSettings:
     """The kubelet's settings that matter here, its defaults where nothing is given.
 
     ``options`` and ``cpu_options`` are those of the policies of the Topology Manager and the CPU manager.
-    ``reserves_cpu`` and ``reserves_memory``: whether any setting reserves CPUs, and memory per NUMA node.
+    ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``. ``reserves_memory``:
+    whether any setting reserves memory per NUMA node.
     ``gates`` are the feature gates that are named.
     """
 
@@ -64,9 +66,13 @@ class KubeletSettings:
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     memory_policy: str = "None"
     reserved_cpus: str = ""
-    reserves_cpu: bool = False
+    reserved_millicores: int = 0
     reserves_memory: bool = False
     gates: Mapping[str, bool] = field(default_factory=dict)
+
+    @property
+    def reserves_cpu(self) -> bool:
+        return bool(self.reserved_cpus or self.reserved_millicores)
 
     def alpha(self, gate: str) -> bool:
         """Return whether an alpha gate is on: named, or else all of them by ``AllAlpha``."""
@@ -204,7 +210,7 @@ def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
         cpu_options={name: _plain(value) for name, value in _map(document, "cpuManagerPolicyOptions")},
         memory_policy=_text(document, "memoryManagerPolicy") or "None",
         reserved_cpus=reserved_cpus,
-        reserves_cpu=bool(reserved_cpus) or any(map(_is_positive, cpu)),
+        reserved_millicores=sum(map(_millicores, cpu)),
         reserves_memory=bool(document.get("reservedMemory")),
         gates=gates,
     )
@@ -303,11 +309,11 @@ def _text(document: Mapping[str, Any], key: str) -> str:
     return value if isinstance(value, str) else "" if value is None else str(value)
 
 
-def _is_positive(value: Any) -> bool:
+def _millicores(value: Any) -> int:
     try:
-        return parse_quantity(str(value)) > 0
+        return max(rounded_up(parse_quantity(str(value)) * 1000), 0)
     except ValueError:
-        return False
+        return 0
 
 
 def _plain(value: Any) -> str:

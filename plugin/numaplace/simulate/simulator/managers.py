@@ -91,6 +91,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
             cpu_topology(machine),
             memory=_pinned_memory(settings, machine) if placement.pin_memory else NO_MEMORY,
             settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reserved_cpus),
+            reserved_millicores=reserved_millicores(settings),
         )
     except InputError as error:
         raise ScenarioError(tuple(f"{place}: nri: {line}" for line in str(error).splitlines())) from error
