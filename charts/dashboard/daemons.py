@@ -228,6 +228,17 @@ RUNTIME = Row(
         ),
         Panel(
             "timeseries",
+            "Degraded containers",
+            "With nri.mode exclusive: containers that lack the CPUs or memory of their spec, by reason; and "
+            "those whose plan took too long, in 5 minutes.",
+            {
+                "{{reason}}": f"sum by (reason) ({by_node('numaplace_nri_degraded_containers', 'reason')})",
+                "without a plan": f"sum(increase(numaplace_nri_fallbacks_total{{{HERE}}}[5m]))",
+            },
+            decimals=0,
+        ),
+        Panel(
+            "timeseries",
             "Shared and exclusive CPUs",
             "With nri.mode exclusive: CPUs that containers share, and those that one container has alone.",
             {"{{use}}": f"sum by (use) ({by_node('numaplace_nri_cpus', 'numa_node', 'use')})"},

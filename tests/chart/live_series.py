@@ -24,7 +24,7 @@ from numaplace.metrics.labels import (
     VendorRegistrationResult,
 )
 from numaplace.metrics.metrics import Metrics
-from numaplace.metrics.nri import PINNED
+from numaplace.metrics.nri import PINNED, Inactive
 from numaplace.model.names import DeviceId, ResourceName, Strategy
 from numaplace.model.pci import Level
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
@@ -135,6 +135,9 @@ def trouble(metrics: Metrics) -> None:
     metrics.steering.set_state({}, breaker_open=True)
     metrics.nri.set_connected(connected=False)
     metrics.nri.lost()
+    metrics.nri.set_degraded({"shared": 1})
+    metrics.nri.fell_back()
+    metrics.nri.set_inactive(dict.fromkeys(Inactive, False))
     metrics.nri.answered("CreateContainer", "late", 1.0)
     for reason in LeftAlone:
         metrics.nri.container(reason)

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
-from numaplace.api.nri import NriContainer, NriStatus
+from numaplace.api.nri import DegradedContainer, NriContainer, NriStatus
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, PathKind, Sample, SocketFact
 from numaplace.doctor.findings import Level
@@ -50,6 +50,14 @@ async def test_a_runtime_that_is_connected(running: Patient) -> None:
     (await examined(running, page)).one("nri", Level.OK, "containerd v2 is connected: 1 containers")
     report = await examined(running, page, others=3)
     assert "another NRI plugin" in report.warning("nri", "3 times").advice
+
+
+async def test_degraded_containers_are_named(running: Patient) -> None:
+    lacking = DegradedContainer("default", "router", "main", "shared", "gets no exclusive CPUs")
+    report = await examined(running, NriStatus("exclusive", connected=True, degraded=(lacking,)))
+    finding = report.warning("nri", "(shared): 1")
+    assert finding.detail == "default/router, container main gets no exclusive CPUs"
+    assert "nri.requireExclusiveCPUs" in finding.advice
 
 
 async def test_a_kubelet_that_pins_by_itself(running: Patient) -> None:

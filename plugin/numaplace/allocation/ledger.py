@@ -15,6 +15,7 @@ from numaplace.managers.cpu.state import ContainerKey, CpuState
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.memory.static import MemoryState
 from numaplace.model.mask import mask_of
+from numaplace.model.names import ResourceName
 from numaplace.model.podresources import MemoryBlock
 
 
@@ -128,7 +129,11 @@ def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
     state = allocator.memory.initial_state()
     machine = state.machine
     assigned = {key: one.memory for key, one in ledger.holdings.items() if one.memory}
-    blocks = [(key, block) for key, held in assigned.items() for block in held]
-    for _, block in sorted(blocks, key=lambda one: (len(one[1].nodes), mask_of(one[1].nodes), *one[0])):
-        machine = machine.assign(block.nodes, block.type, size_bytes=block.size_bytes)
+    sizes: dict[tuple[tuple[int, ...], ResourceName], list[int]] = {}
+    for held in assigned.values():
+        for block in held:
+            sizes.setdefault((block.nodes, block.type), []).append(block.size_bytes)
+    for nodes, type_ in sorted(sizes, key=lambda group: (len(group[0]), mask_of(group[0]), group[1])):
+        blocks = sizes[nodes, type_]
+        machine = machine.assign(nodes, type_, size_bytes=sum(blocks), blocks=len(blocks))
     return replace(state, machine=machine, assigned=assigned)

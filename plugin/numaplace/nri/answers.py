@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Sequence
-from dataclasses import replace
 
 from google.protobuf.message import DecodeError, Message
 
@@ -24,7 +23,7 @@ from numaplace.nri.convert import (
 from numaplace.nri.plugin import SUBSCRIBED, Event, Observer, Plugin
 from numaplace.nri.starting import RepeatedUpdates
 from numaplace.nri.ttrpc import FAILED_PRECONDITION, UNIMPLEMENTED, Call, StatusError
-from numaplace.nri.values import Container, ContainerState, Pod, Runtime, Update
+from numaplace.nri.values import Container, ContainerState, Created, Pod, Runtime, Update
 from numaplace.slices import in_slices
 
 PLUGIN_SERVICE = "nri.pkg.api.v1alpha1.Plugin"
@@ -143,7 +142,7 @@ class Answers:
         except PodRefusedError:
             self.repeated.forget(container.id)
             raise
-        return created_message(replace(created, updates=self.repeated.with_due(created.updates)))
+        return created_message(Created(created.adjustment, self.repeated.with_due(created.updates)))
 
     async def _post_start_container(self, payload: bytes) -> None:
         pod, container, _ = _subject(payload)

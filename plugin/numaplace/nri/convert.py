@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from numaplace.nri.api import nri_pb2 as pb
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Update
@@ -47,7 +47,8 @@ def resources_of(message: pb.LinuxResources) -> Resources:
 
 def created_message(created: Created) -> pb.CreateContainerResponse:
     adjustment = created.adjustment
-    message = pb.CreateContainerResponse(update=update_messages(created.updates))
+    message = pb.CreateContainerResponse()
+    _add_updates(message, created.updates)
     if adjustment.cpus or adjustment.mems or adjustment.cpu_quota:
         message.adjust.linux.resources.cpu.CopyFrom(_cpu_message(adjustment))
     if adjustment.annotations:
@@ -55,15 +56,24 @@ def created_message(created: Created) -> pb.CreateContainerResponse:
     return message
 
 
-def update_messages(updates: Iterable[Update]) -> list[pb.ContainerUpdate]:
-    return [
-        pb.ContainerUpdate(
-            container_id=update.container_id,
-            linux=pb.LinuxContainerUpdate(resources=pb.LinuxResources(cpu=_cpu_message(update))),
-            ignore_failure=True,
-        )
-        for update in updates
-    ]
+def update_messages(updates: Iterable[Update]) -> Sequence[pb.ContainerUpdate]:
+    message = pb.UpdatesResponse()
+    _add_updates(message, updates)
+    return message.update
+
+
+def _add_updates(message: pb.CreateContainerResponse | pb.UpdatesResponse, updates: Iterable[Update]) -> None:
+    """Hundreds of containers get the same pool, so each distinct change is encoded once."""
+    encoded: dict[tuple[str, str, int], bytes] = {}
+    add = message.update.add
+    for update in updates:
+        change = (update.cpus, update.mems, update.cpu_quota)
+        if change not in encoded:
+            linux = pb.LinuxContainerUpdate(resources=pb.LinuxResources(cpu=_cpu_message(update)))
+            encoded[change] = pb.ContainerUpdate(linux=linux, ignore_failure=True).SerializeToString()
+        added = add()
+        added.MergeFromString(encoded[change])
+        added.container_id = update.container_id
 
 
 def _cpu_message(change: Adjustment | Update) -> pb.LinuxCPU:

@@ -53,8 +53,10 @@ class RepeatedUpdates:
         self._unsure.pop(container, None)
         self._due.pop(container, None)
 
-    def with_due(self, updates: Iterable[Update]) -> Sequence[Update]:
+    def with_due(self, updates: Sequence[Update]) -> Sequence[Update]:
         """Return what an answer is to carry: the plugin's updates, on top of those that are due."""
+        if not self._due and self._unsure.keys().isdisjoint([update.container_id for update in updates]):
+            return updates
         found, self._due = self._due, {}
         for one in updates:
             id_ = one.container_id

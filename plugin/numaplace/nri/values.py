@@ -99,9 +99,12 @@ class Adjustment:
     cpu_quota: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Update:
-    """A change of a container that exists. One that has ended meanwhile is no failure."""
+    """A change of a container that exists. One that has ended meanwhile is no failure.
+
+    Not frozen: that is four times slower to make, and a response has hundreds.
+    """
 
     container_id: str
     cpus: str = ""

@@ -57,6 +57,7 @@ HURRY_SECONDS = 10.0
 """For so long after a pod's last process has ended, each tick lists the kubelet's pods."""
 VERIFY_SECONDS = 5.0
 """The interval at which updated containers' cgroups are read, and lost updates are sent again."""
+READ_SECONDS = 5.0
 
 
 class ExclusiveCpus(Plugin):
@@ -458,7 +459,7 @@ class ExclusiveCpus(Plugin):
         if not started or self._others_pin():
             return
         with suppress(TimeoutError):
-            async with asyncio.timeout(VERIFY_SECONDS):
+            async with asyncio.timeout(READ_SECONDS):
                 differing = await other_cpus(started, sysfs=self._sysfs, all_cpus=self._running.all_cpus)
             for running in started:
                 holding = self.ledger.holdings.get(running.key) or Holding()

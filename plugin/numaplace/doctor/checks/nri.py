@@ -16,6 +16,15 @@ from numaplace.model.ranges import ranges
 DRA_CPU_DRIVER = "dra.cpu-"
 """The start of the name of dra-driver-cpu's registration socket."""
 
+MOST_NAMED = 5
+REMEDIES = {
+    "shared": "free CPUs and restart the pod; nri.requireExclusiveCPUs makes such containers fail instead",
+    "late": "restart the container if it binds threads; docs/dpdk.md says how a pod waits for numaplace",
+    "not-applied": "see the container runtime's log; numaplace repeats the update",
+    "not-resized": "revert the resize, or recreate the pod",
+    "overlap": "recreate the pod; remove any other NRI plugin that sets cpusets",
+}
+
 SWITCH_ON = (
     "containerd 2 has it on unless it was disabled; in containerd 1.7 set disable = false under "
     '[plugins."io.containerd.nri.v1.nri"], in CRI-O enable_nri = true under [crio.nri], and restart the '
@@ -39,10 +48,27 @@ def nri(facts: Facts) -> Iterator[Finding]:
         yield _not_connected(facts, page)
     elif not page.reason:
         yield Finding(Level.OK, f"{page.runtime} is connected: {len(page.containers)} containers are pinned")
+    yield from _degraded(page)
     yield from _others(facts, page)
     yield from _dra_driver(facts)
     yield from _host(facts)
     yield from _quota(facts)
+
+
+def _degraded(page: NriStatus | None) -> Iterator[Finding]:
+    containers = page.degraded if page else ()
+    for reason in sorted({container.reason for container in containers}):
+        found = [
+            f"{c.namespace}/{c.pod}, container {c.container} {c.message}"
+            for c in containers
+            if c.reason == reason
+        ]
+        yield Finding(
+            Level.WARNING,
+            f"containers lack the CPUs or memory that their spec entitles them to ({reason}): {len(found)}",
+            "; ".join(found[:MOST_NAMED]),
+            REMEDIES.get(reason, "recreate the pod once enough is free on one NUMA node"),
+        )
 
 
 def _unusable(facts: Facts, page: NriStatus | None) -> str:

@@ -84,16 +84,18 @@ class MachineMemory:
         used = [self.nodes[node] for node in ids if self.nodes[node].assignments]
         return any(mask_of(node.cells) != mask for node in used)
 
-    def assign(self, nodes: tuple[int, ...], type_: ResourceName, *, size_bytes: int) -> MachineMemory:
+    def assign(
+        self, nodes: tuple[int, ...], type_: ResourceName, *, size_bytes: int, blocks: int = 1
+    ) -> MachineMemory:
         """Take bytes from the nodes in their order and tie the nodes into a group.
 
         Every node counts the assignment, also where nothing is left to take. What the nodes lack is not
-        taken: reused memory of init containers stands in for it.
+        taken: reused memory of init containers stands in for it. ``size_bytes`` is the sum of ``blocks``.
         """
         changed = dict(self.nodes)
         for id_ in nodes:
             node = changed[id_]
-            node = replace(node, assignments=node.assignments + 1, cells=nodes)
+            node = replace(node, assignments=node.assignments + blocks, cells=nodes)
             taken = min(node.table(type_).free, size_bytes)
             if taken:
                 node = node.with_table(type_, node.table(type_).taking(taken))
