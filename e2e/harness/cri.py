@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent import futures
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -69,14 +69,17 @@ class _Book:
     sandboxes: dict[str, _Sandbox] = field(default_factory=dict)
     containers: dict[str, _Container] = field(default_factory=dict)
     created: list[CreatedContainer] = field(default_factory=list)
+    on_create: Callable[[str, pb.CreateContainerRequest], None] | None = None
 
 
 class StubRuntime:
-    """The server, and what tests may ask it."""
+    """The server, and what tests may ask it. ``on_create`` gets each new container's id and request."""
 
-    def __init__(self, socket: Path) -> None:
+    def __init__(
+        self, socket: Path, on_create: Callable[[str, pb.CreateContainerRequest], None] | None = None
+    ) -> None:
         self.socket = socket
-        self._book = _Book()
+        self._book = _Book(on_create=on_create)
         self._server = grpc.server(futures.ThreadPoolExecutor(8))
         rpc.add_RuntimeServiceServicer_to_server(_Runtime(self._book), self._server)
         rpc.add_ImageServiceServicer_to_server(StubImages(), self._server)
@@ -212,6 +215,8 @@ class _Runtime(rpc.RuntimeServiceServicer):
     def CreateContainer(self, request, context):  # noqa: N802
         container_id = uuid.uuid4().hex
         config = request.config
+        if self._book.on_create is not None:
+            self._book.on_create(container_id, request)
         with self._book.lock:
             sandbox = self._book.sandboxes[request.pod_sandbox_id].config
             self._book.containers[container_id] = _Container(

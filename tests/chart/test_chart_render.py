@@ -634,6 +634,11 @@ def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
 
 PODS = {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}
 NODES = {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}
+DRA = [
+    {"apiGroups": ["resource.k8s.io"], "resources": ["resourceslices"], "verbs": ["list", "watch"]},
+    {"apiGroups": ["resource.k8s.io"], "resources": ["deviceclasses"], "verbs": ["list", "watch"]},
+    {"apiGroups": ["resource.k8s.io"], "resources": ["resourceclaims"], "verbs": ["get"]},
+]
 EVENTS = {"apiGroups": [""], "resources": ["events"], "verbs": ["create"]}
 TOPOLOGIES = {
     "apiGroups": ["topology.node.k8s.io"],
@@ -645,11 +650,11 @@ TOPOLOGIES = {
 @pytest.mark.parametrize(
     ("cluster", "rules"),
     [
-        (None, [PODS, NODES, EVENTS]),
-        ({"enabled": "auto"}, [PODS, NODES, EVENTS]),
-        ({"enabled": True, "events": None}, [PODS, NODES, EVENTS]),
-        ({"enabled": "on", "events": False}, [PODS, NODES]),
-        ({"nodeResourceTopology": True}, [PODS, NODES, EVENTS, TOPOLOGIES]),
+        (None, [PODS, NODES, *DRA, EVENTS]),
+        ({"enabled": "auto"}, [PODS, NODES, *DRA, EVENTS]),
+        ({"enabled": True, "events": None}, [PODS, NODES, *DRA, EVENTS]),
+        ({"enabled": "on", "events": False}, [PODS, NODES, *DRA]),
+        ({"nodeResourceTopology": True}, [PODS, NODES, *DRA, EVENTS, TOPOLOGIES]),
         ({"enabled": False, "nodeResourceTopology": True}, None),
         ({"enabled": False}, None),
         ({"enabled": "off", "events": True}, None),
@@ -708,7 +713,7 @@ def test_rights_cover_what_any_node_configuration_needs(tmp_path: Path) -> None:
     values["config"]["cluster"] = {"enabled": False}
     values["nodeConfigs"][0]["config"]["cluster"] = {"enabled": True, "events": False}
     chart = render(values, tmp_path)
-    assert chart.one("ClusterRole")["rules"] == [PODS, NODES]
+    assert chart.one("ClusterRole")["rules"] == [PODS, NODES, *DRA]
     tokens = {name: chart.pod(name)["automountServiceAccountToken"] for name in chart.of("DaemonSet")}
     assert [name for name, mounted in tokens.items() if mounted] == ["np-numaplace-training"]
 

@@ -12,6 +12,7 @@ from operator import ge
 import pytest
 from daemon_site import GPU, MACHINE, PATIENT, VF, build_site, http_anywhere, pod
 from effort import combinations_of, part
+from emulator.smallplugin import SmallPlugin, device
 from in_memory import short_folder
 from nri_site import Node
 from numaplace.devices.host import parse_cpulist
@@ -334,3 +335,22 @@ async def test_shares_that_the_vendor_chooses_are_not_steered(root, gate, choose
             assert home(site, await site.kubelet.admit(spec)) == expected
         if not gate:
             assert ("shared-cards" in reasons(served)) == (chooser == "vendor")
+
+
+async def test_a_resource_that_is_no_longer_served_does_not_lead(relay):
+    """Its former plugin's choice would place the VF beside a GPU that the container may not get."""
+    site, shared = relay.site, shares("GPU-{card}::{share}")
+    async with relay.serving(NVIDIA, more=[OWN_VFS], accept=[AMD.resource]) as served:
+        await start(relay, NVIDIA, shared)
+        await relay.at_kubelet(VF, 16)
+        section = {"directory": str(relay.directory), "accept": [AMD.resource]}
+        assert await served.node.apply(site.config(resources=[OWN_VFS], relay=section))
+        devices = [device(gpu.id, gpu.nodes) for gpu in shared[1:]]
+        async with SmallPlugin(site.kubelet.device_plugins_dir, GPU, devices) as plugin:
+            await plugin.register()
+            await relay.at_kubelet(GPU, len(devices))
+            served.poller.refresh_allocatable()
+            await served.listed(2)
+            await site.admit("p", {VF: 1, GPU: 1}, resource_order=(VF, GPU))
+    [decision] = served.log.events("decision")
+    assert (decision["request"], decision["held"]) == ({VF: 1, GPU: 1}, ())

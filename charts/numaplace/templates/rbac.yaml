@@ -15,6 +15,16 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get]
+  # DRA: where this node's devices are, which extended resources they serve, and which of them a pod has.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceslices]
+    verbs: [list, watch]
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    verbs: [list, watch]
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims]
+    verbs: [get]
   {{- if include "numaplace.anyEvents" . }}
   - apiGroups: [""]
     resources: [events]

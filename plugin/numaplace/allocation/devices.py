@@ -27,13 +27,15 @@ HOLDER = PodUid("numaplace.others")
 class ResourceDevices:
     """All published devices of a resource, healthy or not. ``in_use`` are those that any container has.
 
-    ``freed_at`` holds seconds, as for ``pick_devices``. ``index`` saves the work of making one.
+    ``freed_at`` holds seconds, as for ``pick_devices``. ``index`` saves the work of making one. ``fixed``:
+    another plugin or DRA has chosen the pod's devices. They give hints, whatever the pod's spec requests.
     """
 
     devices: Mapping[DeviceId, Device]
     in_use: Ids = NO_IDS
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
     index: DeviceIndex | None = None
+    fixed: bool = False
 
     def indexed(self) -> DeviceIndex:
         return index_devices(self.devices.values()) if self.index is None else self.index
@@ -68,8 +70,13 @@ class PlannedDevices(DeviceProvider):
         super().__init__(DeviceManager(), numa_nodes=topology.nodes, answer=self._choose)
         self.active |= {HOLDER, pod.uid}
         self._requested = {
-            name: devices[name] for container in pod.in_order for name in container.limits if name in devices
+            name: devices[name]
+            for container in pod.in_order
+            for name in container.limits
+            if name in devices and not devices[name].fixed
         }
+        self._fixed = {name: known for name, known in devices.items() if known.fixed}
+        self._by_container = held
         self._strategy_of = strategy_of
         self._affinity = 0
         self._held: dict[ResourceName, Ids] = {}
@@ -88,6 +95,18 @@ class PlannedDevices(DeviceProvider):
         leftover = ContainerRequest(pod.uid, UNATTRIBUTED, (), ContainerKind.INIT)
         next(self.manager.allocate(leftover, active=self.active), None)
 
+    def container_hints(self, pod: Pod, container: Container) -> Hints:
+        return {**super().container_hints(pod, container), **self._fixed_hints([container])}
+
+    def _fixed_hints(self, containers: Collection[Container]) -> Hints:
+        hints = {}
+        for resource, known in sorted(self._fixed.items()):
+            held = (self._by_container.get(container.name, {}).get(resource, ()) for container in containers)
+            if ids := {id_ for id_, nodes in _nodes(known, NO_IDS.union(*held)).items() if nodes}:
+                request = HintRequest(len(ids), ids, in_use=known.in_use)
+                hints[resource] = device_hints(request, known.devices, numa_nodes=self._numa_nodes)
+        return hints
+
     def pod_hints(self, pod: Pod) -> Hints:
         """Unlike the kubelet's device manager, also give hints for a pod that holds a part of its request."""
         hints = dict(super().pod_hints(pod))
@@ -98,7 +117,7 @@ class PlannedDevices(DeviceProvider):
                 hints[resource] = device_hints(
                     request, self._requested[resource].devices, numa_nodes=self._numa_nodes
                 )
-        return hints
+        return {**hints, **self._fixed_hints(pod.in_order)}
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         self._affinity = affinity.mask or 0

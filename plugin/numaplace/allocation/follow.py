@@ -34,6 +34,8 @@ class LeftAlone(StrEnum):
     """It was pinned twice, and did not start."""
     UNKNOWN = "unknown"
     """The kubelet did not say in time which devices it has."""
+    CLAIMS = "claims"
+    """Its pod has ResourceClaims whose devices cannot be located."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,8 +40,12 @@ from numaplace.state.view import AlignmentPolicy, NodeView
 MAX_DEVICES = 1 << 16
 """Bounds the reader's memory; no node has more devices."""
 
+DRA = "dra"
+"""The ``InactiveFeature.part`` of claimed devices that are missing from the response."""
+
 _NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
+_Numbers = Mapping[tuple[ResourceName, DeviceId], int]
 _read_cpus = lru_cache(maxsize=1024)(parse_cpulist)
 
 
@@ -91,12 +95,16 @@ class DeviceGroup(Record, frozen=True):
 
 
 class HeldDevices(Record, frozen=True):
-    """A container's devices of one group; ``unhealthy`` is a part of ``count``."""
+    """A container's devices of one group; ``unhealthy`` is a part of ``count``.
+
+    If containers share devices of the resource, ``numbers`` tell the healthy ones apart within the group.
+    """
 
     resource: ResourceName
     numa_nodes: tuple[int, ...] = ()
     count: _Count = 0
     unhealthy: _Count = 0
+    numbers: tuple[_Count, ...] = ()
 
 
 class Container(Record, frozen=True):
@@ -141,6 +149,7 @@ class State(Endpoint, frozen=True):
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
         snapshot = view.snapshot
+        numbers = _shared_numbers(snapshot)
         return msgspec.structs.replace(
             self,
             policy=view.policy.name if view.policy else None,
@@ -153,7 +162,7 @@ class State(Endpoint, frozen=True):
             ),
             devices=tuple(_write_groups(snapshot)),
             pods=tuple(
-                _write_pod(snapshot, pod, created_seconds.get(pod.key, 0))
+                _write_pod(snapshot, pod, created_seconds.get(pod.key, 0), numbers=numbers)
                 for pod in snapshot.pods
                 if pod.holds_resources
             ),
@@ -221,25 +230,46 @@ def _write_groups(snapshot: Snapshot) -> Iterator[DeviceGroup]:
             yield DeviceGroup(resource, nodes_of(mask), healthy, unhealthy, unlisted[mask], allocated[mask])
 
 
-def _write_pod(snapshot: Snapshot, pod: PodUse, created_seconds: int) -> Pod:
+def _shared_numbers(snapshot: Snapshot) -> _Numbers:
+    """Return each healthy held device's number in its group, for resources with a shared device."""
+    holders = Counter(
+        (resource, id_)
+        for pod in snapshot.pods
+        for container in pod.containers
+        for resource, ids in ids_by_resource(container.devices).items()
+        for id_ in ids
+    )
+    shared = {resource for (resource, _), count in holders.items() if count > 1}
+    numbers, taken = {}, Counter[tuple[ResourceName, int]]()
+    for resource, id_ in sorted(key for key in holders if key[0] in shared):
+        device = snapshot.devices(resource)[id_]
+        if device.healthy:
+            numbers[resource, id_] = taken[resource, device.mask]
+            taken[resource, device.mask] += 1
+    return numbers
+
+
+def _write_pod(snapshot: Snapshot, pod: PodUse, created_seconds: int, *, numbers: _Numbers) -> Pod:
     containers = tuple(
         Container(
             container.name,
             ranges(container.cpus),
             _write_memory(container.memory),
-            tuple(_write_held(snapshot, container)),
+            tuple(_write_held(snapshot, container, numbers)),
         )
         for container in pod.containers
     )
     return Pod(*pod.key, created_seconds, containers, ranges(pod.cpus), _write_memory(pod.memory))
 
 
-def _write_held(snapshot: Snapshot, container: ContainerUse) -> Iterator[HeldDevices]:
+def _write_held(snapshot: Snapshot, container: ContainerUse, numbers: _Numbers) -> Iterator[HeldDevices]:
     for resource, ids in sorted(ids_by_resource(container.devices).items()):
-        devices = [snapshot.devices(resource)[id_] for id_ in ids]
-        for mask in sorted({device.mask for device in devices}):
-            health = [device.healthy for device in devices if device.mask == mask]
-            yield HeldDevices(resource, nodes_of(mask), len(health), health.count(False))
+        devices = snapshot.devices(resource)
+        for mask in sorted({devices[id_].mask for id_ in ids}):
+            group = [id_ for id_ in ids if devices[id_].mask == mask]
+            unhealthy = sum(not devices[id_].healthy for id_ in group)
+            numbered = sorted(numbers[resource, id_] for id_ in group if (resource, id_) in numbers)
+            yield HeldDevices(resource, nodes_of(mask), len(group), unhealthy, tuple(numbered))
 
 
 @lru_cache(maxsize=1024)
@@ -289,7 +319,7 @@ def _read_pod(pod: Pod, numbered: _NumberedDevices) -> PodUse:
 class _NumberedDevices:
     """Gives the counted devices numbers as ids, and assigns them to containers.
 
-    The kubelet may list one device for two containers, so assignment wraps around within the devices in use.
+    Two containers may have one device. Without ``numbers``, assignment wraps around within those in use.
     ``unlisted`` keeps the devices in use that no container has taken.
     """
 
@@ -302,6 +332,7 @@ class _NumberedDevices:
         self.devices: dict[ResourceName, dict[DeviceId, Device]] = {}
         self._unlisted: dict[ResourceName, set[DeviceId]] = defaultdict(set)
         self._in_use: dict[tuple[ResourceName, tuple[int, ...]], tuple[Iterator[DeviceId], ...]] = {}
+        self._by_number: dict[tuple[ResourceName, tuple[int, ...]], list[DeviceId]] = {}
         for group in state.devices:
             key, devices = (group.resource, group.numa_nodes), self.devices.setdefault(group.resource, {})
             ids = [DeviceId(str(len(devices) + index)) for index in range(group.healthy + group.unhealthy)]
@@ -312,11 +343,15 @@ class _NumberedDevices:
                 in_use = ids[: listed[key] + group.unlisted]
             else:
                 in_use = ids[: min(group.allocated, group.healthy)]
+            self._by_number[key] = in_use
             self._in_use[key] = cycle(in_use), cycle(ids[group.healthy :])
             self._unlisted[group.resource].update(in_use)
 
     def take(self, held: HeldDevices) -> DeviceBlock:
         healthy, unhealthy = self._in_use.get((held.resource, held.numa_nodes), (iter(()), iter(())))
+        if held.numbers:
+            in_use = self._by_number.get((held.resource, held.numa_nodes), [])
+            healthy = (in_use[number] for number in held.numbers if number < len(in_use))
         ids = (*islice(healthy, held.count - held.unhealthy), *islice(unhealthy, held.unhealthy))
         self._unlisted[held.resource].difference_update(ids)
         return DeviceBlock(held.resource, ids, held.numa_nodes)

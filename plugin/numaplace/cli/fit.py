@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from numaplace.api.state import DRA
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
 from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
@@ -24,11 +25,12 @@ NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """One node's verdict. ``held`` has the resources of each pod to evict."""
+    """One node's verdict. ``held`` has the resources of each pod to evict; ``caveats`` are clauses."""
 
     name: str
     room: Room
     held: Mapping[PodKey, Amounts]
+    caveats: tuple[str, ...] = ()
 
     @property
     def aligns(self) -> str:
@@ -76,10 +78,11 @@ def parse_request(text: str) -> dict[ResourceName, int]:
     request: dict[ResourceName, int] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
         name, _, number = (word.strip() for word in part.partition("="))
-        if name != CPU and not is_memory(name) and not is_extended_resource(name):
+        is_driver = "." in name and is_extended_resource(f"{name}/device")
+        if name != CPU and not is_memory(name) and not is_extended_resource(name) and not is_driver:
             raise InputError(
                 f'REQUEST: invalid resource "{name}": expected cpu, memory, hugepages-<size>, or a name '
-                "with a domain, such as nvidia.com/gpu"
+                "with a domain, such as nvidia.com/gpu or the DRA driver gpu.nvidia.com"
             )
         try:
             quantity = parse_quantity(number)
@@ -103,7 +106,8 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
         problem = node.problem or "its kubelet has not answered yet"
         return Answer(node.name, Room(0, problem=problem, known=False), {})
     room = find_room(node.view, request)
-    return Answer(node.name, room, held_by(node.view.snapshot, room.leaving))
+    caveats = tuple(feature.why for feature in (node.state.off if node.state else ()) if feature.part == DRA)
+    return Answer(node.name, room, held_by(node.view.snapshot, room.leaving), caveats)
 
 
 def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amounts]:
@@ -144,6 +148,7 @@ def _document(answer: Answer) -> dict[str, Any]:
         "leaving": pods_document(answer.held),
         "problem": room.problem,
         "uncounted": list(room.uncounted),
+        "caveats": list(answer.caveats),
     }
 
 
@@ -164,6 +169,13 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
     for name in request:
         nodes = sorted(answer.name for answer in answers if name in answer.room.uncounted)
         if nodes:
-            where = f"{len(nodes)} nodes" if len(nodes) > 3 else ", ".join(nodes)
+            where = _nodes_text(nodes)
             lines.append(f"{name} is not counted on {where}: the kubelet takes it from any NUMA node there.")
+    for caveat in sorted({caveat for answer in answers for caveat in answer.caveats}):
+        nodes = sorted(answer.name for answer in answers if caveat in answer.caveats)
+        lines.append(f"On {_nodes_text(nodes)}, {caveat}.")
     return "\n\n".join((table, "\n".join(lines)))
+
+
+def _nodes_text(nodes: Sequence[str]) -> str:
+    return f"{len(nodes)} nodes" if len(nodes) > 3 else ", ".join(nodes)

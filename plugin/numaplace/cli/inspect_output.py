@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from msgspec import to_builtins
@@ -17,7 +17,7 @@ from numaplace.cli.steering import steering_section
 from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, sizes, unit_of
 from numaplace.doctor.vendors import usual_owner
 from numaplace.model.mask import nodes_of
-from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.names import DeviceId, PodKey, ResourceName
 from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
 from numaplace.model.ranges import ranges
 from numaplace.state.snapshot import Snapshot
@@ -29,17 +29,24 @@ _DEVICES_WIDTH = 90
 
 @dataclass(frozen=True, slots=True)
 class DaemonDetails:
-    """The daemon's responses; ``None`` for an endpoint that is unavailable."""
+    """The daemon's responses; ``None`` for an endpoint that is unavailable.
+
+    ``unlocated`` are the pods whose claimed devices are not shown, with the reason.
+    """
 
     steering: Steering | None = None
     relay: RelayStatus | None = None
     nri: NriStatus | None = None
     topology: PciTopology | None = None
+    unlocated: Mapping[PodKey, str] = field(default_factory=dict)
 
 
 def as_document(snapshot: Snapshot, daemon: DaemonDetails) -> dict[str, Any]:
     """Return the document of ``-o json``; its keys and order are described in ``docs/cli.md``."""
     machine = snapshot.topology
+    unlocated = [
+        {"namespace": key[0], "name": key[1], "reason": why} for key, why in sorted(daemon.unlocated.items())
+    ]
     return {
         "numaNodes": [{"id": node, "cpus": sorted(machine.cpus.get(node, ()))} for node in machine.nodes],
         "resources": [_resource(snapshot, resource) for resource in snapshot.resources],
@@ -48,6 +55,7 @@ def as_document(snapshot: Snapshot, daemon: DaemonDetails) -> dict[str, Any]:
         "pairs": to_builtins(daemon.topology and daemon.topology.containers),
         "relay": daemon.relay and relay_document(daemon.relay),
         "nri": to_builtins(daemon.nri),
+        **({"unlocatedClaims": unlocated} if unlocated else {}),
     }
 
 
@@ -120,7 +128,7 @@ def _memory(blocks: Iterable[MemoryBlock]) -> list[dict[str, Any]]:
 
 def as_tables(snapshot: Snapshot, daemon: DaemonDetails, *, colour: bool = False) -> str:
     holders = list(_holders(snapshot, colour=colour))
-    idle = sum(not pod.holds_resources for pod in snapshot.pods)
+    idle = sum(not pod.holds_resources and pod.key not in daemon.unlocated for pod in snapshot.pods)
     parts = [_resource_table(snapshot, colour=colour)]
     if holders:
         headings = ("POD", "CONTAINER", "NUMA NODES", "CPUS", "MEMORY", "DEVICES")
@@ -131,6 +139,9 @@ def as_tables(snapshot: Snapshot, daemon: DaemonDetails, *, colour: bool = False
         parts.append(reserved_text(snapshot.reserved_in_use))
     if holders and idle:
         parts.append(f"{idle} more {'pod holds' if idle == 1 else 'pods hold'} none of these.")
+    if unlocated := sorted(daemon.unlocated.items()):
+        lines = (f"Claimed devices of {'/'.join(key)} are not shown: {why}." for key, why in unlocated)
+        parts.append("\n".join(lines))
     if daemon.topology is not None and daemon.topology.containers:
         parts.append(pairs_section(daemon.topology, colour=colour))
     if daemon.relay is not None and daemon.relay.resources:

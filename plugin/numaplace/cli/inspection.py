@@ -7,8 +7,10 @@ import time
 from argparse import ArgumentParser, ArgumentTypeError, Namespace, _ArgumentGroup
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from numaplace.api.claims import ClaimsStatus
 from numaplace.api.client import DaemonClient
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
@@ -24,6 +26,7 @@ from numaplace.devices.host import read_topology
 from numaplace.errors import InputError, PeerError
 from numaplace.kubelet.podresources.client import connect
 from numaplace.model.podresources import Allocatable, PodUse
+from numaplace.state.claims import NO_CLAIMS
 from numaplace.state.view import NodeView
 
 TIMEOUT_SECONDS = 10.0
@@ -115,7 +118,7 @@ def _refresh(arguments: Namespace, console: Console, *, before: str) -> str:
 async def _render(arguments: Namespace, console: Console) -> str:
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
     view, client, steering = await read_node(arguments, config)
-    details = DaemonDetails()
+    details, claims = DaemonDetails(), NO_CLAIMS
     if client is not None:
         details = DaemonDetails(
             steering,
@@ -123,6 +126,10 @@ async def _render(arguments: Namespace, console: Console) -> str:
             await client.read(NriStatus),
             await client.read(PciTopology),
         )
+        if status := await client.read(ClaimsStatus):
+            claims = status.claims()
+    details = replace(details, unlocated=claims.unknown(view.pods))
+    view = view.with_claims(claims)
     if arguments.output != "table":
         return result_text(as_document(view.snapshot, details), arguments.output)
     return as_tables(view.snapshot, details, colour=console.colour)

@@ -55,6 +55,7 @@ from numaplace.state.view import NodeView
 from numaplace.steering.text import steered_text
 
 if TYPE_CHECKING:
+    from numaplace.daemon.cluster.claims import ClaimTracker
     from numaplace.daemon.cluster.part import ClusterPart
     from numaplace.daemon.cluster.topology_publisher import TopologyPublisher
     from numaplace.daemon.nri.part import NriPart
@@ -113,6 +114,7 @@ class Node:
             clock=clock,
             registered=lambda: self._pages.ready()[0],
         )
+        self._claims = None if self._cluster is None else self._make_claims(self._cluster)
         self._pods = PodSpecs(
             config.kubelet.pods_socket, self._cluster, observe=metrics.podresources_call, log=log, clock=clock
         )
@@ -136,6 +138,7 @@ class Node:
             clock=clock,
             kubelet=lambda: probe.model,
             pods=self._pods,
+            claims=self._claims,
             decided=self._decided,
             planner=lambda: None if nri is None else nri.planner,
             live_list=config.kubelet.live_list,
@@ -188,11 +191,20 @@ class Node:
             self._publisher,
             None if self._cluster is None or self._cluster.peers is None else self._cluster.peers.has,
             {TurnRequest.PATH: self._turn_endpoint()},
+            self._claims,
         )
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
 
     # Imported with their first use (see ``import_parts``).
+
+    def _make_claims(self, cluster: ClusterPart) -> ClaimTracker:
+        from numaplace.daemon.cluster.claims import ClaimTracker
+
+        roots = roots_of(self._config.host)
+        return ClaimTracker(
+            cluster, self._node_state, roots=roots, metrics=self._metrics, log=self._log, clock=self._clock
+        )
 
     def _make_nri(self) -> NriPart:
         from numaplace.daemon.nri.part import NriContext, NriPart
@@ -209,6 +221,7 @@ class Node:
             self._clock,
             rescan_seconds=lambda: self._config.rescan_interval_seconds,
             send=None if self._cluster is None else self._cluster.send,
+            claims=self._claims,
         )
         return NriPart(self._config, context)
 
@@ -253,6 +266,7 @@ class Node:
                 self._supervised("poller", self._poller.run),
                 *(self._supervised(task, run) for task, run in self._pods.tasks.items()),
                 self._supervised("places", self._places.run),
+                *(self._supervised(*task) for task in (self._claims.tasks if self._claims else {}).items()),
             ]
             self._until_released += [
                 self._supervised("kubelet-configuration", self.probe.run),
@@ -352,6 +366,8 @@ class Node:
             soon(self._publisher.listed)
         if self._cluster is not None:
             soon(self._listed, self._cluster, state)
+        if self._claims is not None:
+            soon(self._claims.listed)
 
     def _listed(self, cluster: ClusterPart, state: NodeState) -> None:
         cluster.listed(

@@ -11,6 +11,7 @@ from numaplace.model.names import DeviceId, Ids, IdsByResource, ResourceName
 from numaplace.model.observation import Observation
 from numaplace.model.topology import NumaTopology
 from numaplace.state.attribution import Specs
+from numaplace.state.claims import Claims
 from numaplace.state.node_state import NodeState
 from numaplace.state.question import Requester
 
@@ -39,6 +40,9 @@ class NodeStateHolder:
 
     def with_places(self, found: LocatedResources) -> None:
         self.now = self.now.with_places(found)
+
+    def set_claims(self, claims: Claims) -> None:
+        self.now = self.now.with_claims(claims)
 
     def offered(self, resource: ResourceName, ids: Ids) -> NodeState:
         self.now = self.now.offered(resource, ids, now_seconds=self._clock())

@@ -9,10 +9,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace import __version__
+from numaplace.api.claims import ClaimsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
-from numaplace.api.state import InactiveFeature, State, numa_nodes_of
+from numaplace.api.state import DRA, InactiveFeature, State, numa_nodes_of
 from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
@@ -24,6 +25,7 @@ from numaplace.daemon.steering.page import SteeringView, steering_response
 from numaplace.devices.memory import read_memory
 from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
+from numaplace.model.podresources import PodUse
 from numaplace.process.listener import listen_on
 from numaplace.process.logs import EventLog
 from numaplace.state.attribution import Specs
@@ -32,6 +34,7 @@ from numaplace.steering.decision import NOTHING_TO_DO, Reason
 from numaplace.steering.text import refusal_text
 
 if TYPE_CHECKING:
+    from numaplace.daemon.cluster.claims import ClaimTracker
     from numaplace.daemon.cluster.topology_publisher import TopologyPublisher
     from numaplace.daemon.nri.part import NriPart
     from numaplace.daemon.relay.relay import Relay
@@ -59,6 +62,7 @@ class NodePages:
     publisher: TopologyPublisher | None = None
     is_peer: Callable[[str], Awaitable[bool]] | None = None
     posts: Mapping[str, Post] = field(default_factory=dict)
+    claims: ClaimTracker | None = None
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)
     _server: HttpServer | None = field(default=None, init=False)
@@ -101,6 +105,7 @@ class NodePages:
             Steering.PATH: lambda: partial(steering_response, self.steering()),
             PciTopology.PATH: lambda: partial(pci_topology, self.node_state.now, self.config().closeness),
             State.PATH: self._state,
+            ClaimsStatus.PATH: self._claims,
         }
         if (relay := self.relay) is not None:
             from numaplace.daemon.relay.page import relay_status
@@ -112,8 +117,23 @@ class NodePages:
             endpoints[PublisherStatus.PATH] = lambda: _ready_made(publisher.status())
         return endpoints
 
+    def _claims(self) -> Callable[[], ClaimsStatus]:
+        drivers, codes = (self.claims.drivers, dict(self.claims.codes)) if self.claims else ((), {})
+        return partial(
+            ClaimsStatus.of, self.node_state.now.claims, self._listed, drivers=drivers, codes=codes
+        )
+
+    @property
+    def _listed(self) -> tuple[PodUse, ...]:
+        observation = self.node_state.now.observation
+        return () if observation is None else observation.pods
+
+    def _view(self) -> NodeView | None:
+        view = self.view()
+        return view and view.with_claims(self.node_state.now.claims)
+
     def _state(self) -> Callable[[], State]:
-        config, view, specs = self.config(), self.view(), self.specs()
+        config, view, specs = self.config(), self._view(), self.specs()
         state = State(
             __version__,
             numa_nodes_of(self.node_state.now.topology),
@@ -139,8 +159,9 @@ class NodePages:
 
     def _refresh(self) -> None:
         """Update the gauges that are computed only for a scrape."""
-        if view := self.view():
+        if view := self._view():
             self.metrics.set_snapshot(view.snapshot)
+        self.metrics.set_dra_unlocated(len(self.node_state.now.claims.unknown(self._listed)))
         self.metrics.set_paired(containers_by_level(self.node_state.now, self.config().closeness))
         for name, count in devices_without_path(self.node_state.now).items():
             self.metrics.set_without_pci_path(name, count)
@@ -175,6 +196,8 @@ class NodePages:
                     yield InactiveFeature("steering", refusal_text(refusal))
         if self.nri is not None and (trouble := self.nri.trouble):
             yield InactiveFeature("nri", trouble)
+        for why in sorted(set(self.node_state.now.claims.unknown(self._listed).values())):
+            yield InactiveFeature(DRA, f"claimed devices are not counted: {why}")
 
     def ready(self) -> tuple[bool, str]:
         """Ready means that every resource with devices is registered.

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
+from numaplace.api.claims import ClaimsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
@@ -128,6 +129,7 @@ class DaemonFact:
     relay: RelayStatus | None = None
     nri: NriStatus | None = None
     published: PublisherStatus | None = None
+    claims: ClaimsStatus | None = None
 
     def values(self, name: str) -> tuple[Sample, ...]:
         return tuple(sample for sample in self.samples if sample.name == name)

@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from asyncinotify import Inotify
 
+from numaplace.api.claims import ClaimsStatus
 from numaplace.api.client import DaemonClient
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
@@ -175,6 +176,7 @@ async def _daemon(client: DaemonClient) -> DaemonFact:
         await client.read(RelayStatus),
         await client.read(NriStatus),
         await client.read(PublisherStatus),
+        await client.read(ClaimsStatus),
     )
 
 

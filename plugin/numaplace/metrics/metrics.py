@@ -119,6 +119,12 @@ class Metrics:
         self._cluster_calls = families.counter(
             "cluster_watch_calls", "Lists and watches of this node's pods at the API server.", "call", "code"
         )
+        self._dra_calls = families.counter(
+            "dra_calls", "Requests for DRA objects at the API server.", "kind", "call", "code"
+        )
+        self._dra_unknown = families.gauge(
+            "dra_unlocated_pods", "Pods with claimed devices that cannot be located."
+        )
         self._events = families.counter("events", "Events on pods.", "result")
         self._topology_writes = families.counter(
             "node_resource_topology_writes", "Writes of the node's NodeResourceTopology object.", "result"
@@ -228,6 +234,12 @@ class Metrics:
     def cluster_watch_call(self, call: str, code: str) -> None:
         """Count a ``list`` or ``watch`` at the API server; unknown codes count as ``OTHER``."""
         self._cluster_calls.at(call, code if code in API_CODES else OTHER).inc()
+
+    def dra_call(self, kind: str, call: str, code: str) -> None:
+        self._dra_calls.at(kind, call, code if code in API_CODES else OTHER).inc()
+
+    def set_dra_unlocated(self, pods: int) -> None:
+        self._dra_unknown.at().set(pods)
 
     def event(self, result: str) -> None:
         self._events.at(result).inc()

@@ -51,7 +51,8 @@ def managed_part(request: Request, node: KubeletModel) -> Request:
 
 
 def _is_taken(name: ResourceName) -> bool:
-    return is_compute(name) or "/" in name
+    """Return whether NUMA nodes have the resource. A name with a dot and no slash is a DRA driver's."""
+    return is_compute(name) or "/" in name or "." in name
 
 
 def _without_empty(request: Request) -> Request:

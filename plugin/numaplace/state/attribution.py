@@ -12,13 +12,13 @@ moment is read with its predecessor's spec, which it mostly shares.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import reduce
 
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Container, Pod, QosClass
 from numaplace.model.names import CPU, Amounts, PodKey, ResourceName, is_memory
-from numaplace.model.podresources import ContainerUse, PodUse
+from numaplace.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
 from numaplace.state.admission import Admission, can_ask, has_resource, is_done, last_touched
 
 
@@ -43,6 +43,7 @@ class Attribution:
     ``request`` is all that the container requests (as ``pinned_request``), ``rest`` the part of it that it
     does not hold yet, without the resource of the request. ``later`` is the most that a container after
     it requests, by limit, if it may be an init container that hands its devices on; ``None``: not known.
+    ``likely`` is the container of ``pod`` that will keep the devices, also where ``container`` is not known.
     """
 
     admission: Admission
@@ -51,6 +52,16 @@ class Attribution:
     request: Amounts | None = None
     rest: Amounts = field(default_factory=dict)
     later: Amounts | None = None
+    likely: str = ""
+
+    def holding(self, claimed: Collection[DeviceBlock]) -> Attribution:
+        """Count claimed devices as requested and held. An extended resource may be served by a claim."""
+        amounts = {name: len(ids) for name, ids in ids_by_resource(claimed).items()}
+        return replace(
+            self,
+            request=None if self.request is None else {**self.request, **amounts},
+            rest={name: amount for name, amount in self.rest.items() if name not in amounts},
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +119,8 @@ def attribute(
         request=request,
         rest={name: amount for name, amount in (request or {}).items() if name not in held | {resource}},
         later=reduce(_larger, (asker.later for asker in first_init.values()), _NOTHING),
+        # Containers are admitted in order, and an init container's devices pass to the next one.
+        likely=min(found, key=lambda asker: asker.container.kind is ContainerKind.INIT).container.name,
     )
 
 

@@ -14,9 +14,11 @@ from numaplace.model.device import Device
 from numaplace.model.located import LocatedResources, locate
 from numaplace.model.names import NO_IDS, DeviceId, Ids, IdsByResource, PodKey, ResourceName
 from numaplace.model.observation import Observation
+from numaplace.model.podresources import ContainerUse
 from numaplace.model.topology import NumaTopology
 from numaplace.state.admission import Admission, holding_container
 from numaplace.state.attribution import Attribution, Specs, attribute, attributed_container, may_still_ask
+from numaplace.state.claims import Claims
 from numaplace.state.ledger import Grant, Ledger
 from numaplace.state.list_change import ListChange
 from numaplace.state.pod_logs import PodLogs
@@ -41,7 +43,8 @@ class NodeState:
     that one's devices. ``unasked`` counts by resource the Lists since our last Allocate that show more of our
     devices in use.
 
-    ``listed`` is the last List, and how it differed from the last.
+    ``listed`` is the last List, and how it differed from the last. ``claims`` are the DRA devices, which no
+    snapshot includes except that of a ``question``.
 
     With an equal ``version``, a snapshot shows the same, but for the time of its List.
     """
@@ -54,6 +57,7 @@ class NodeState:
     listed: ListChange = field(default_factory=ListChange)
     ledger: Ledger = field(default_factory=Ledger)
     logs: PodLogs = field(default_factory=PodLogs)
+    claims: Claims = field(default_factory=Claims)
     version: int = 0
     _memo: _Memo = field(default_factory=_Memo, compare=False, repr=False)
 
@@ -109,6 +113,13 @@ class NodeState:
     def with_places(self, found: LocatedResources) -> NodeState:
         """Note where devices are whose source does not say it."""
         return replace(self, located={**self.located, **found})
+
+    def with_claims(self, claims: Claims) -> NodeState:
+        located, before = self.located, self.claims.devices
+        if claims.devices is not before:
+            located = {name: sites for name, sites in located.items() if name not in before}
+            located |= {name: locate(devices.values()) for name, devices in claims.devices.items()}
+        return replace(self, claims=claims, located=located)
 
     def answered(
         self,
@@ -253,6 +264,11 @@ class NodeState:
             container = attributed_container(attribution)
             if container is None:
                 container = holding_container(attribution.admission, resource, latest=latest)
+            snapshot = self.claims.counted_in(snapshot)
+            if attribution.pod and (claimed := self.claims.of(attribution.pod.key, attribution.likely)):
+                container = container or ContainerUse(attribution.likely)
+                container = replace(container, devices=(*container.devices, *claimed))
+                attribution = attribution.holding(claimed)
             held = 0 if container is None else snapshot.container_mask(container)
             requester, request = Requester(attribution, held, container), attribution.request
         rest = self.logs.companions.companions(resource, size) if request is None else attribution.rest

@@ -1,8 +1,8 @@
 """The node as every report sees it: all holdings and the effective policy in one immutable value.
 
 The kubelet's PodResources API does not show the CPUs and memory that numaplace assigns through NRI.
-``NodeView.with_nri`` is the only place that joins the two. Admission does not use the view: it reads the
-incremental snapshot of ``NodeState``.
+``NodeView.with_nri`` is the only place that joins the two; ``with_claims`` adds DRA devices. Admission does
+not use the view: it reads the incremental snapshot of ``NodeState``.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from numaplace.model.device import Device
 from numaplace.model.names import CPU, Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.model.topology import NumaTopology
+from numaplace.state.claims import Claims
 from numaplace.state.node_state import NodeState
 from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
 
@@ -120,6 +121,13 @@ class NodeView:
             cpu_policy=nri.cpu_policy,
             nri=True,
         )
+
+    def with_claims(self, claims: Claims) -> NodeView:
+        """Add the DRA devices and their holders. Not for a view from which the kubelet is predicted."""
+        if not claims.devices:
+            return self
+        snapshot = replace(claims.counted_in(self.snapshot), pods=tuple(claims.joined(self.pods)))
+        return replace(self, snapshot=snapshot, devices={**self.devices, **claims.devices})
 
     def without(self, pods: Collection[PodKey]) -> Snapshot:
         """Return the allocation state after these pods are deleted."""

@@ -71,7 +71,7 @@ class ClusterPart:
         self.peers = peers
         self.client = client
         self._store = PodStore(
-            on_change=lambda: self._on_change(),
+            on_change=self._pods_changed,
             on_refused=lambda pod: self._on_refused(
                 (pod.namespace, pod.name), frozenset(pod.effective_limits)
             ),
@@ -79,6 +79,10 @@ class ClusterPart:
         )
         self.on_bound: Callable[[], None] = lambda: None
         """Called when ``counted`` may have changed."""
+        self.on_pods: Callable[[], None] = lambda: None
+        """Called at once when ``specs`` or ``responded`` may have changed."""
+        self.responded = False
+        """Whether the first list of pods has completed or failed."""
         self._on_change = Paced(lambda: None)
         self._on_refused: Callable[[PodKey, Collection[ResourceName]], None] = lambda _pod, _resources: None
         self._clock = clock
@@ -88,6 +92,11 @@ class ClusterPart:
         no_event = TroubleLog(log, _CANNOT_SEND, clock=clock, repeat_seconds=REPEAT_SECONDS)
         self._connected = False
         self._connected_until: float | None = None
+
+        def called(call: str, code: str) -> None:
+            metrics.cluster_watch_call(call, code)
+            self.responded = True
+            self.on_pods()
 
         def connected() -> None:
             self._connected = True
@@ -111,7 +120,7 @@ class ClusterPart:
             Selection.on_node(node_name),
             store=self._store,
             observer=WatchObserver(
-                called=metrics.cluster_watch_call,
+                called=called,
                 connected=connected,
                 ended=ended,
                 failed=_failed(no_watch, _WATCH_ADVICE),
@@ -131,6 +140,10 @@ class ClusterPart:
             if events
             else None
         )
+
+    def _pods_changed(self) -> None:
+        self.on_pods()
+        self._on_change()
 
     @property
     def specs(self) -> Specs:

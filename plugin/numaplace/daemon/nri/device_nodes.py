@@ -1,4 +1,4 @@
-"""On which NUMA nodes the devices are that a container has of us, when the runtime creates it."""
+"""The devices that a container holds already: ours, other device plugins', and those of ResourceClaims."""
 
 from __future__ import annotations
 
@@ -8,19 +8,29 @@ from contextlib import suppress
 from itertools import chain
 from typing import Protocol
 
+from numaplace.allocation.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.daemon.node_state import NodeStateHolder
+from numaplace.daemon.preference.decider import ClaimSource
 from numaplace.errors import PeerError
 from numaplace.kubelet.checkpoint import WrittenDevices
-from numaplace.model.names import DeviceId, IdsByResource, PodKey, ResourceName
+from numaplace.managers import pod as requested
+from numaplace.model.device import Device
+from numaplace.model.mask import nodes_of
+from numaplace.model.names import NO_IDS, DeviceId, PodKey, ResourceName
 from numaplace.model.observation import Observation
 from numaplace.model.podresources import DeviceBlock, ids_by_resource
 from numaplace.nri.values import Pod
+from numaplace.state.attribution import Specs
 from numaplace.state.capacity import known_mask
+from numaplace.state.claims import NO_API_SERVER, PodClaims
 
 LIST_SECONDS = 0.4
-"""An answer to the runtime may take a second; without a List it is given from what is known."""
+"""An answer to the runtime may take a second; without a List or a claim it is given from what is known."""
 
 CHECKPOINT_SECONDS = 0.2
+
+START_SECONDS = 2.0
+"""How long the first connection to the runtime waits for the claims of running pods."""
 
 
 class Lists(Protocol):
@@ -39,7 +49,7 @@ class Checkpoint(Protocol):
 
 
 class DeviceNodes:
-    """``ours`` are the resources that we serve.
+    """``ours`` are the resources that we serve. ``claims`` is ``None`` without an API server.
 
     PodResources lists no init containers, and nobody while the kubelet is away: what it does not show is
     looked up in the kubelet's checkpoint.
@@ -52,18 +62,35 @@ class DeviceNodes:
         checkpoint: Checkpoint,
         *,
         ours: Callable[[], Collection[ResourceName]],
+        specs: Callable[[], Specs] = Specs,
+        claims: ClaimSource | None = None,
     ) -> None:
         self._node = node
         self._lists = lists
         self._checkpoint = checkpoint
         self._ours = ours
+        self._specs = specs
+        self._claims = claims
 
-    async def refresh(self, containers: Iterable[tuple[Pod, str]], *, always: bool = False) -> bool:
-        """Have what shows all that these containers were granted before this call; return whether there is.
+    async def ready(self) -> None:
+        """Wait until the devices of running containers are known, or until that has failed."""
+        await self._node.first_list.wait()
+        if self._claims is not None:
+            await self._claims.started(timeout_seconds=START_SECONDS)
 
-        Most containers have no devices: while the last List shows all grants, it is sufficient.
+    async def refresh(self, containers: Sequence[tuple[Pod, str]], *, always: bool = False) -> bool:
+        """Read the devices that these containers got before this call; return whether the kubelet has told.
+
+        Most containers have no devices, so a List is requested only if the last one may lack some.
         """
-        is_listed = await self._list(always=always)
+        clock = asyncio.get_running_loop().time
+        until = clock() + LIST_SECONDS
+        is_listed = await self._list(
+            always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
+        )
+        if self._claims is not None:
+            pods = {(pod.namespace, pod.name) for pod, _ in containers if _is_from_api_server(pod)}
+            await self._claims.arrived(pods, timeout_seconds=until - clock())
         if is_listed and all(self._listed(pod, name) is not None for pod, name in containers):
             return True
         with suppress(TimeoutError):
@@ -71,6 +98,80 @@ class DeviceNodes:
                 await self._checkpoint.refresh()
                 return self._checkpoint.containers is not None
         return False
+
+    def is_announced(self, pod: Pod) -> bool:
+        """Return whether the API server has reported the pod. If not, only a new List shows its claims."""
+        return self._claims is not None and self._claims.knows((pod.namespace, pod.name))
+
+    def of(self, pod: Pod, container: str) -> tuple[int, ...]:
+        """Return the mask of each device that the container holds; 0 for no NUMA node."""
+        blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
+        claimed = self._claimed((pod.namespace, pod.name), pod.uid).containers.get(container, ())
+        devices = self._devices((*blocks, *claimed))
+        return tuple(device.mask for held in devices.values() for device in held.values())
+
+    def has_unlocated_claims(self, pod: Pod) -> bool:
+        """Return whether the pod has claimed devices that ``of`` and ``for_plan`` do not include."""
+        key, state = (pod.namespace, pod.name), self._node.now
+        if key in state.claims.pods:
+            return bool(self._claimed(key, pod.uid).problem)
+        spec = self._specs().pods.get(key)
+        return bool(spec and spec.claims) or key in state.claims.unknown(state.listed.entries.get(key, ()))
+
+    def for_plan(self, spec: requested.Pod) -> tuple[Devices, HeldDevices]:
+        """Return the devices that a pod's plan is made with, and those that its containers hold."""
+        state, ours = self._node.now, self._ours()
+        blocks = {name: found for (uid, name), found in self._written.items() if uid == spec.uid}
+        for use in state.listed.entries.get(spec.key, ()):
+            blocks |= {container.name: container.devices for container in use.containers}
+        for name, claimed in self._claimed(spec.key, spec.uid).containers.items():
+            blocks[name] = (*blocks.get(name, ()), *claimed)
+        held = {
+            name: {resource: frozenset(ids) for resource, ids in ids_by_resource(found).items()}
+            for name, found in blocks.items()
+        }
+        in_pod = self._devices(chain.from_iterable(blocks.values()))
+        devices = {
+            resource: ResourceDevices(state.devices[resource], state.in_use(resource) or NO_IDS)
+            for resource in {*in_pod, *(name for container in spec.in_order for name in container.limits)}
+            if resource in ours and resource in state.devices and resource not in state.claims.devices
+        }
+        return devices | {
+            name: self._fixed(name, in_pod[name]) for name in in_pod.keys() - devices.keys()
+        }, held
+
+    def _fixed(self, resource: ResourceName, held: Mapping[DeviceId, Device]) -> ResourceDevices:
+        """Return a resource that we do not serve. Its other devices decide which masks are preferred."""
+        state = self._node.now
+        snapshot = state.snapshot()
+        found = {} if snapshot is None else state.claims.counted_in(snapshot).devices(resource)
+        devices = {id_: Device(id_, nodes_of(one.mask), healthy=one.healthy) for id_, one in found.items()}
+        in_use = frozenset(id_ for id_, device in found.items() if device.allocated)
+        return ResourceDevices({**devices, **held}, in_use, fixed=True)
+
+    def _devices(self, blocks: Iterable[DeviceBlock]) -> dict[ResourceName, dict[DeviceId, Device]]:
+        """Return the blocks' devices. Our own records come first: steering may hide their topology."""
+        state, ours = self._node.now, self._ours()
+        devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        for block in blocks:
+            own = state.devices.get(block.resource, {}) if block.resource in ours else {}
+            for id_ in block.ids:
+                found = devices.setdefault(block.resource, {})
+                # The kubelet lists a device once for each of its NUMA nodes.
+                nodes = own[id_].nodes if id_ in own else (*block.nodes, *found.get(id_, Device(id_)).nodes)
+                found[id_] = Device(id_, nodes_of(known_mask(nodes, state.topology.mask)))
+        return devices
+
+    def _may_have_foreign(self, pod: Pod) -> bool:
+        """Return whether the pod may have devices of another plugin, whose Allocate we do not see."""
+        spec = self._specs().pods.get((pod.namespace, pod.name))
+        names: Iterable[ResourceName]
+        if spec is not None and spec.uid == pod.uid:
+            names = (name for container in spec.in_order for name in container.limits)
+        else:
+            snapshot = self._node.now.snapshot()
+            names = () if snapshot is None else snapshot.device_states
+        return any("/" in name and name not in self._ours() for name in names)
 
     async def _list(self, *, always: bool) -> bool:
         state = self._node.now
@@ -82,36 +183,21 @@ class DeviceNodes:
             return False
         return True
 
-    def of(self, pod: Pod, container: str) -> tuple[int, ...]:
-        """Return the mask of each device that the container has of our resources; 0 for no NUMA node."""
-        ours = self._ours()
-        blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
-        return tuple(
-            self._mask(block, id_) for block in blocks if block.resource in ours for id_ in block.ids
-        )
-
-    def ids_of(self, pod: PodKey, uid: str) -> Mapping[str, IdsByResource]:
-        """Return the devices that the pod's containers have, ours or not, by the containers' names."""
-        found = {name: blocks for (of, name), blocks in self._written.items() if of == uid}
-        for use in self._node.now.listed.entries.get(pod, ()):
-            found.update({one.name: one.devices for one in use.containers})
-        return {
-            name: {resource: frozenset(ids) for resource, ids in ids_by_resource(blocks).items()}
-            for name, blocks in found.items()
-        }
-
     def _listed(self, pod: Pod, container: str) -> Sequence[DeviceBlock] | None:
         """Return the container's devices by the last List; ``None`` if that does not show the container."""
         uses = self._node.now.listed.entries.get((pod.namespace, pod.name), ())
         found = [one.devices for use in uses for one in use.containers if one.name == container]
         return tuple(chain.from_iterable(found)) if found else None
 
+    def _claimed(self, pod: PodKey, uid: str) -> PodClaims:
+        found = self._node.now.claims.pods.get(pod) or PodClaims(uid)
+        return found if found.uid == uid else PodClaims(uid, problem=NO_API_SERVER)
+
     @property
     def _written(self) -> WrittenDevices:
         return self._checkpoint.containers or {}
 
-    def _mask(self, block: DeviceBlock, id_: DeviceId) -> int:
-        """Return the device's NUMA nodes; as the kubelet has them while the device is not found."""
-        state = self._node.now
-        device = state.devices.get(block.resource, {}).get(id_)
-        return known_mask(block.nodes if device is None else device.nodes, state.topology.mask)
+
+def _is_from_api_server(pod: Pod) -> bool:
+    """Return False for a static pod, which cannot have claims."""
+    return pod.annotations.get("kubernetes.io/config.source", "api") == "api"

@@ -109,13 +109,14 @@ class ExclusiveCpus(Plugin):
 
     @property
     def containers(self) -> Sequence[PinnedContainer]:
-        """Those with exclusive CPUs or bound memory, including the ones that wait for their (re)start."""
+        """Those with exclusive CPUs or bound memory, also while they wait for a start, or beside devices."""
         sandbox_of = self.holdings.lives.sandbox_of
+        beside = self._running.beside(self._effective())
         return [
-            self.holdings.shown(pod, name, holding)
-            for (uid, name), holding in self.ledger.holdings.items()
+            self.holdings.shown(pod, name, holding, beside_bits=beside.get((uid, name), 0))
+            for (uid, name), holding in {**dict.fromkeys(beside, Holding()), **self.ledger.holdings}.items()
             if not holding.foreign
-            and (holding.cpu_bits or holding.memory)
+            and (holding.cpu_bits or holding.memory or (uid, name) in beside)
             and uid not in self.ledger.planned_at
             and (pod := sandbox_of(uid))
         ]
@@ -230,6 +231,8 @@ class ExclusiveCpus(Plugin):
         if self.holdings.is_pinned(spec, running.name):
             await self._refresh(pod, container)
             spec = self._spec(pod, container)
+        else:
+            await self._devices.refresh([(pod, container.name)])
         holdings.release_ended()
         if (holding := self.ledger.holdings.get(running.key)) is not None and holding.foreign:
             holdings.ledger = self.ledger.without([running.key])
@@ -238,8 +241,12 @@ class ExclusiveCpus(Plugin):
         )
         self.holdings.fit(running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required)
         holding = self.ledger.holdings.get(running.key) or Holding()
-        if holding.cpu_bits or holding.memory:
-            self._report.pinned(self.holdings.shown(pod, running.name, holding), event=not running.degraded)
+        beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0
+        if holding.cpu_bits or holding.memory or beside_bits:
+            shown = self.holdings.shown(pod, running.name, holding, beside_bits=beside_bits)
+            if self._devices.has_unlocated_claims(pod):
+                shown = replace(shown, why=f"{shown.why}; its claims were not considered")
+            self._report.pinned(shown, event=not running.degraded)
         return Adjustment(
             annotations={ANNOTATION: to_annotation(holding, BY_CPU if holding.cpu_bits else "")}
         )
@@ -283,6 +290,8 @@ class ExclusiveCpus(Plugin):
             self.holdings.fit(
                 running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required
             )
+            if running.follows:
+                self._sent = None
             if not had and self.holdings.cpu_bits(running):
                 self._report.pinned(self.holdings.shown(pod, running.name, self.ledger.holdings[running.key]))
         resources = after_update(running.container.resources, requested)

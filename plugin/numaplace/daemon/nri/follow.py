@@ -1,4 +1,4 @@
-"""Mode ``follow``: containers with devices of ours run beside them, all others are left alone."""
+"""Mode ``follow``: containers with devices run beside them, all others are left alone."""
 
 from __future__ import annotations
 
@@ -77,7 +77,10 @@ class FollowDevices(Plugin):
         self._followers = {}
         updates: list[Update] = []
         for pod, container in sorted(found, key=lambda one: not one[1].resources.cpus):
-            if masks := self._devices.of(pod, container.name):
+            is_foreign = container.resources.cpus and ANNOTATION not in container.annotations
+            if not is_foreign and self._devices.has_unlocated_claims(pod):
+                updates += await self._keep(pod, container)
+            elif masks := self._devices.of(pod, container.name):
                 updates += await self._take_over(pod, container, masks)
             elif ANNOTATION in container.annotations and container.resources.cpus:
                 # It has run in the shared pool of mode exclusive.
@@ -111,7 +114,11 @@ class FollowDevices(Plugin):
     async def create_container(self, pod: Pod, container: Container) -> Created:
         for former in [id_ for id_, one in self._followers.items() if one.key == (pod.uid, container.name)]:
             self._starts.made_again(self._followers.pop(former).key)
-        is_known = await self._devices.refresh([(pod, container.name)])
+        needs_list = not self._devices.is_announced(pod) and bool(self._devices.of(pod, container.name))
+        is_known = await self._devices.refresh([(pod, container.name)], always=needs_list)
+        if not container.resources.cpus and self._devices.has_unlocated_claims(pod):
+            self._report.left_alone(pod, container.name, LeftAlone.CLAIMS)
+            return Created()
         masks = self._devices.of(pod, container.name)
         if not masks:
             if not is_known:
@@ -204,6 +211,18 @@ class FollowDevices(Plugin):
             return ()
         self._note(pod, container, found)
         return (Update(container.id, found.pinning.cpus, _mems(found, container)),)
+
+    async def _keep(self, pod: Pod, container: Container) -> Sequence[Update]:
+        """Take over a container whose claims are not known now: it stays on the NUMA nodes that it is on."""
+        if not container.resources.cpus:
+            self._report.left_alone(pod, container.name, LeftAlone.CLAIMS)
+            return ()
+        host = self._host
+        mask = host.mask_of(parse_cpulist(container.resources.cpus))
+        if host.cpus_of(mask) == host.all_cpus:
+            # It has run in the shared pool of mode exclusive.
+            return (Update(container.id, ranges(host.all_cpus)),)
+        return await self._take_over(pod, container, [mask])
 
     def _note(self, pod: Pod, container: Container, pinned: Pinned) -> None:
         self._followers[container.id] = one = _Follower(pod, container.name, pinned)

@@ -26,7 +26,7 @@ from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.pod_lives import PodLives
 from numaplace.daemon.nri.report import NriReport, PinnedContainer
 from numaplace.daemon.nri.running import Running, RunningContainers
-from numaplace.daemon.nri.specs import devices_for, known_spec, with_devices
+from numaplace.daemon.nri.specs import known_spec, with_devices
 from numaplace.daemon.preference.decider import Pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.errors import PodRefusedError
@@ -36,7 +36,7 @@ from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.memory.requests import is_placed
 from numaplace.model.mask import mask_of, union_of
-from numaplace.model.names import PodKey
+from numaplace.model.names import CPU, PodKey
 from numaplace.nri.values import Pod
 from numaplace.state.view import NodeView
 
@@ -91,9 +91,6 @@ class Holdings:
             for container in use.containers
         }
 
-    def device_mask(self, pod: Pod, container: str) -> int:
-        return union_of(self._devices.of(pod, container))
-
     def release_ended(self) -> None:
         if ended := self.lives.take_ended(self.running, self._node.now.listed, lambda: self._pods.specs):
             self.ledger = self.ledger.without([key for key in self.ledger.holdings if key[0] in ended])
@@ -107,15 +104,14 @@ class Holdings:
             return 0
         self.lives.planned(pod.uid, pod.key)
         self.release_ended()
-        state = self._node.now
-        held = {**self._devices.ids_of(pod.key, pod.uid), UNATTRIBUTED: state.ledger.in_flight_of(pod.key)}
+        devices, held = self._devices.for_plan(pod)
         planned = reserve(
             self.allocator,
             self.ledger,
             pod,
             container,
-            devices=devices_for(pod, state),
-            held=held,
+            devices=devices,
+            held={**held, UNATTRIBUTED: self._node.now.ledger.in_flight_of(pod.key)},
             at_seconds=self._clock(),
             interrupt=self._until(until_seconds),
         )
@@ -136,7 +132,7 @@ class Holdings:
         if not self.allocator.settings.strict:
             return ""
         self.release_ended()
-        devices, interrupt = devices_for(pod, self._node.now), self._until(self._clock() + PLAN_SECONDS)
+        devices, interrupt = self._devices.for_plan(pod)[0], self._until(self._clock() + PLAN_SECONDS)
         try:
             return plan(
                 self.allocator, self.ledger, pod, devices=devices, interrupt=interrupt, explain=False
@@ -172,6 +168,9 @@ class Holdings:
         holding = before.holdings.get(running.key)
         if holding is not None and holding.foreign:
             return
+        masks = self._devices.of(running.pod, name)
+        follows = any(masks) and not self._devices.has_unlocated_claims(running.pod)
+        running.follows = (masks, named(spec, name).requests.get(CPU, 0)) if follows else None
         if not self.is_pinned(spec, name):
             self.ledger = before.without([running.key] if holding else [])
             self._set_degraded(running, {})
@@ -181,8 +180,7 @@ class Holdings:
         )
         lacking = self._assign(running.pod, spec, name, until_seconds=until_seconds)
         holding = self.ledger.holdings[running.key]
-        mask = self.device_mask(running.pod, name)
-        faults = dict(placement_faults(self.allocator, self.ledger, holding, device_mask=mask))
+        faults = dict(placement_faults(self.allocator, self.ledger, holding, device_mask=union_of(masks)))
         wanted = exclusive_cpus(spec, named(spec, name))
         if wanted and not holding.cpu_bits:
             free = self.allocator.cpu.available_bits(cpu_state(self.allocator, self.ledger)).bit_count()
@@ -254,8 +252,9 @@ class Holdings:
                     self.lives.runs_in(pod)
                     self._assign(pod, spec, container.name, until_seconds=until_seconds)
 
-    def shown(self, pod: Pod, name: str, holding: Holding) -> PinnedContainer:
-        bits = holding.cpu_bits or shared_bits(self.allocator, self.ledger)
+    def shown(self, pod: Pod, name: str, holding: Holding, *, beside_bits: int = 0) -> PinnedContainer:
+        shares = "which it shares, beside its devices" if beside_bits else "which it shares"
+        bits = holding.cpu_bits or beside_bits or shared_bits(self.allocator, self.ledger)
         return PinnedContainer(
             pod,
             name,
@@ -263,12 +262,12 @@ class Holdings:
             mask_of(node for node, cpus in self.allocator.cpu.topology.numa.items() if cpus & bits),
             holding.memory_nodes,
             exclusive=bool(holding.cpu_bits),
-            why=BY_CPU if holding.cpu_bits else "which it shares",
+            why=BY_CPU if holding.cpu_bits else shares,
         )
 
     def _assign(self, pod: Pod, spec: requested.Pod, name: str, *, until_seconds: float) -> Sequence[str]:
         """Give a container what it is entitled to, and reserve for the next ones; return what it lacks."""
-        held = self._devices.ids_of(spec.key, spec.uid)
+        devices, held = self._devices.for_plan(spec)
         spec = with_devices(spec, held)
         try:
             self.ledger, plans = assign(
@@ -276,14 +275,14 @@ class Holdings:
                 self.ledger,
                 spec,
                 name,
-                devices=devices_for(spec, self._node.now),
+                devices=devices,
                 held=held,
                 interrupt=self._until(until_seconds),
             )
         except TimeoutError:
             self._report.fell_back(pod, name)
             self.ledger = assign_cpus(
-                self.allocator, self.ledger, spec, name, mask=self.device_mask(pod, name)
+                self.allocator, self.ledger, spec, name, mask=union_of(self._devices.of(pod, name))
             )
             return ()
         return plans[name].lacking if name in plans else ()

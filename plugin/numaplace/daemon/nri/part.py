@@ -23,7 +23,7 @@ from numaplace.daemon.nri.exclusive import ExclusiveCpus
 from numaplace.daemon.nri.follow import FollowDevices
 from numaplace.daemon.nri.host import HostState, host_of, read_allocator, read_host
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.preference.decider import Planner, Pods
+from numaplace.daemon.preference.decider import ClaimSource, Planner, Pods
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError
 from numaplace.metrics.nri import Inactive, NriMetrics
@@ -77,6 +77,7 @@ class NriContext:
     clock: Callable[[], float]
     rescan_seconds: Callable[[], float]
     send: Callable[[Note], None] | None = None
+    claims: ClaimSource | None = None
 
 
 class NriPart:
@@ -86,13 +87,19 @@ class NriPart:
         self._config = config
         self._context = context
         self._report = NriReport(context.log, context.metrics, clock=context.clock, send=context.send)
-        self._devices = DeviceNodes(context.node, context.lists, context.checkpoint, ours=context.ours)
+        self._devices = DeviceNodes(
+            context.node,
+            context.lists,
+            context.checkpoint,
+            ours=context.ours,
+            specs=lambda: context.pods.specs,
+            claims=context.claims,
+        )
         self._plugin: Pinner | None = None
         self._unusable = False
 
     async def run(self) -> None:
-        # Before the first List it is not known who has devices.
-        await self._context.node.first_list.wait()
+        await self._devices.ready()
         exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         known = await self._context.kubelet.read() if exclusive else None
         host = await read_host(self._config, known.settings if known else None, None)

@@ -9,6 +9,7 @@ from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.degraded import Degraded
 from numaplace.allocation.ledger import Ledger
 from numaplace.allocation.pinning import pinnings_of
+from numaplace.allocation.shared import Follower, shared_beside
 from numaplace.daemon.nri.specs import limit_quota
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.state import ContainerKey
@@ -25,7 +26,7 @@ class Running:
     """A container that has not ended. ``cpus`` and ``mems`` are the last ones sent or seen; empty for none.
 
     So is ``cpu_quota``; ``container`` has the kubelet's limits. A ``frozen`` container gets no updates.
-    ``degraded`` has a clause for each thing that it lacks.
+    ``degraded`` has a clause for each thing that it lacks. ``follows`` is set if it has devices.
     """
 
     id: str
@@ -38,6 +39,7 @@ class Running:
     started: bool = False
     frozen: bool = False
     degraded: dict[Degraded, str] = field(default_factory=dict)
+    follows: Follower | None = None
 
     @property
     def name(self) -> str:
@@ -98,15 +100,22 @@ class RunningContainers:
             self.updated.discard(id_)
         return running
 
+    def beside(self, ledger: Ledger) -> Mapping[ContainerKey, int]:
+        """Return the CPUs of the containers that share only those of their devices' NUMA nodes."""
+        followers = {running.key: running.follows for running in self.by_id.values() if running.follows}
+        return shared_beside(self.allocator, ledger, followers)
+
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
         """Return the updates that are needed, and note them as sent."""
         open_ = [r for r in (self.by_id.values() if containers is None else containers) if not r.frozen]
         updates, all_cpus = [], self.all_cpus
+        beside = self.beside(ledger) if any(running.follows for running in open_) else {}
         pinnings = pinnings_of(self.allocator, ledger, [running.key for running in open_])
         for running, pinning in zip(open_, pinnings, strict=True):
             if pinning is None:
                 continue
-            cpus = pinning.cpus if pinning.cpus != (running.cpus or all_cpus) else ""
+            cpus = cpu_list(beside[running.key]) if running.key in beside else pinning.cpus
+            cpus = cpus if cpus != (running.cpus or all_cpus) else ""
             # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
             mems = pinning.mems or (running.mems and self.allocator.all_mems)
             mems = mems if mems != running.mems else ""

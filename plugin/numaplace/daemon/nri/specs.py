@@ -6,7 +6,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from numaplace.allocation.annotation import ANNOTATION, from_annotation
-from numaplace.allocation.devices import Devices, ResourceDevices
 from numaplace.allocation.ledger import Holding
 from numaplace.allocation.lifecycle import named
 from numaplace.allocation.restore import RunningContainer
@@ -16,10 +15,9 @@ from numaplace.managers.cpu.bits import bits_of
 from numaplace.managers.cpu.static import exclusive_cpus
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.memory.requests import container_requests, is_placed
-from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, NO_IDS, Amounts, IdsByResource, ResourceName
+from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, Amounts, IdsByResource, ResourceName
 from numaplace.nri.values import Container, Pod, Resources
 from numaplace.state.attribution import Specs
-from numaplace.state.node_state import NodeState
 
 SHARES_PER_CPU = 1024
 FEWEST_SHARES, MOST_SHARES = 2, 262144
@@ -170,13 +168,3 @@ def resized_spec(spec: requested.Pod, container: Container, changes: Resources) 
         containers=tuple(map(changed, spec.containers)),
         init_containers=tuple(map(changed, spec.init_containers)),
     )
-
-
-def devices_for(spec: requested.Pod, state: NodeState) -> Devices:
-    """Return the devices of the resources that a pod requests."""
-    wanted = {name for one in spec.in_order for name in one.limits}
-    return {
-        resource: ResourceDevices(devices, state.in_use(resource) or NO_IDS)
-        for resource, devices in state.devices.items()
-        if resource in wanted
-    }

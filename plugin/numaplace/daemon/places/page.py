@@ -19,7 +19,7 @@ Paired = tuple[PodUse, ContainerUse, Sequence[Pair]]
 
 def paired_containers(state: NodeState, closeness: Closeness) -> Iterator[Paired]:
     """Yield the containers that hold pairs."""
-    for pod in state.observation.pods if state.observation is not None else ():
+    for pod in state.claims.joined(state.observation.pods if state.observation is not None else ()):
         for container in pod.containers:
             if pairs := container_pairs(container, located=state.located, closeness=closeness):
                 yield pod, container, pairs

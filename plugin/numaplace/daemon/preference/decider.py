@@ -43,6 +43,8 @@ SPECS_SHARE = 0.1
 """The part of the deadline that waiting for the API server to report a new pod may take."""
 PLAN_SHARE = 0.85
 """The part of the deadline after which a plan for the pod's CPUs takes no further step."""
+CLAIMS_SHARE = 0.7
+"""The part of the deadline after which a pod's claims are no longer waited for."""
 VENDORS_SECONDS = 45.0
 """The limit of all calls to vendors' plugins for one decision; each call also has the relay's own limit."""
 
@@ -61,6 +63,16 @@ class Pods(Protocol):
     async def arrived(
         self, keys: Collection[PodKey], *, timeout_seconds: float, server_timeout_seconds: float
     ) -> None: ...
+
+
+class ClaimSource(Protocol):
+    """Fills in ``NodeState.claims`` (``daemon.cluster.claims``)."""
+
+    def knows(self, pod: PodKey) -> bool: ...
+
+    async def arrived(self, pods: Collection[PodKey], *, timeout_seconds: float) -> None: ...
+
+    async def started(self, *, timeout_seconds: float) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +121,7 @@ class Decider:
         clock: Callable[[], float],
         kubelet: Callable[[], KubeletModel],
         pods: Pods,
+        claims: ClaimSource | None = None,
         decided: Callable[[ResourceName, Placement], None],
         planner: Callable[[], Planner | None] = lambda: None,
         live_list: bool = True,
@@ -116,6 +129,7 @@ class Decider:
         self._node_state = node_state
         self._kubelet = kubelet
         self._pods = pods
+        self._claims = claims
         self._decided = decided
         self._planner = planner
         self._poller = poller
@@ -126,9 +140,15 @@ class Decider:
         self._served: dict[ResourceName, Served] = {}
         self._advance: Advance | None = None
 
-    def serves(self, resource: ResourceName, served: Served) -> None:
-        """Register a resource, so that a container's other devices can follow its vendor's choice."""
-        self._served[resource] = served
+    def serves(self, resource: ResourceName, served: Served | None) -> None:
+        """Register a resource, so that a container's other devices can follow its vendor's choice.
+
+        ``None`` removes it.
+        """
+        if served is None:
+            self._served.pop(resource, None)
+        else:
+            self._served[resource] = served
 
     def begin(self, resource: ResourceName) -> Call:
         """Ask the kubelet for its state: a call has begun, whose request may not be here yet."""
@@ -186,7 +206,9 @@ class Decider:
             state = self._node_state.offered(ask.resource, offered)
             question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
         state = self._node_state.now
-        served = {name: self._served[name] for name in question.rest if name in self._served}
+        served = {
+            name: self._served[name] for name in (question.rest.keys() & self._served) - state.elsewhere
+        }
         resources = {name: other.facts for name, other in served.items()} | {ask.resource: facts}
         served[ask.resource] = ask.served
         steps = decide(
@@ -232,15 +254,18 @@ class Decider:
         return spec.effective_limits.get(resource, 0) > given
 
     async def _specs(self, ask: PreferredRequest, live_until: float, deadline_seconds: float) -> Specs:
-        """Return the known specs; wait a moment for one that is missing, as that of a new pod may be."""
-        known = self._pods.specs.pods
-        missing = [key for key in self._node_state.now.candidates(ask.resource) if key not in known]
+        """Return the known specs; wait a moment for one that is missing, and for a new pod's claims."""
+        known, candidates = self._pods.specs.pods, self._node_state.now.candidates(ask.resource)
+        missing = [key for key in candidates if key not in known]
         if missing:
             await self._pods.arrived(
                 missing,
                 timeout_seconds=max(0.0, live_until - self._clock()),
                 server_timeout_seconds=deadline_seconds * SPECS_SHARE,
             )
+        if self._claims is not None:
+            until = live_until + deadline_seconds * (CLAIMS_SHARE - LIVE_SHARE)
+            await self._claims.arrived(candidates, timeout_seconds=until - self._clock())
         return self._pods.specs
 
     def _request(

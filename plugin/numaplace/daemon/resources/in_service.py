@@ -121,6 +121,7 @@ class ResourcesInService:
         gone = [name for name in self._running if name not in settings]
         await self._stop(gone)
         for name in gone:
+            context.decider.serves(name, None)
             context.node_state.set_devices(name, None)
             context.metrics.forget(name)
         for name, kept in self._running.items():

@@ -89,6 +89,7 @@ class ResourceService:
 
     def withdraw(self) -> None:
         """Treat the resource as another plugin's until the next ``put``. No list is sent."""
+        self._decider.serves(self.resource, None)
         self._node_state.set_devices(self.resource, None)
         self._steering.reset()
 

@@ -9,6 +9,7 @@ from numaplace.doctor.checks.cluster import cluster
 from numaplace.doctor.checks.configuration import configuration
 from numaplace.doctor.checks.daemon import daemon
 from numaplace.doctor.checks.devices import devices
+from numaplace.doctor.checks.dra import dra
 from numaplace.doctor.checks.kubelet_config import kubelet_config
 from numaplace.doctor.checks.limits import limits
 from numaplace.doctor.checks.nri import nri
@@ -39,6 +40,7 @@ CHECKS: Mapping[str, Check] = {
     "nri": nri,
     "daemon": daemon,
     "cluster": cluster,
+    "dra": dra,
     "limits": limits,
 }
 

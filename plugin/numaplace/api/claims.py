@@ -1,0 +1,87 @@
+"""``/claims``: the node's DRA devices and their holders, for ``inspect`` and ``doctor``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import ClassVar
+
+from numaplace.api.codec import Endpoint, Record
+from numaplace.model.device import Device
+from numaplace.model.names import DeviceId, ResourceName
+from numaplace.model.podresources import DeviceBlock, PodUse
+from numaplace.state.claims import Claims, PodClaims
+
+
+class DraDevice(Record, frozen=True):
+    """A card. ``resource`` is its extended resource, or else its driver."""
+
+    resource: ResourceName
+    id: DeviceId
+    numa_nodes: tuple[int, ...] = ()
+    healthy: bool = True
+
+
+class ClaimedDevices(Record, frozen=True):
+    """A container's devices of one resource on the same NUMA node."""
+
+    container: str
+    resource: ResourceName
+    ids: tuple[DeviceId, ...]
+    numa_nodes: tuple[int, ...] = ()
+
+
+class ClaimingPod(Record, frozen=True):
+    """``problem`` says why some of its devices cannot be located."""
+
+    namespace: str
+    name: str
+    devices: tuple[ClaimedDevices, ...] = ()
+    problem: str = ""
+
+
+class ClaimsStatus(Endpoint, frozen=True):
+    """The response. ``codes`` has the API server's last response by API resource: ``OK``, ``403``, ..."""
+
+    PATH: ClassVar[str] = "/claims"
+
+    drivers: tuple[str, ...]
+    codes: dict[str, str] = {}  # noqa: RUF012 - msgspec copies it
+    devices: tuple[DraDevice, ...] = ()
+    pods: tuple[ClaimingPod, ...] = ()
+
+    @classmethod
+    def of(
+        cls, claims: Claims, listed: Iterable[PodUse], *, drivers: tuple[str, ...], codes: Mapping[str, str]
+    ) -> ClaimsStatus:
+        devices = (
+            DraDevice(resource, device.id, device.nodes, device.healthy)
+            for resource, known in sorted(claims.devices.items())
+            for device in known.values()
+        )
+        pods = {key: PodClaims(problem=why) for key, why in claims.unknown(listed).items()} | dict(
+            claims.pods
+        )
+        claiming = (ClaimingPod(*key, _claimed(pod), pod.problem) for key, pod in sorted(pods.items()))
+        return cls(drivers, dict(codes), tuple(devices), tuple(claiming))
+
+    def claims(self) -> Claims:
+        devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        for found in self.devices:
+            device = Device(found.id, found.numa_nodes, healthy=found.healthy)
+            devices.setdefault(found.resource, {})[found.id] = device
+        pods = {}
+        for pod in self.pods:
+            containers: dict[str, tuple[DeviceBlock, ...]] = {}
+            for held in pod.devices:
+                block = DeviceBlock(held.resource, held.ids, held.numa_nodes)
+                containers[held.container] = (*containers.get(held.container, ()), block)
+            pods[pod.namespace, pod.name] = PodClaims(containers=containers, problem=pod.problem)
+        return Claims(devices, pods)
+
+
+def _claimed(pod: PodClaims) -> tuple[ClaimedDevices, ...]:
+    return tuple(
+        ClaimedDevices(name, block.resource, block.ids, block.nodes)
+        for name, blocks in pod.containers.items()
+        for block in blocks
+    )
