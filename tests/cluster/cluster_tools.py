@@ -56,16 +56,24 @@ Connected = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[Non
 async def raw_server(connected: Connected) -> AsyncIterator[str]:
     """Give the URL of a server that does as ``connected`` does with each connection, and then closes it."""
 
+    handlers = set()
+
     async def served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        handlers.add(asyncio.current_task())
         try:
             await connected(reader, writer)
-        except (ConnectionError, asyncio.IncompleteReadError):
+        except (ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError):
             pass
         finally:
             writer.transport.abort()
 
     async with await asyncio.start_server(served, "127.0.0.1", 0) as server:
-        yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        try:
+            yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        finally:
+            # From Python 3.12, a closing server waits for its connections.
+            for handler in handlers:
+                handler.cancel()
 
 
 async def read_request(reader: asyncio.StreamReader) -> tuple[str, bytes]:

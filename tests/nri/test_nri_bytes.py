@@ -116,16 +116,18 @@ async def test_a_runtime_that_takes_no_answers_is_left(root: Path) -> None:
     plugin.hangs.add("create")
     calls = (call(2 * one + 1, "CreateContainer", SUBJECT.SerializeToString()) for one in range(10_000))
 
+    writers = []
+
     async def talk(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writers.append(writer)
         writer.writelines(calls)
 
-    async with (
-        asyncio.timeout(20),
-        await asyncio.start_unix_server(talk, root / "nri.sock"),
-        connected(root / "nri.sock", plugin) as observer,
-    ):
-        while not observer.reasons:  # noqa: ASYNC110 - the state of another object
-            await asyncio.sleep(0.01)
+    async with asyncio.timeout(20), await asyncio.start_unix_server(talk, root / "nri.sock"):
+        async with connected(root / "nri.sock", plugin) as observer:
+            while not observer.reasons:  # noqa: ASYNC110 - the state of another object
+                await asyncio.sleep(0.01)
+        for writer in writers:
+            writer.transport.abort()
     assert observer.reasons[0] == f"more than {MAX_CALLS} calls at a time"
     assert len(plugin.calls) <= MAX_CALLS
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
-import select
 import signal
 import subprocess
 import sys
@@ -12,7 +12,7 @@ from pathlib import Path
 from in_memory import PLACE
 from numaplace.kubelet.sockets import trusted_listener
 from numaplace.simulate.demo import MAX_TMPDIR_BYTES
-from waiting import LIMIT_SECONDS
+from waiting import until
 
 ENV = {**os.environ, "TMPDIR": PLACE}
 
@@ -80,6 +80,13 @@ asyncio.run(main())
 """
 
 
+def is_running(pid):
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    except OSError:
+        return False
+
+
 def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
     """Its TMPDIR is the longest that the demo uses."""
     tmpdir = f"{root}/".ljust(MAX_TMPDIR_BYTES, "x")
@@ -88,12 +95,12 @@ def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", STUCK], stdout=subprocess.PIPE, text=True, env=env) as demo:
         try:
             sockets = Path(demo.stdout.readline().strip())
-            daemon = os.pidfd_open(trusted_listener(next(sockets.glob("numaplace-*.sock"))))
+            daemon = trusted_listener(next(sockets.glob("numaplace-*.sock")))
         finally:
             demo.kill()
-    exited, _, _ = select.select([daemon], [], [], LIMIT_SECONDS)
-    if not exited:
-        signal.pidfd_send_signal(daemon, signal.SIGKILL)
-    os.close(daemon)
-    assert exited
+    try:
+        asyncio.run(until(lambda: not is_running(daemon), "the daemon's exit"))
+    except AssertionError:
+        os.kill(daemon, signal.SIGKILL)
+        raise
     assert sockets.is_relative_to(tmpdir)

@@ -6,11 +6,12 @@ import base64
 import os
 import secrets
 import ssl
+import tempfile
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -38,7 +39,7 @@ class KeyPair:
         self.expires = self.certificate.not_valid_after_utc
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         # OpenSSL wants a file, and the root file system is read-only.
-        with os.fdopen(os.memfd_create("tls"), "wb", buffering=0) as file:
+        with _anonymous_file() as file:
             file.write(certificate + b"\n" + key)
             try:
                 self.context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
@@ -48,6 +49,13 @@ class KeyPair:
     def serves(self, host: str) -> bool:
         names = (one.value for one in self.certificate.extensions)
         return any(x509.DNSName(host) in one for one in names if isinstance(one, x509.SubjectAlternativeName))
+
+
+def _anonymous_file() -> BinaryIO:
+    # Builds of Python for an old C library, such as conda's, lack memfd_create.
+    if hasattr(os, "memfd_create"):
+        return os.fdopen(os.memfd_create("tls"), "wb", buffering=0)
+    return tempfile.TemporaryFile(buffering=0)
 
 
 def self_signed(host: str, now: datetime) -> KeyPair:
