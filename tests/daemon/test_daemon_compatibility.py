@@ -1,129 +1,94 @@
-"""Endpoints, metrics and command output of the last release keep working.
-
-``cases/released/a8285d8/outputs.json`` holds what ``exclusive_node`` and ``steered_node`` returned,
-and the names of all its metrics.
-"""
+"""The checkout against the record of each release in ``cases/released``; ``make record`` adds one."""
 
 from __future__ import annotations
 
 import asyncio
-import io
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
+import interface
 import pytest
-from cluster_site import env_of
-from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
-from in_memory import short_folder
-from nri_site import PATIENT_RUNTIME, Node
-from numaplace.cli.console import Console
-from numaplace.cli.main import main
-from numaplace.cluster.fake import FakeApiServer
-from numaplace.metrics.metrics import Metrics
-from numaplace.nri.fake import FakeRuntime
-from personas import Persona
-from personas.vendors import AMD, SQUAT
-from steering_site import hidden, placed, quiet, steered, steering_site
+from daemon_site import MACHINE, build_site
+from numaplace.allocation.annotation import from_annotation, to_annotation
+from numaplace.daemon.relay.memory import VendorMemory
+from released_nodes import FLEET, OWN_DIRECTORY, SCENARIOS, command
 
-RELEASED = Path(__file__).parents[1] / "cases/released/a8285d8/outputs.json"
-FLEET = ("nodes", "report", f"fit {GPU}=4")
+ROOT = Path(__file__).parents[2]
+CORRECTED = {
+    # Its example is not steered without trustRequests. The next release's example has these keys.
+    "7a669cb": r"json (explain|simulate) .*\.with(held|out)",
+    # The default kept CPUs from containers although reserved ones were shared.
+    "a8285d8": r'config nri.sharedMin = "1"',
+}
+"""Lines of a record that a correction has changed; docs/upgrade.md tells users about each."""
 
 
-async def command(*argv):
-    out, err = io.StringIO(), io.StringIO()
-    console = Console(out=out, err=err, env={"NODE_NAME": "worker"})
-    assert await asyncio.to_thread(main, (*argv, "-o", "json"), console) in (0, 1), err.getvalue()
-    return json.loads(out.getvalue())
+def recorded(name):
+    return {file.parent.name: file for file in sorted(ROOT.glob(f"tests/cases/released/*/{name}"))}
 
 
-async def outputs(served, site, paths):
-    await served.poller.live(timeout_seconds=60)
-    found = {path: json.loads((await served.page(path))[1]) for path in paths}
-    for line in (*FLEET, "inspect", "topology"):
-        found[line] = await command(*line.split(), "--config", str(site.root / "config.yaml"))
-    series = {" ".join([name, *sorted(dict(labels))]) for name, labels in await served.scrape()}
-    found["/metrics"] = dict.fromkeys(sorted(series), 0)
-    found["/healthz"], found["/readyz"] = [(await served.page(path))[0] for path in ("/healthz", "/readyz")]
-    return found
+def each_release(name):
+    files = recorded(name)
+    return pytest.mark.parametrize("file", files.values(), ids=files)
 
 
-async def exclusive_node(root):
-    """NRI, the relay and NodeResourceTopology are on; the last pod is misaligned."""
-    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
-    node, api = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)), FakeApiServer()
-    with api.serving(), short_folder() as directory:
-        resources = [{"name": name, **source} for name, source in SOURCES.items()]
-        settings = {
-            "resources": [*resources, {"name": AMD.resource, "relay": {}}],
-            "relay": {"directory": str(directory)},
-            "cluster": {"nodeResourceTopology": True},
-            "deadline": "500ms",
-            "env": env_of(site, api),
-        }
-        async with (
-            site.kubelet,
-            node.runtime.running(),
-            Persona(AMD, directory, AMD.devices((0, 1))),
-            Persona(SQUAT, directory, SQUAT.devices((0,))),
-            node.serving("exclusive", **settings) as served,
-        ):
-            await node.run_whole(pod("pair", {GPU: 3, VF: 1}), 2)
-            await site.admit("filler", {GPU: 3})
-            await site.admit("wide", {GPU: 2})
-            await site.kubelet.wait_registered(AMD.resource, count=2, timeout_seconds=60)
-            await until(lambda: served.count("numaplace_node_resource_topology_writes_total"))
-            await until(lambda: served.node.pages.relay.parked)
-            paths = ("/state", "/steering", "/topology", "/nri", "/relay", "/node-resource-topology")
-            return await outputs(served, site, paths)
+OUTPUTS = {
+    (release, scenario): outputs
+    for release, file in recorded("outputs.json").items()
+    for scenario, outputs in json.loads(file.read_text()).items()
+}
 
 
-async def steered_node(root):
-    site = steering_site(root)
-    async with site.kubelet, steered(site, http=http_anywhere()) as served:
-        await placed(site, "first", {GPU: 1})
-        await quiet(served)
-        await until(lambda: hidden(site, GPU))
-        return await outputs(served, site, ("/state", "/steering", "/topology"))
+@each_release("interface.txt")
+def test_nothing_of_a_released_interface_is_missing(file, root):
+    released = set(file.read_text().splitlines())
+    missing = released - interface.declared(ROOT) - interface.exercised(file.parent, root, released)
+    if corrected := CORRECTED.get(file.parent.name):
+        missing = {line for line in missing if not re.match(corrected, line)}
+    assert sorted(line for line in missing if not interface.is_accepted_variable(line)) == []
 
 
-def fields(value, path=""):
-    """Yield the path and JSON type of every value."""
-    if isinstance(value, dict):
-        for key, item in value.items():
-            yield from fields(item, f"{path}.{key}")
-    elif isinstance(value, list):
-        for item in value:
-            yield from fields(item, f"{path}[]")
-    else:
-        yield path, type(value).__name__
+@each_release("annotations.jsonl")
+def test_a_released_annotation_is_read_whole(file):
+    for line in file.read_text().splitlines():
+        stored = json.loads(line)
+        assert contains(json.loads(to_annotation(from_annotation(line), stored.get("why", ""))), stored)
 
 
-@pytest.mark.parametrize("scenario", [exclusive_node, steered_node])
+@each_release("relay.json")
+def test_a_released_relay_file_is_read_whole(file, root):
+    stored = json.loads(file.read_text().replace(OWN_DIRECTORY, str(root)))
+    boot_id = root / "sys/kernel/random/boot_id"
+    boot_id.parent.mkdir(parents=True)
+    boot_id.write_text(stored.get("boot", ""))
+    memory = VendorMemory(root / "relay.json", [root / "device-plugins"], root / "plugins_registry", root)
+    memory.path.write_text(json.dumps(stored))
+    memory.write(memory.read(known_nodes={0, 1}).vendors)
+    assert contains(json.loads(memory.path.read_text())["vendors"], stored["vendors"])
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
 async def test_no_released_field_route_or_label_is_missing(root, scenario):
-    released = json.loads(RELEASED.read_text())[scenario.__name__]
-    found = await scenario(root)
-    # A counter has no series before its first event, so only series that exist are compared.
-    series, released_series = found.pop("/metrics"), released.pop("/metrics")
+    found = await SCENARIOS[scenario](root)
+    series = found.pop("/metrics")
     names = {entry.split()[0] for entry in series}
-    assert {entry for entry in released_series if entry.split()[0] in names} <= series.keys()
-    current = set(fields(found))
+    current = set(interface.fields(found))
     paths = {path for path, _ in current}
-    assert [
-        (path, kind)
-        for path, kind in set(fields(released)) - current
-        if kind != "NoneType" or path not in paths
-    ] == []
+    for release in (release for release, name in OUTPUTS if name == scenario):
+        released = dict(OUTPUTS[release, scenario])
+        # A counter has no series before its first event, so only series that exist are compared.
+        assert {entry for entry in released.pop("/metrics") if entry.split()[0] in names} <= series.keys()
+        missing = set(interface.fields(released)) - current
+        assert [(path, kind) for path, kind in missing if kind != "NoneType" or path not in paths] == [], (
+            release
+        )
 
 
-def test_no_released_metric_is_missing():
-    names = Metrics(version="1", clock=lambda: 0.0).names()
-    assert set(json.loads(RELEASED.read_text())["metrics"]) <= set(names)
-
-
-@pytest.mark.parametrize("scenario", [exclusive_node, steered_node])
-async def test_commands_read_a_released_daemon(root, scenario):
-    released = json.loads(RELEASED.read_text())[scenario.__name__]
+@pytest.mark.parametrize("key", [key for key in OUTPUTS if "/state" in OUTPUTS[key]], ids="-".join)
+async def test_commands_read_a_released_daemon(root, key):
+    released = OUTPUTS[key]
 
     async def respond(reader, writer):
         path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
@@ -138,8 +103,8 @@ async def test_commands_read_a_released_daemon(root, scenario):
         for line in (*FLEET, "topology"):
             assert contains(await command(*line.split(), "--config", config), released[line]), line
         inspected = await command("inspect", "--config", config)
-    for key in ("steering", "pairs", "relay", "nri"):
-        assert contains(inspected[key], released["inspect"][key]), key
+    for part in ("steering", "pairs", "relay", "nri"):
+        assert contains(inspected[part], released["inspect"][part]), part
 
 
 def contains(current, released):

@@ -77,6 +77,8 @@ def test_steering_that_is_off() -> None:
         "refusals": [],
         "requestsSource": "none",
         "requests": [],
+        "shapesSource": "none",
+        "shapes": [],
     }
 
 

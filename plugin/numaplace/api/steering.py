@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from msgspec import field
+from msgspec.structs import force_setattr
 
 from numaplace.api.codec import Endpoint, Record
 from numaplace.model.names import DeviceId, ResourceName
@@ -88,7 +89,10 @@ class GateUse(Record, frozen=True):
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):
-    """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted."""
+    """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted.
+
+    ``shapes`` and ``shapes_source`` are the first release's names of ``requests`` and ``requests_source``.
+    """
 
     PATH: ClassVar[str] = "/steering"
 
@@ -100,6 +104,15 @@ class Steering(Endpoint, frozen=True, omit_defaults=True):
     requests: tuple[RequestOutcomes, ...] = field(default_factory=lambda: ())
     breaker: Breaker = Breaker()
     gate: GateUse | None = None
+    shapes_source: str = field(default_factory=lambda: "none")
+    shapes: tuple[RequestOutcomes, ...] = field(default_factory=lambda: ())
+
+    def __post_init__(self) -> None:
+        requests = self.requests or self.shapes
+        source = self.shapes_source if self.requests_source == "none" else self.requests_source
+        for name in ("requests", "shapes"):
+            force_setattr(self, name, requests)
+            force_setattr(self, f"{name}_source", source)
 
     def reasons(self) -> list[tuple[str, str]]:
         """Return (code, sentence) for ``refusals``, merging resources that have the same reason."""

@@ -128,7 +128,7 @@ def _flat(document: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, str
     for key, value in document.items():
         if isinstance(value, dict):
             yield from _flat(value, f"{prefix}{key}.")
-        else:
+        elif value is not None:
             yield f"{prefix}{key}", _amount(key, value)
 
 

@@ -11,6 +11,9 @@ from numaplace.config.pairs import ClosenessReader, closeness_document
 from numaplace.config.readers import CpuOptionsReader, RequestsReader
 from numaplace.reading.readers import ListOf
 
+_ALWAYS_SHOWN = ("sharedMin",)
+"""Keys that had a default in a release: without a value they are null, so that JSON readers find them."""
+
 
 def as_document(record: msgspec.Struct, *, defaults: bool = True) -> dict[str, Any]:
     """Return the mapping that, written as YAML or JSON, loads as this record.
@@ -23,6 +26,8 @@ def as_document(record: msgspec.Struct, *, defaults: bool = True) -> dict[str, A
         value = getattr(record, field.name)
         if value is not None and (defaults or field.required or value != field.default):
             document[field.key] = _plain(field, value, defaults=defaults)
+        elif defaults and field.key in _ALWAYS_SHOWN:
+            document[field.key] = None
     return document
 
 

@@ -31,6 +31,8 @@ class _Restart(StrEnum):
 def read_short_pod(keys: Keys) -> Pod:
     """Return a pod whose name, namespace and annotations stand beside its containers."""
     name, namespace = keys.required("name", NAME, ""), keys.value("namespace", NAME, DEFAULT_NAMESPACE)
+    if "metadata" in keys.section.entries:
+        keys.take("metadata")  # Releases accept and ignore it here.
     return read_spec(keys, (namespace, name), annotations=read_annotations(keys))
 
 

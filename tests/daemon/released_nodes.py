@@ -1,0 +1,94 @@
+"""Two running daemons, and what they serve and store. Each release has a record of both."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import json
+from dataclasses import replace
+
+from cluster_site import env_of
+from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
+from in_memory import short_folder
+from nri_site import PATIENT_RUNTIME, Node
+from numaplace.allocation.annotation import ANNOTATION
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
+from numaplace.cluster.fake import FakeApiServer
+from numaplace.nri.fake import FakeRuntime
+from personas import Persona
+from personas.vendors import AMD, SQUAT
+from steering_site import hidden, placed, quiet, steered, steering_site
+
+OWN_DIRECTORY = "/var/lib/numaplace"
+FLEET = ("nodes", "report", f"fit {GPU}=4")
+
+
+async def command(*argv):
+    out, err = io.StringIO(), io.StringIO()
+    console = Console(out=out, err=err, env={"NODE_NAME": "worker"})
+    assert await asyncio.to_thread(main, (*argv, "-o", "json"), console) in (0, 1), err.getvalue()
+    return json.loads(out.getvalue())
+
+
+async def outputs(served, site, paths):
+    await served.poller.live(timeout_seconds=60)
+    found = {path: json.loads((await served.page(path))[1]) for path in paths}
+    for line in (*FLEET, "inspect", "topology"):
+        found[line] = await command(*line.split(), "--config", str(site.root / "config.yaml"))
+    series = {" ".join([name, *sorted(dict(labels))]) for name, labels in await served.scrape()}
+    found["/metrics"] = dict.fromkeys(sorted(series), 0)
+    found["/healthz"], found["/readyz"] = [(await served.page(path))[0] for path in ("/healthz", "/readyz")]
+    return found
+
+
+async def exclusive_node(root, stored=None):
+    """NRI, the relay and NodeResourceTopology are on; the last pod is misaligned.
+
+    The relay's file and the containers' annotations are saved in the directory ``stored``.
+    """
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    node, api = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)), FakeApiServer()
+    with api.serving(), short_folder() as parent:
+        directory = parent / "device-plugins"
+        resources = [{"name": name, **source} for name, source in SOURCES.items()]
+        settings = {
+            "resources": [*resources, {"name": AMD.resource, "relay": {}}],
+            "relay": {"directory": str(directory)},
+            "cluster": {"nodeResourceTopology": True},
+            "deadline": "500ms",
+            "env": env_of(site, api),
+        }
+        async with (
+            site.kubelet,
+            node.runtime.running(),
+            Persona(AMD, directory, AMD.devices((0, 1))),
+            Persona(SQUAT, directory, SQUAT.devices((0,))),
+            node.serving("exclusive", **settings) as served,
+        ):
+            await node.run_whole(pod("pair", {GPU: 3, VF: 1}), 2)
+            await site.admit("filler", {GPU: 3})
+            await site.admit("wide", {GPU: 2})
+            await site.kubelet.wait_registered(AMD.resource, count=2, timeout_seconds=60)
+            await until(lambda: served.count("numaplace_node_resource_topology_writes_total"))
+            await until(lambda: served.node.pages.relay.parked)
+            if stored is not None:
+                relay_file = parent / "relay.json"
+                await until(relay_file.exists)
+                (stored / "relay.json").write_text(relay_file.read_text().replace(str(parent), OWN_DIRECTORY))
+                values = (container.annotations[ANNOTATION] for container in node.runtime.containers.values())
+                (stored / "annotations.jsonl").write_text("".join(f"{value}\n" for value in values))
+            paths = ("/state", "/steering", "/topology", "/nri", "/relay", "/node-resource-topology")
+            return await outputs(served, site, paths)
+
+
+async def steered_node(root):
+    site = steering_site(root)
+    async with site.kubelet, steered(site, http=http_anywhere()) as served:
+        await placed(site, "first", {GPU: 1})
+        await quiet(served)
+        await until(lambda: hidden(site, GPU))
+        return await outputs(served, site, ("/state", "/steering", "/topology"))
+
+
+SCENARIOS = {"exclusive_node": exclusive_node, "steered_node": steered_node}

@@ -1,0 +1,31 @@
+"""``make record``: save this version's interface and stored files in ``tests/cases/released/VERSION``."""
+
+import asyncio
+import json
+import shutil
+from pathlib import Path
+
+import interface
+from in_memory import short_folder
+from numaplace import __version__
+from released_nodes import exclusive_node, steered_node
+
+ROOT = Path(__file__).parents[1]
+
+
+def record(directory):
+    directory.mkdir()
+    for file in (ROOT / "charts/numaplace/values.yaml", *ROOT.glob("docs/examples/scenario*.yaml")):
+        shutil.copy(file, directory)
+    with short_folder() as scratch, short_folder() as first, short_folder() as second:
+        lines = interface.declared(ROOT) | interface.exercised(directory, scratch)
+        outputs = {
+            "exclusive_node": asyncio.run(exclusive_node(first, directory)),
+            "steered_node": asyncio.run(steered_node(second)),
+        }
+    (directory / "interface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+    (directory / "outputs.json").write_text(json.dumps(outputs) + "\n")
+
+
+if __name__ == "__main__":
+    record(ROOT / "tests/cases/released" / __version__)
