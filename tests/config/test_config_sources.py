@@ -50,6 +50,7 @@ OTHER_VALUES = {
     "cluster.podsFingerprint": "all",
     "kubelet.devicePluginDirectory": "/d",
     "kubelet.podResourcesSocket": "/p",
+    "nri.requireExclusiveCPUs": "true",
     "kubelet.podsSocket": "/a",
     "kubelet.liveList": "false",
     "kubelet.configFile": "/c",
