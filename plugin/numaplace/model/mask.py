@@ -8,7 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import combinations
 
+from numaplace.errors import InputError
+
 MAX_NODE = 63
+MAX_ENUMERATED_NODES = 16
+"""65,535 masks take about a second for each pod."""
 
 
 def mask_of(nodes: Iterable[int]) -> int:
@@ -56,9 +60,14 @@ def masks_by_width(nodes: Iterable[int], *, smallest: int = 1) -> Iterator[int]:
     """Yield every mask over ``nodes`` of at least ``smallest`` bits, narrow first (bitmask.IterateBitMasks).
 
     Their number doubles with each node: for the kubelet's reimplemented managers, which walk them too, not
-    for an answer to the kubelet.
+    for an answer to the kubelet. ``InputError`` for more than ``MAX_ENUMERATED_NODES``.
     """
     ids = sorted(nodes)
+    if len(ids) > MAX_ENUMERATED_NODES:
+        raise InputError(
+            f"the kubelet's hints for {len(ids)} NUMA nodes cannot be computed: with a topologyManagerPolicy "
+            f"other than none, at most {MAX_ENUMERATED_NODES} may have CPUs or devices of one resource"
+        )
     for size in range(smallest, len(ids) + 1):
         for chosen in combinations(ids, size):
             yield mask_of(chosen)
