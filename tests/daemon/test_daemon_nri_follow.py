@@ -171,26 +171,22 @@ async def test_what_started_without_us_is_pinned_when_we_are_back(node: Node) ->
     assert [one["pod"] for one in shown["containers"]] == ["before", "meanwhile"]
 
 
-async def test_a_container_that_did_not_start_twice_is_left_alone_from_then_on(node: Node) -> None:
-    """The runtime says nothing when the kernel refuses a cpuset; the kubelet makes another container."""
+@pytest.mark.parametrize("taken_back", [False, True])
+async def test_a_container_that_did_not_start_twice_is_left_alone_until_it_has(node, taken_back) -> None:
+    """The runtime says nothing when the kernel refuses a cpuset; CRI-O takes the creation back."""
     async with node.serving() as served:
-        made = [await node.run("pod", {VF: 1})]
-        sandbox = node.runtime.pods[made[0].pod_id]
-        made += [await node.start(sandbox, "main", Resources()) for _ in range(2)]
-        for one in made:
-            await node.runtime.remove_container(one.id)
-        made.append(await node.start(sandbox, "main", Resources()))
-        assert others(served, "refused") == ["default/pod"] * 2
-    assert [bool(one.resources.cpus) for one in made] == [True, True, False, False]
-
-
-async def test_a_creation_that_the_runtime_takes_back_twice_is_left_alone_from_then_on(node: Node) -> None:
-    async with node.serving() as served:
-        made = [await node.run("pod", {VF: 1})]
-        for _ in range(2):
-            await node.runtime.undo_container(made[-1].id)
-            made.append(await node.start(node.runtime.pods[made[0].pod_id], "main", Resources()))
+        first = await node.run("pod", {VF: 1})
+        await node.runtime.stop_container(first.id)
+        made = []
+        for id_ in "abc":
+            made.append(await node.runtime.create_container(Container(id_, first.pod_id, "main")))
+            if taken_back and id_ != "c":
+                await node.runtime.undo_container(id_)
         assert others(served, "refused") == ["default/pod"]
+        async with node.runtime.starting("c"):
+            pass
+        await node.runtime.stop_container("c")
+        assert (await node.start(node.runtime.pods[first.pod_id], "main", Resources())).resources.cpus
     assert [bool(one.resources.cpus) for one in made] == [True, True, False]
 
 

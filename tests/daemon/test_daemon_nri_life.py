@@ -201,6 +201,27 @@ async def test_containers_of_the_last_release_and_of_static_keep_their_cpus(node
     assert cpus(node, plain) == {0, *range(3, 8)} - cpus(node, another)
 
 
+async def test_from_follow_to_exclusive_and_back_with_containers_that_updates_have_pinned(node):
+    async with node.serving("off", connected=False):
+        plain, device = await node.run("plain"), await node.run("device", {VF: 1})
+    async with node.serving("follow"):
+        beside = cpus(node, device)
+        assert len(beside) == 8
+    async with node.serving("exclusive"):
+        foreign = await node.run("foreign", cpus="0,8")
+        large = await run(node, "large", 14)
+        assert (len(cpus(node, large)), cpus(node, plain)) == (14, {0, 8})
+    async with node.serving("follow"):
+        assert [cpus(node, made) for made in (plain, large, device, foreign)] == [ALL, ALL, beside, {0, 8}]
+
+
+async def test_follow_unbinds_memory_that_a_resize_has_made_too_large(node):
+    async with node.serving("follow", nri={"memory": True}):
+        made = await run(node, "pod", 2, {VF: 1})
+        await node.runtime.update_container(made.id, Resources(memory_limit_bytes=40 * GIB))
+    assert (made.resources.mems, node.now(made).mems) == ("0", "0-1")
+
+
 async def test_a_cpuset_at_creation_stays_foreign(node):
     settings = {"nri": {"reservedCPUs": "0,8"}}
     early = await node.run_pod(

@@ -82,7 +82,7 @@ class PlannedDevices(DeviceProvider):
         self._held: dict[ResourceName, Ids] = {}
         planned = held.keys() & {container.name for container in pod.in_order}
         for resource, known in sorted(self._requested.items()):
-            self.manager.publish(resource, known.devices.values())
+            self.manager.publish(resource, known.devices)
             own = self._held[resource] = NO_IDS.union(*(ids.get(resource, NO_IDS) for ids in held.values()))
             by_container = {name: held[name].get(resource, NO_IDS) for name in planned}
             by_container[UNATTRIBUTED] = own.difference(*by_container.values())
@@ -90,7 +90,7 @@ class PlannedDevices(DeviceProvider):
                 if ids:
                     self.manager.adopt(pod.uid, name, resource=resource, nodes=_nodes(known, ids))
             if others := known.in_use - own:
-                self.manager.adopt(HOLDER, "", resource=resource, nodes=_nodes(known, others))
+                self.manager.adopt(HOLDER, "", resource=resource, nodes=dict.fromkeys(others, ()))
         # An init container without requests makes no calls, and leaves its devices to the next containers.
         leftover = ContainerRequest(pod.uid, UNATTRIBUTED, (), ContainerKind.INIT)
         next(self.manager.allocate(leftover, active=self.active), None)

@@ -106,7 +106,7 @@ def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinn
         return LeftAlone.NO_TOPOLOGY
     if cpus == host.all_cpus - host.isolated:
         return LeftAlone.ALL_NODES
-    load = _largest_load(
+    load = largest_load(
         mask,
         (
             (one.mask, one.need.milli_cpus, 1000 * len(host.cpus_of(one.mask) - host.isolated))
@@ -139,10 +139,10 @@ def _has_memory(host: Host, mask: int, need: Need, others: Iterable[Pinned]) -> 
     if not need.memory_bytes or not all(host.memory_bytes.get(node) for node in nodes_of(mask)):
         return False
     pinned = ((one.mask, one.need.memory_bytes, host.memory_of(one.mask)) for one in others if one.in_memory)
-    return _largest_load(mask, pinned) + need.memory_bytes / host.memory_of(mask) <= 1
+    return largest_load(mask, pinned) + need.memory_bytes / host.memory_of(mask) <= 1
 
 
-def _largest_load(mask: int, loads: Iterable[tuple[int, int, int]]) -> float:
+def largest_load(mask: int, loads: Iterable[tuple[int, int, int]]) -> float:
     """Return the largest share that is taken of one of the mask's NUMA nodes.
 
     ``loads`` are (mask, amount, capacity of that mask): each spreads evenly over its own NUMA nodes.

@@ -77,7 +77,7 @@ class Ledger:
     def created(self, pod: PodUid, container: str) -> Ledger:
         """Note that the runtime creates the container now: the plan for it is carried out."""
         holding = self.of(pod, container)
-        if holding is None:
+        if holding is None or (holding.created and pod not in self.planned_at):
             return self
         return Ledger(
             {**self.holdings, (pod, container): replace(holding, created=True)},

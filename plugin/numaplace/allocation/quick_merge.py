@@ -2,36 +2,45 @@
 
 from __future__ import annotations
 
-from math import prod
+from collections.abc import Iterator, Sequence
 
 from numaplace.engine.fast_merge import Limits, fast_merge
-from numaplace.engine.merge import ProvidersHints, ResourceHints, filter_providers_hints, merge
+from numaplace.engine.hint import Hint
+from numaplace.engine.merge import ProvidersHints, ResourceHints, filter_providers_hints, merge_permutation
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import POLICIES, PolicyResult
+from numaplace.engine.select import select
 from numaplace.model.topology import NumaTopology
 
 LIMITS = Limits(pairs=256 * 256)
 """Exact for up to 8 NUMA nodes. With more, only the scores of non-preferred masks are approximate."""
-FEW_COMBINATIONS = 8
-"""Up to this number the plain merge is the faster one."""
 
 
 def quick_merge(
     policy: PolicyName, hints: ProvidersHints, topology: NumaTopology, options: PolicyOptions
 ) -> PolicyResult:
-    """Merge the preferred hints first: a preferred result beats all others, and nearly always exists."""
+    """Try the preferred combinations first: they beat all others, and there nearly always is one."""
     if policy is PolicyName.SINGLE_NUMA_NODE:
         return POLICIES[policy].merge(hints, topology, options)
     filtered = filter_providers_hints(hints)
-    preferred = [
-        ResourceHints(entry.resource, tuple([hint for hint in entry.hints if hint.preferred]))
-        for entry in filtered
-    ]
-    if prod(len(entry.hints) for entry in preferred) <= FEW_COMBINATIONS:
-        merged = merge(preferred, topology=topology, policy=policy, options=options)
-    else:
-        merged = fast_merge(preferred, topology=topology, policy=policy, options=options, limits=LIMITS)
-    if not merged.hint.preferred:
-        merged = fast_merge(filtered, topology=topology, policy=policy, options=options, limits=LIMITS)
+    resources = [entry.resource for entry in filtered]
+    preferred = (
+        merge_permutation(topology.mask, resources, combination, weights=options.weights)
+        for combination in _preferred_combinations(filtered)
+    )
+    if selection := select(
+        preferred, topology=topology, policy=policy, options=options, best_non_preferred=0
+    ):
+        return PolicyResult(selection.chosen, admit=True, selection=selection)
+    merged = fast_merge(filtered, topology=topology, policy=policy, options=options, limits=LIMITS)
     admit = merged.hint.preferred or policy is PolicyName.BEST_EFFORT
     return PolicyResult(merged.hint, admit=admit, selection=merged.selection)
+
+
+def _preferred_combinations(filtered: Sequence[ResourceHints]) -> Iterator[list[Hint]]:
+    """Yield them in the kubelet's order. A manager offers either each mask at most once, or "any node"."""
+    offers = [{hint.mask: hint for hint in entry.hints if hint.preferred} for entry in filtered]
+    for mask in next((offer for offer in offers if None not in offer), [None]):
+        combination = [hint for offer in offers if (hint := offer.get(mask) or offer.get(None))]
+        if len(combination) == len(offers):
+            yield combination

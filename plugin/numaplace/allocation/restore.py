@@ -118,10 +118,11 @@ def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) 
         return True
     if bits in pools:
         return False
-    if bits.bit_count() == container.whole_cpus:
+    was_created_sharing = container.annotated is not None and not container.annotated.cpu_bits
+    if bits.bit_count() == container.whole_cpus and not was_created_sharing:
         return always_shared & ~bits != 0
-    # A resize found no more CPUs.
-    return bits.bit_count() < container.whole_cpus and not bits & always_shared
+    # Fewer: a resize found no more CPUs.
+    return bits.bit_count() <= container.whole_cpus and not bits & always_shared
 
 
 def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:

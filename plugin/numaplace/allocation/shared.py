@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from functools import cache
 
 from numaplace.allocation.allocator import Allocator
-from numaplace.allocation.follow import Host, Need, Pinned, follow
+from numaplace.allocation.follow import largest_load, nodes_beside
 from numaplace.allocation.ledger import Ledger, shared_bits
-from numaplace.managers.cpu.bits import bits_of, cpus_of
 from numaplace.managers.cpu.state import ContainerKey
+from numaplace.model.mask import nodes_of
 
 Follower = tuple[Sequence[int], int]
 """The masks of a container's devices, and its CPU request in thousandths."""
@@ -26,15 +26,14 @@ def shared_beside(
     if not followers:
         return found
     pool = shared_bits(allocator, ledger)
-    host = Host({node: cpus_of(bits & pool) for node, bits in allocator.cpu.topology.numa.items()})
-    by_mask: dict[int, Pinned] = {}
+    cpus_in = cache(lambda mask: pool & allocator.cpu.topology.bits_in_numa(nodes_of(mask)))
+    requested: dict[int, int] = {}
     for key, (masks, milli_cpus) in followers.items():
-        holding = ledger.holdings.get(key)
-        if holding is not None and (holding.cpu_bits or holding.foreign):
+        holding, mask = ledger.holdings.get(key), nodes_beside(masks)
+        if (holding is not None and (holding.cpu_bits or holding.foreign)) or cpus_in(mask) in (0, pool):
             continue
-        pinned = follow(host, masks, Need(milli_cpus), by_mask.values())
-        if isinstance(pinned, Pinned):
-            found[key] = bits_of(pinned.cpus)
-            before = by_mask[pinned.mask].need.milli_cpus if pinned.mask in by_mask else 0
-            by_mask[pinned.mask] = replace(pinned, need=Need(before + milli_cpus))
+        loads = ((of, milli, 1000 * cpus_in(of).bit_count()) for of, milli in requested.items() if of & mask)
+        if largest_load(mask, loads) + milli_cpus / (1000 * cpus_in(mask).bit_count()) <= 1:
+            found[key] = cpus_in(mask)
+            requested[mask] = requested.get(mask, 0) + milli_cpus
     return found

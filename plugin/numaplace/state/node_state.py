@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from numaplace.managers.pod import Pod
-from numaplace.model.device import Device
+from numaplace.model.device import Device, DeviceTable
 from numaplace.model.located import LocatedResources, locate
 from numaplace.model.names import NO_IDS, DeviceId, Ids, IdsByResource, PodKey, ResourceName
 from numaplace.model.observation import Observation
@@ -100,7 +100,7 @@ class NodeState:
         if devices is None:
             located.pop(resource, None)
         else:
-            others[resource] = {device.id: device for device in devices}
+            others[resource] = DeviceTable.of(devices)
             own = locate(devices)
             if own.sites or resource not in located:
                 located[resource] = own

@@ -8,9 +8,10 @@ get exclusive ones, all others run in the shared pool. Each event of the runtime
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from numaplace.allocation.allocator import Allocator
@@ -46,12 +47,13 @@ from numaplace.managers.device_manager import PodUid
 from numaplace.nri.plugin import Plugin
 from numaplace.nri.starting import takes_unasked_updates
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
+from numaplace.slices import in_slices
 
 WAIT_SECONDS = 0.6
 """The limit of all waiting for the kubelet and the API server in one response."""
 SPEC_SECONDS = 0.2
-SYNCHRONIZE_SECONDS = 0.5
-"""The limit of all plans after a connection; further containers get their CPUs without a plan."""
+SYNCHRONIZE_SECONDS = 0.8
+"""So long after Synchronize has begun, further containers get their CPUs without a plan."""
 TICK_SECONDS = 0.5
 HURRY_SECONDS = 10.0
 """For so long after a pod's last process has ended, each tick lists the kubelet's pods."""
@@ -146,6 +148,7 @@ class ExclusiveCpus(Plugin):
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
         """Rebuild the ledger from what runs; give exclusive CPUs to what has started without us."""
+        until_seconds = self._clock() + SYNCHRONIZE_SECONDS
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, since_creation(shown))
         with suppress(TimeoutError):
@@ -166,16 +169,7 @@ class ExclusiveCpus(Plugin):
             pinned = [running for running in self._running.by_id.values() if running.cpus]
             holdings.ledger = Ledger({running.key: self._foreign(running) for running in pinned})
             return ()
-        until_seconds, previous = self._clock() + SYNCHRONIZE_SECONDS, self.ledger
-        specs = [self._spec(pod, container) for pod, container in found]
-        existing = [self._existing(spec, *pair) for spec, pair in zip(specs, found, strict=True)]
-        holdings.ledger = with_idle(
-            restore(self._allocator, existing), previous, {one.key for one in existing}
-        )
-        holdings.release_ended()
-        for spec, (_, container) in zip(specs, found, strict=True):
-            self.holdings.adopt(self._running.by_id[container.id], spec, until_seconds=until_seconds)
-        self.holdings.reserve_for_stopped(pods, until_seconds=until_seconds)
+        await in_slices(self._restoring(pods, found, until_seconds=until_seconds))
         old = {container.id for container in shown.old}
         for running in self._running.by_id.values():
             # containerd shows what it was told last. If it or we ended just then, the kernel may differ.
@@ -212,7 +206,10 @@ class ExclusiveCpus(Plugin):
         if self._starts.is_given_up(running.key) and not running.cpus:
             # A cpuset that the kernel rejects fails a start, but not an update: it follows after the start.
             running.frozen = True
-        elif not running.cpus and (own := self._running.updates(self._effective(), [running])):
+        elif running.cpus:
+            # Another daemon's cpuset is corrected with the next update.
+            self._sent = None
+        elif own := self._running.updates(self._effective(), [running]):
             mems = "" if container.resources.mems else own[0].mems
             adjustment = replace(adjustment, cpus=own[0].cpus, mems=mems, cpu_quota=own[0].cpu_quota)
         return Created(adjustment, updates)
@@ -246,7 +243,10 @@ class ExclusiveCpus(Plugin):
             shown = self.holdings.shown(pod, running.name, holding, beside_bits=beside_bits)
             if self._devices.has_unlocated_claims(pod):
                 shown = replace(shown, why=f"{shown.why}; its claims were not considered")
-            self._report.pinned(shown, event=not running.degraded)
+            # The response leaves first.
+            asyncio.get_running_loop().call_soon(
+                partial(self._report.pinned, shown, event=not running.degraded)
+            )
         return Adjustment(
             annotations={ANNOTATION: to_annotation(holding, BY_CPU if holding.cpu_bits else "")}
         )
@@ -408,6 +408,23 @@ class ExclusiveCpus(Plugin):
         return spec_of(pod, container, self._pods.specs, listed=listed)
 
     # Containers that exist already.
+
+    def _restoring(
+        self, pods: Sequence[Pod], found: Sequence[tuple[Pod, Container]], *, until_seconds: float
+    ) -> Generator[None, None, None]:
+        """Restore the ledger, and fit each container to its spec, in short steps."""
+        holdings, specs, existing = self.holdings, {}, []
+        for pod, container in found:
+            spec = specs[container.id] = self._spec(pod, container)
+            existing.append(self._existing(spec, pod, container))
+            yield
+        keys = {container.key for container in existing}
+        holdings.ledger = with_idle(restore(self._allocator, existing), self.ledger, keys)
+        holdings.release_ended()
+        for id_, spec in specs.items():
+            holdings.adopt(self._running.by_id[id_], spec, until_seconds=until_seconds)
+            yield
+        holdings.reserve_for_stopped(pods, until_seconds=until_seconds)
 
     def _existing(self, spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
         found = as_found(spec, pod, container)

@@ -9,10 +9,10 @@ from pathlib import Path
 from numaplace.allocation.annotation import ANNOTATION, to_annotation
 from numaplace.allocation.follow import Host, LeftAlone, Need, Pinned, follow, follow_cpus
 from numaplace.allocation.ledger import Holding
-from numaplace.daemon.nri.crio import as_they_run
+from numaplace.daemon.nri.crio import as_they_run, is_partitioned
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.nri.specs import limit_quota
+from numaplace.daemon.nri.specs import annotated, limit_quota
 from numaplace.daemon.nri.starts import FailedStarts, Key, with_their_pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.mask import nodes_of
@@ -49,7 +49,16 @@ class _Follower:
 class FollowDevices(Plugin):
     """The plugin. The runtime makes its calls one after the other."""
 
-    def __init__(self, devices: DeviceNodes, host: Host, report: NriReport, *, sysfs: Path) -> None:
+    def __init__(
+        self,
+        devices: DeviceNodes,
+        host: Host,
+        report: NriReport,
+        *,
+        sysfs: Path,
+        kubelet_pins: Callable[[], bool],
+    ) -> None:
+        self._kubelet_pins = kubelet_pins
         self._devices = devices
         self._host = host
         self._report = report
@@ -74,6 +83,7 @@ class FollowDevices(Plugin):
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, (*shown.now, *shown.old))
         await self._devices.refresh([(pod, one.name) for pod, one in found], always=True)
+        found = self._with_ownership(found)
         self._followers = {}
         updates: list[Update] = []
         for pod, container in sorted(found, key=lambda one: not one[1].resources.cpus):
@@ -91,6 +101,31 @@ class FollowDevices(Plugin):
             replace(update, cpu_quota=lifted.get(update.container_id, 0)) if update.cpus else update
             for update in updates
         ]
+
+    def _with_ownership(self, found: Sequence[tuple[Pod, Container]]) -> list[tuple[Pod, Container]]:
+        """Return the containers, with our annotation on exactly those whose cpuset numaplace has set.
+
+        Mode ``exclusive`` also sets cpusets by updates, which leave no annotation. While a container shows
+        that this mode ran last, every cpuset is ours unless it is marked as foreign.
+        """
+        kubelet_pins = self._kubelet_pins()
+        after_exclusive = any(self._is_as_exclusive_left_it(*pair) for pair in found)
+        owned = []
+        for pod, container in found:
+            holding = annotated(pod, container)
+            is_ours = (
+                (after_exclusive and not is_partitioned(pod)) if holding is None else not holding.foreign
+            )
+            annotations = {ANNOTATION: ""} if is_ours and not kubelet_pins else {}
+            owned.append((pod, replace(container, annotations=annotations)))
+        return owned
+
+    def _is_as_exclusive_left_it(self, pod: Pod, container: Container) -> bool:
+        holding, cpus = annotated(pod, container), parse_cpulist(container.resources.cpus)
+        if holding is None or holding.foreign or not cpus or cpus >= self._host.all_cpus:
+            return False
+        has_devices = self._devices.of(pod, container.name) or self._devices.has_unlocated_claims(pod)
+        return holding.cpus == cpus or not has_devices
 
     async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
         self._push = push
@@ -132,6 +167,9 @@ class FollowDevices(Plugin):
         annotations = {} if found.given else {ANNOTATION: to_annotation(Holding(), WHY)}
         return Created(Adjustment(found.pinning.cpus, _mems(found, container), annotations))
 
+    async def start_container(self, pod: Pod, container: Container) -> None:
+        self._starts.started((pod.uid, container.name))
+
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
@@ -154,9 +192,11 @@ class FollowDevices(Plugin):
             )
         )
         others = [one.pinned for id_, one in self._followers.items() if id_ != container.id]
-        if follow(host, [before.pinned.mask], need, others) is not LeftAlone.NO_ROOM:
-            self._followers[container.id] = replace(before, pinned=replace(before.pinned, need=need))
-            return ()
+        if (now := follow(host, [before.pinned.mask], need, others)) is not LeftAlone.NO_ROOM:
+            unbinds = before.pinned.in_memory and isinstance(now, Pinned) and not now.in_memory
+            pinned = replace(before.pinned, need=need, in_memory=before.pinned.in_memory and not unbinds)
+            self._followers[container.id] = replace(before, pinned=pinned)
+            return (Update(container.id, mems=ranges(host.memory_bytes)),) if unbinds else ()
         del self._followers[container.id]
         self._report.left_alone(pod, container.name, LeftAlone.NO_ROOM)
         return (Update(container.id, ranges(host.all_cpus), ranges(host.memory_bytes)),)
@@ -205,7 +245,8 @@ class FollowDevices(Plugin):
             is_there = isinstance(found, Pinned) and has.mems == found.pinning.mems
         if isinstance(found, LeftAlone):
             self._report.left_alone(pod, container.name, found)
-            return ()
+            is_ours = has.cpus and ANNOTATION in container.annotations
+            return (Update(container.id, ranges(self._host.all_cpus)),) if is_ours else ()
         if is_there:
             self._followers[container.id] = _Follower(pod, container.name, found)
             return ()

@@ -239,9 +239,15 @@ class Holdings:
     def reserve_for_stopped(self, pods: Sequence[Pod], *, until_seconds: float) -> None:
         """Reserve for the containers of active pods that wait for a start: the runtime lists none of them."""
         listed, specs = self._node.now.listed.entries, self._pods.specs
+        uids: dict[PodKey, set[str]] = {}
+        for pod in pods:
+            uids.setdefault((pod.namespace, pod.name), set()).add(pod.uid)
         for pod in pods:
             spec = known_spec(pod, specs)
             if spec is None or spec.key not in listed or not is_placed(spec):
+                continue
+            if spec.uid != pod.uid and len(uids[spec.key]) > 1:
+                # A stopped sandbox of an earlier version of this static pod cannot be told from its own.
                 continue
             spec = replace(spec, uid=PodUid(pod.uid))
             for container in spec.in_order:

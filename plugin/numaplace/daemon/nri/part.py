@@ -171,7 +171,13 @@ class NriPart:
             if isinstance(self._plugin, FollowDevices):
                 self._plugin.change_host(host_of(host.machine))
             else:
-                self._plugin = FollowDevices(self._devices, host_of(host.machine), self._report, sysfs=sysfs)
+                self._plugin = FollowDevices(
+                    self._devices,
+                    host_of(host.machine),
+                    self._report,
+                    sysfs=sysfs,
+                    kubelet_pins=self._kubelet_pins_cpus,
+                )
             return True
         try:
             allocator = await read_allocator(config, host)
@@ -197,10 +203,14 @@ class NriPart:
             )
         return True
 
+    def _kubelet_pins_cpus(self) -> bool:
+        seen = self._context.node.now.observation
+        return seen is not None and bool(seen.allocatable.cpus)
+
     def _others_pin(self) -> str:
         """Return why the kubelet is to be left to it: it would set the same CPUs, again and again."""
         seen = self._context.node.now.observation
-        if seen is not None and seen.allocatable.cpus:
+        if self._kubelet_pins_cpus():
             return "the kubelet's CPU manager is static"
         if seen is not None and seen.allocatable.memory:
             return "the kubelet's memory manager is Static"

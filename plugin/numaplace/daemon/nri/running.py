@@ -108,18 +108,18 @@ class RunningContainers:
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
         """Return the updates that are needed, and note them as sent."""
         open_ = [r for r in (self.by_id.values() if containers is None else containers) if not r.frozen]
-        updates, all_cpus = [], self.all_cpus
+        updates, all_cpus, holdings = [], self.all_cpus, ledger.holdings
         beside = self.beside(ledger) if any(running.follows for running in open_) else {}
         pinnings = pinnings_of(self.allocator, ledger, [running.key for running in open_])
         for running, pinning in zip(open_, pinnings, strict=True):
             if pinning is None:
                 continue
-            cpus = cpu_list(beside[running.key]) if running.key in beside else pinning.cpus
+            cpus = cpu_list(beside[running.key]) if beside and running.key in beside else pinning.cpus
             cpus = cpus if cpus != (running.cpus or all_cpus) else ""
             # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
             mems = pinning.mems or (running.mems and self.allocator.all_mems)
             mems = mems if mems != running.mems else ""
-            quota = _quota(running, ledger)
+            quota = _quota(running, ledger) if running.cpu_quota < 0 or running.key in holdings else 0
             if cpus or mems or quota:
                 updates.append(Update(running.id, cpus, mems, quota))
                 running.cpu_quota = quota or running.cpu_quota
