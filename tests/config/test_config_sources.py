@@ -177,6 +177,8 @@ RESOURCES = st.lists(
     resources=RESOURCES,
 )
 def test_what_is_shown_as_in_effect_loads_as_the_same(overrides, resources, tmp_path):
+    if "gate.serviceAccount" in overrides:
+        overrides = overrides.keys() - {"kubelet.liveList"}  # They exclude each other.
     entries = [{"name": f"example.com/r{number}", **one} for number, one in enumerate(resources)]
     file = tmp_path / "c.yaml"
     file.write_text(yaml.safe_dump({"resources": entries}))
