@@ -12,7 +12,9 @@ from numaplace.errors import InputError
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.memory.machine import machine_memory
 from numaplace.model.names import MEMORY, Strategy
+from numaplace.model.podresources import Allocatable
 from numaplace.model.topology import NumaTopology
+from numaplace.prediction.model import memory_policy_from
 
 BASE = allocator()
 
@@ -64,3 +66,9 @@ def test_memory_comes_from_numa_nodes_with_cpus(sizes, nodes):
 def test_too_many_numa_nodes_with_cpus(nodes, allowed, words):
     with pytest.raises(InputError, match=words):
         allocator(nodes, max_numa_nodes=allowed)
+
+
+def test_predictions_skip_numa_nodes_without_memory_on_a_large_machine():
+    allocatable = Allocatable(memory=BASE.memory.allocatable())
+    policy = memory_policy_from(allocatable, NumaTopology(tuple(range(17))), static=True)
+    assert policy.capacity.masks == (1, 2, 3)

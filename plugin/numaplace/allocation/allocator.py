@@ -12,7 +12,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
 from numaplace.decision.settings import PlacementSettings
-from numaplace.engine.hint import Hint
 from numaplace.engine.options import PLACEMENT_POLICIES
 from numaplace.errors import InputError
 from numaplace.managers.cpu.assignment import take_by_topology_packed
@@ -24,9 +23,7 @@ from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.managers.memory.hints import capacity_of
 from numaplace.managers.memory.machine import MachineMemory
 from numaplace.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
-from numaplace.managers.memory.static import MemoryState, StaticMemoryPolicy
-from numaplace.managers.pod import Container, Pod
-from numaplace.model.mask import mask_of
+from numaplace.managers.memory.static import PartialMemoryPolicy
 from numaplace.model.names import MEMORY, Amounts, ResourceName
 from numaplace.model.ranges import ranges
 from numaplace.model.topology import NumaTopology
@@ -133,7 +130,7 @@ def allocator_for(
         topology=topology,
         settings=settings,
         cpu=policy,
-        memory=_LocalMemory(local, capacity_of(local)) if local.nodes else NoneMemoryPolicy(local),
+        memory=PartialMemoryPolicy(local, capacity_of(local)) if local.nodes else NoneMemoryPolicy(local),
         usable_bits=usable,
         shared_bits=pool,
         kept_bits=_kept(policy, pool, settings.shared_min),
@@ -188,14 +185,6 @@ class _IsolatedFirst(StaticCpuPolicy):
         if isolated.bit_count() >= wanted and not reusable & ~isolated:
             state = replace(state, default_bits=isolated)
         return StaticCpuPolicy.choose(self, state, wanted, mask, reusable=reusable)
-
-
-class _LocalMemory(StaticMemoryPolicy):
-    """Accepts an affinity with NUMA nodes that have no memory to assign."""
-
-    def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
-        mask = (affinity.mask or 0) & mask_of(self.machine.nodes)
-        return super().allocate(state, pod, container, Hint(mask or None, affinity.preferred))
 
 
 def _kept(policy: StaticCpuPolicy, pool: int, shared_min: int | None) -> int:

@@ -14,7 +14,7 @@ from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.managers.memory.hints import capacity_of
 from numaplace.managers.memory.machine import MachineMemory, MemoryTable, NodeMemory
 from numaplace.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
-from numaplace.managers.memory.static import StaticMemoryPolicy
+from numaplace.managers.memory.static import MAX_NUMA_NODES, PartialMemoryPolicy, StaticMemoryPolicy
 from numaplace.model.names import ResourceName
 from numaplace.model.podresources import Allocatable
 from numaplace.model.topology import NumaTopology
@@ -78,6 +78,10 @@ def memory_policy_from(
             return None
         size = block.size_bytes
         tables[block.nodes[0]][block.type] = MemoryTable(total=size, allocatable=size, free=size)
+    if static and len(tables) > MAX_NUMA_NODES:
+        # No kubelet handles so many. With nri.memory, most have no memory to assign.
+        part = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items() if found})
+        return PartialMemoryPolicy(part, capacity_of(part))
     machine = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items()})
     if not static:
         return NoneMemoryPolicy(machine)

@@ -31,7 +31,7 @@ from numaplace.managers.memory.machine import MachineMemory
 from numaplace.managers.memory.requests import Requests, container_requests, is_placed, pod_requests
 from numaplace.managers.memory.reuse import NOTHING_REUSABLE, Assigned, Reusable, shrink_init_blocks
 from numaplace.managers.pod import Container, Pod
-from numaplace.model.mask import is_subset, nodes_of
+from numaplace.model.mask import is_subset, mask_of, nodes_of
 from numaplace.model.names import MEMORY
 from numaplace.model.podresources import MemoryBlock
 
@@ -189,6 +189,14 @@ class StaticMemoryPolicy:
                 reason=MemoryRefusal.NO_EXTENSION,
             )
         return found
+
+
+class PartialMemoryPolicy(StaticMemoryPolicy):
+    """``Static`` on a part of the machine's NUMA nodes. An affinity may name others, which are ignored."""
+
+    def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
+        mask = (affinity.mask or 0) & mask_of(self.machine.nodes)
+        return super().allocate(state, pod, container, Hint(mask or None, affinity.preferred))
 
 
 def _taken(state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBlock]) -> MachineMemory:
