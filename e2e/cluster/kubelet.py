@@ -147,9 +147,15 @@ class Kubelet:
 
 
 @contextlib.contextmanager
-def kubelet(space: Space, *, plane: ControlPlane | None = None, runtime_socket: Path) -> Iterator[Kubelet]:
+def kubelet(
+    space: Space,
+    *,
+    plane: ControlPlane | None = None,
+    runtime_socket: Path,
+    settings: Mapping[str, object] | None = None,
+) -> Iterator[Kubelet]:
     """Run a kubelet until the block ends; when the block starts, it answers, and its node is Ready."""
-    running = Kubelet(space, plane=plane, runtime_socket=runtime_socket)
+    running = Kubelet(space, plane=plane, runtime_socket=runtime_socket, settings=settings)
     try:
         running.start()
         yield running

@@ -78,14 +78,26 @@ class LargeNode:
 
     def cpus(self, container: str) -> frozenset[int]:
         """Return the CPUs of a container, by its id."""
-        return parse_cpulist(self._told(container, "cpus")) or ALL
+        return parse_cpulist(self._told(container, "cpuset.cpus")) or ALL
+
+    def first_cpus(self, container: str) -> frozenset[int]:
+        """Return the CPUs that a container was started with."""
+        return parse_cpulist(self._told(container, "cpuset.first")) or ALL
+
+    def has_started(self, container: str) -> bool:
+        """Return whether runc was told to create the container, even if that failed."""
+        return (self.folder / "cgroups" / container / "cpuset.first").exists()
 
     def memory_nodes(self, container: str) -> str:
         """Return the NUMA nodes of a container's memory; empty for any."""
-        return self._told(container, "mems")
+        return self._told(container, "cpuset.mems")
 
-    def _told(self, container: str, what: str) -> str:
-        file = self.folder / "cgroups" / container / f"cpuset.{what}"
+    def quota(self, container: str) -> str:
+        """Return a container's CFS quota in microseconds, or ``max``."""
+        return self._told(container, "cpu.max").partition(" ")[0] or "max"
+
+    def _told(self, container: str, name: str) -> str:
+        file = self.folder / "cgroups" / container / name
         return file.read_text().strip() if file.exists() else ""
 
     @contextlib.contextmanager

@@ -41,6 +41,9 @@ case $words in
         mkdir -p "$folder/cgroups" "$path"
         ln -sfn "$path" "$group"
         note .linux.resources.cpu "$document"
+        # No kernel has this file: the CPUs at the start.
+        [ ! -e "$group/cpuset.cpus" ] || read -r first <"$group/cpuset.cpus"
+        echo "${first:-}" >"$group/cpuset.first"
     fi
     echo "$document" >"$config"
     ;;

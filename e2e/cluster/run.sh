@@ -20,6 +20,7 @@ die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 declare -A needs=(
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
+    [test_twin.py]="kubelet pause etcd containerd controlplane"
     [test_crio.py]="kubelet pause crio pinns"
     [test_gate.py]="kubelet etcd controlplane helm"
     [test_offline.py]="kind helm shellcheck"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import signal
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -83,10 +84,17 @@ class Containerd:
         done = self._ctr("images", "import", str(archive))
         assert done.returncode == 0, f"{archive}: {done.stdout}{done.stderr}"
 
-    def kill(self, container: str) -> None:
-        """End a container's process at once."""
-        done = self._ctr("tasks", "kill", "--signal", "SIGKILL", container)
+    def kill(self, container: str, number: signal.Signals = signal.SIGKILL) -> None:
+        """Signal the process of a container or sandbox."""
+        done = self._ctr("tasks", "kill", "--signal", number.name, container)
         assert done.returncode == 0, f"{container}: {done.stdout}{done.stderr}"
+
+    def validate_required_plugins(self) -> None:
+        """Restart it with NRI's default validator."""
+        with (self._space.folder / "containerd/config.toml").open("a") as configuration:
+            configuration.write("[plugins.'io.containerd.nri.v1.nri'.default_validator]\n  enable = true\n")
+        self.end()
+        self.start()
 
     def _ctr(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         ctr = str(self._binaries / "ctr")

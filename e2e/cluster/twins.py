@@ -58,12 +58,12 @@ class Worker:
 
     def running(self) -> dict[str, str]:
         """Return the id of each pod's container."""
-        return {self._short(pod): id_ for (pod, _), id_ in self.large.cri().running().items()}
+        return {self.short(pod): id_ for (pod, _), id_ in self.large.cri().running().items()}
 
     def refused(self) -> dict[str, str]:
         """Return what the kubelet says of each pod that has failed."""
         return {
-            self._short(pod): f"{status.get('reason')}: {status.get('message')}"
+            self.short(pod): f"{status.get('reason')}: {status.get('message')}"
             for pod, status in self.kubelet.pods().items()
             if status.get("phase") == "Failed"
         }
@@ -71,7 +71,16 @@ class Worker:
     def devices(self) -> dict[str, Mapping[str, frozenset[str]]]:
         """Return each pod's device ids per resource, by PodResources."""
         listed = podresources.list_pods(self._pod_resources)
-        return {self._short(pod): held["main"].devices for pod, held in listed.items()}
+        return {self.short(pod): held["main"].devices for pod, held in listed.items()}
+
+    def listed(self) -> set[str]:
+        """Return the pods that PodResources lists."""
+        return {self.short(pod) for _, pod in podresources.pod_keys(self._pod_resources)}
+
+    def exclusive_cpus(self) -> dict[str, frozenset[int]]:
+        """Return the CPUs that the kubelet has assigned to each pod's container, by PodResources."""
+        listed = podresources.list_pods(self._pod_resources)
+        return {self.short(pod): held["main"].cpus for pod, held in listed.items() if held["main"].cpus}
 
     def lacking(self) -> list[str]:
         """Return the resources of which the kubelet lacks devices. Plugins that have ended are started."""
@@ -80,7 +89,8 @@ class Worker:
         known = podresources.allocatable_devices(self._pod_resources)
         return [name for name, count in self.capacity.items() if len(known.get(name, ())) != count]
 
-    def _short(self, pod: str) -> str:
+    def short(self, pod: str) -> str:
+        """Return a pod's name without the node's."""
         return pod.removesuffix(f"-{self.name}")
 
 

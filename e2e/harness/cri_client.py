@@ -26,6 +26,16 @@ class Sandbox:
     guaranteed: bool
 
 
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """One instance of a container; ``number`` is its restart count."""
+
+    id: str
+    sandbox: str
+    number: int
+    running: bool
+
+
 class CriClient:
     """``image`` is what containers run. Each call ends when the runtime has answered it."""
 
@@ -82,6 +92,19 @@ class CriClient:
         request = pb.ListContainersRequest(filter=pb.ContainerFilter(state=state))
         found = self._runtime.ListContainers(request, timeout=LIMIT_SECONDS).containers
         return {(one.labels["io.kubernetes.pod.name"], one.metadata.name): one.id for one in found}
+
+    def latest_attempts(self) -> dict[tuple[str, str], Attempt]:
+        """Return each container's newest instance, in any state, by the names of pod and container."""
+        found = self._runtime.ListContainers(pb.ListContainersRequest(), timeout=LIMIT_SECONDS).containers
+        return {
+            (container.labels["io.kubernetes.pod.name"], container.metadata.name): Attempt(
+                container.id,
+                container.pod_sandbox_id,
+                container.metadata.attempt,
+                container.state == pb.CONTAINER_RUNNING,
+            )
+            for container in sorted(found, key=lambda container: container.created_at)
+        }
 
     def resize(self, container: str, *, cpus: int) -> None:
         """Change the whole CPUs of a running container, as the kubelet resizes in place."""
