@@ -181,10 +181,7 @@ class GuestNode:
         return self.guest.agent.attempt("test", "-S", f"{STATE}/device-plugins/kubelet.sock").code == 0
 
     def create(self, pod: Pod) -> None:
-        manifest: Any = pod.manifest()
-        for container in [*manifest["spec"]["initContainers"], *manifest["spec"]["containers"]]:
-            container |= {"image": WORKLOAD, "command": ["/agent", "probe"]}
-        self.create_manifest(pod.name, manifest)
+        self.create_manifest(pod.name, probe_manifest(pod))
 
     def create_manifest(self, name: str, manifest: Mapping[str, object]) -> None:
         """Hand over a pod as it is."""
@@ -246,15 +243,31 @@ class GuestNode:
 
     def bound(self, pod: str) -> Bound:
         """What the kernel says of the process of the pod's first container."""
-        text = self.guest.agent.shell(
-            f"pid=$(grep -ls {self.container_id(pod)} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)\n"
-            "grep _allowed_list: /proc/$pid/status; grep anon= /proc/$pid/numa_maps || true"
+        text = self._with_pid(
+            pod, "grep _allowed_list: /proc/$pid/status; grep anon= /proc/$pid/numa_maps || true"
         )
         allowed = dict(re.findall(r"^(Cpus|Mems)_allowed_list:\s*(\S+)$", text, re.MULTILINE))
         pages: Counter[int] = Counter()
         for node, count in re.findall(r" N(\d+)=(\d+)", text):
             pages[int(node)] += int(count)
         return Bound(parse_cpulist(allowed["Cpus"]), parse_cpulist(allowed["Mems"]), pages)
+
+    def cpu_quotas(self, pod: str) -> list[str]:
+        """The CFS quotas of the pod's first container and of the pod: microseconds, or ``max``."""
+        group = "/sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)"
+        return self._with_pid(pod, f"cut -d' ' -f1 {group}/cpu.max {group}/../cpu.max").split()
+
+    def crash(self, pod: str) -> None:
+        """Kill the process of the pod's first container."""
+        self._with_pid(pod, "kill -9 $pid")
+
+    def restart_count(self, pod: str) -> int:
+        statuses = self._pods().get(f"{pod}-{NODE_NAME}", {}).get("containerStatuses", ())
+        return int(statuses[0]["restartCount"]) if statuses else 0
+
+    def _with_pid(self, pod: str, script: str) -> str:
+        find = f"grep -ls {self.container_id(pod)} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3"
+        return self.guest.agent.shell(f"pid=$({find})\n{script}")
 
     def container_id(self, pod: str) -> str:
         """The pod's first container. A kubelet that has just started has to look at its pods first."""
@@ -283,6 +296,14 @@ class GuestNode:
             every_seconds=0.5,
             detail=lambda: sorted(self._pods()),
         )
+
+
+def probe_manifest(pod: Pod) -> dict[str, Any]:
+    """Return the pod with containers that run the agent's probe."""
+    manifest = pod.manifest()
+    for container in [*manifest["spec"]["initContainers"], *manifest["spec"]["containers"]]:
+        container |= {"image": WORKLOAD, "command": ["/agent", "probe"]}
+    return manifest
 
 
 def _patiently(ask: Callable[[], T]) -> T:

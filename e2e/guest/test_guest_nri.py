@@ -7,14 +7,18 @@ import random
 from collections.abc import Iterator, Mapping
 
 import pytest
+from guest.node import probe_manifest
 from guest.site import LIMIT_SECONDS, NET, POD_SECONDS, Site
 from harness.flows import run_one_by_one
 from harness.kubelet import KubeletOptions
-from harness.pods import Pod, unique
+from harness.pods import Container, Pod, unique
 from harness.report import Report
 from harness.waiters import until
 
 WHOLE = {"cpu": 1, "memory": "64Mi"}
+TWO = {"cpu": 2, "memory": "64Mi"}
+HALF = {"cpu": "500m", "memory": "64Mi"}
+QUICK_RESTARTS = KubeletOptions(extra={"crashLoopBackOff": {"maxContainerRestartPeriod": "10s"}})
 ALL = frozenset(range(6))
 STEPS = int(os.environ.get("NUMAPLACE_GUEST_NRI_STEPS", "12"))
 STEPS_PER_RESTART = max(3, STEPS // 12)
@@ -27,11 +31,12 @@ def no_pods_left(site: Site) -> Iterator[None]:
     site.node.clear()
 
 
-def serve(site: Site, mode: str, **nri: object) -> None:
+def serve(site: Site, mode: str, *, kubelet: KubeletOptions | None = None, **nri: object) -> None:
     """Have a daemon that containerd is connected to."""
-    site.under(KubeletOptions())
+    site.under(kubelet or KubeletOptions())
     site.serve("least-allocated", more={"nri": {"mode": mode, **nri}, "rescanInterval": "60s"})
-    wait_connected(site)
+    if mode != "off":
+        wait_connected(site)
 
 
 def wait_connected(site: Site) -> None:
@@ -123,3 +128,104 @@ def test_exclusive_cpus_over_pods_and_restarts(site: Site, report: Report) -> No
         f"exclusive: {len(pods)} pods at the end, "
         f"no CPU twice and none lost in {STEPS} steps, {restarted} restarts"
     )
+
+
+def run(site: Site, limits: Mapping[str, str | int]) -> str:
+    pod = Pod.of(unique("p"), limits)
+    run_one_by_one(site.node, [pod], limit_seconds=POD_SECONDS)
+    return pod.name
+
+
+def wait_for_cpus(site: Site, pod: str, cpus: frozenset[int]) -> None:
+    until(
+        lambda: site.node.bound(pod).cpus == cpus,
+        f"{pod} to run on CPUs {sorted(cpus)}",
+        limit_seconds=LIMIT_SECONDS,
+        every_seconds=1,
+        detail=lambda: (site.node.bound(pod).cpus, site.daemon.tail()),
+    )
+
+
+def test_life_cycle_failed_jobs_return_their_cpus(site: Site) -> None:
+    serve(site, "exclusive", kubelet=QUICK_RESTARTS)
+    sharing = run(site, HALF)
+    # The agent exits with an error if it does not know its argument.
+    for failing, command in (("initContainers", ["/agent", "unknown"]), ("containers", ["/missing"])):
+        init = (Container("init", TWO),) if failing == "initContainers" else ()
+        job = Pod(unique("job"), (Container(limits=TWO),), init)
+        manifest = probe_manifest(job)
+        manifest["spec"]["restartPolicy"] = "Never"
+        manifest["spec"][failing][0]["command"] = command
+        site.node.create_manifest(job.name, manifest)
+        until(lambda job=job: site.node.rejected(job.name), f"{job.name} to fail", limit_seconds=POD_SECONDS)
+        wait_for_cpus(site, sharing, ALL)
+    cpus = site.node.bound(run(site, {"cpu": 4, "memory": "64Mi"})).cpus
+    assert len(cpus) == 4
+    wait_for_cpus(site, sharing, ALL - cpus)
+
+
+@pytest.mark.timeout(900)
+def test_life_cycle_a_container_keeps_its_cpus_over_a_crash_and_failed_starts(site: Site) -> None:
+    serve(site, "exclusive", kubelet=QUICK_RESTARTS)
+    node, shell = site.node, site.guest.agent.shell
+    sharing, pod = run(site, HALF), Pod.of(unique("crash"), TWO)
+    volume = f"/run/{pod.name}"
+    manifest = probe_manifest(pod)
+    manifest["spec"]["volumes"] = [{"name": "bin", "hostPath": {"path": volume}}]
+    mount = {"name": "bin", "mountPath": "/bin"}
+    manifest["spec"]["containers"][0] |= {"command": ["/bin/agent", "probe"], "volumeMounts": [mount]}
+    shell(f"mkdir {volume}; ln -s /agent {volume}/agent")
+    node.create_manifest(pod.name, manifest)
+    until(lambda: node.running(pod.name), f"{pod.name} to run", limit_seconds=POD_SECONDS)
+    cpus = node.bound(pod.name).cpus
+    assert len(cpus) == 2
+
+    shell(f"rm {volume}/agent")
+    node.crash(pod.name)
+    until(lambda: node.restart_count(pod.name) >= 2, "two failed starts", limit_seconds=2 * POD_SECONDS)
+    others = node.bound(run(site, TWO)).cpus
+    assert len(others - cpus) == 2
+    wait_for_cpus(site, sharing, ALL - cpus - others)
+
+    shell(f"ln -s /agent {volume}/agent")
+    until(lambda: node.running(pod.name), f"{pod.name} to run again", limit_seconds=POD_SECONDS)
+    wait_for_cpus(site, pod.name, cpus)
+
+
+def test_life_cycle_changed_settings_keep_exclusive_cpus(site: Site) -> None:
+    serve(site, "off", kubelet=QUICK_RESTARTS)
+    older = run(site, HALF)
+    serve(site, "exclusive", kubelet=QUICK_RESTARTS)
+    first = run(site, TWO)
+    cpus = site.node.bound(first).cpus
+    serve(site, "exclusive", kubelet=QUICK_RESTARTS, reservedCPUs=f"0,{min(cpus)}")
+    second = site.node.bound(run(site, WHOLE)).cpus
+    assert (len(cpus), len(second - cpus)) == (2, 1)
+    assert site.node.bound(first).cpus == cpus
+    wait_for_cpus(site, older, ALL - cpus - second)
+
+
+@pytest.mark.parametrize(
+    ("kubelet", "mode", "exclusive", "shared"),
+    [
+        pytest.param(KubeletOptions(static_cpu_manager=True), "off", ["max", "max"], "50000", id="static"),
+        pytest.param(QUICK_RESTARTS, "exclusive", ["max", "100000"], "50000", id="exclusive"),
+        pytest.param(
+            KubeletOptions(extra={"cpuCFSQuota": False}),
+            "exclusive",
+            ["max", "max"],
+            "max",
+            id="cpuCFSQuota-false",
+        ),
+    ],
+)
+def test_quota_of_container_and_pod(
+    site: Site, report: Report, *, kubelet: KubeletOptions, mode: str, exclusive: list[str], shared: str
+) -> None:
+    """NRI can lift a container's CFS quota, but not its pod's."""
+    serve(site, mode, kubelet=kubelet)
+    quotas = [site.node.cpu_quotas(run(site, limits)) for limits in (WHOLE, HALF)]
+    report.lines.append(
+        f"nri.mode {mode}: quotas of container and pod: exclusive {quotas[0]}, shared {quotas[1]}"
+    )
+    assert quotas == [exclusive, [shared, shared]]
