@@ -182,6 +182,7 @@ def test_the_schema_refuses_what_the_daemon_refuses_but_for_known_reasons(
 
 def test_what_the_daemon_accepts_the_schema_accepts(tmp_path: Path) -> None:
     blocks = re.findall(r"^```yaml\n(.*?)^```$", (ROOT / "docs/configuration.md").read_text(), re.M | re.S)
+    blocks = [block for block in blocks if not block.startswith("devices:")]  # a file of declared devices
     examples = [*blocks, (ROOT / "docs/examples/config.yaml").read_text()]
     for text in examples:
         document = read_yaml(text)
