@@ -19,6 +19,7 @@ die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 # What each test file needs: names of build.sh, "image" and "shellcheck". A file without a row uses the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 declare -A needs=(
+    [test_cause.py]="kubelet etcd controlplane"
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
     [test_twin.py]="kubelet pause etcd containerd controlplane"
     [test_crio.py]="kubelet pause crio pinns"

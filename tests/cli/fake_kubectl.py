@@ -53,6 +53,9 @@ def main() -> int:
                 return forbidden("pods")
             sys.stdout.writelines(f"{line}\n" for line in SITE["pods"])
             return 0
+        case ["get", "pod"]:
+            sys.stdout.write('{"kind": "Pod"}' if after("--output") == "json" else SITE["said"]["node"][0])
+            return 0
         case ["get", "validatingwebhookconfigurations"]:
             sys.stdout.write("np|gate.numaplace.io\n" if "binding" in SITE["said"] else "other|example.com\n")
             return 0

@@ -25,7 +25,7 @@ from yaml_text import read_yaml
 FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
 FAKE = Path(__file__).with_name("fake_kubectl.py")
 FILE = "/etc/numaplace/config.yaml"
-COMMANDS = ["nodes", "fit", "report"]  # about the cluster
+COMMANDS = ["explain", "nodes", "fit", "report"]  # about the cluster
 COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "version"]
 
 
@@ -492,7 +492,19 @@ def test_help_asks_nobody(plugin: Plugin, arguments: tuple[str, ...]) -> None:
 
 @pytest.mark.parametrize(
     "command",
-    ["nodes", "fit", "report", "inspect", "topology", "doctor", "config", "scenario", "logs", "version"],
+    [
+        "explain",
+        "nodes",
+        "fit",
+        "report",
+        "inspect",
+        "topology",
+        "doctor",
+        "config",
+        "scenario",
+        "logs",
+        "version",
+    ],
 )
 def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
     done = plugin(command, "-h")
@@ -508,6 +520,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
         (
             ("",),
             [
+                "explain",
                 "nodes",
                 "fit",
                 "report",
@@ -566,3 +579,33 @@ def test_doctor_probes_the_binding_gate(plugin: Plugin, response: str, code: int
     assert (done.code, done.out) == (code, "fine\n")
     assert message in done.err
     assert json.loads((plugin.folder / "stdin").read_text())["target"] == {"name": "worker-2"}
+
+
+def test_explain_passes_a_bound_pod_to_the_daemon_of_its_node(plugin: Plugin) -> None:
+    plugin.site(TWO, said={"node": ("worker-2", "", 0), "np-2": ("the cause\n", "", 0)})
+    assert plugin("-n", "ml", "explain", "pod/train") == Done(0, "the cause\n", "")
+    assert plugin.calls("json") == [["get", "pod", "--namespace", "ml", "--output", "json", "--", "train"]]
+    assert plugin.calls("exec")[0][:4] == ["exec", "--namespace", "numaplace", "np-2"]
+    assert plugin.ran() == [
+        ["numaplace", "explain", "--config", FILE, "--filename", "-", "--namespace", "ml"]
+    ]
+    assert (plugin.folder / "stdin").read_text().strip() == '{"kind": "Pod"}'
+
+
+@pytest.mark.parametrize("asked", [("train",), ("-f", "{}"), ("--filename={}",), ("-f{}",)])
+def test_explain_passes_an_unbound_pod_or_a_file_after_all_daemons(
+    plugin: Plugin, asked: tuple[str, ...]
+) -> None:
+    plugin.site(TWO, said={"node": ("", "", 0), "np-1": ("the cause\n", "", 1)})
+    file = plugin.folder / "a pod.json"
+    file.write_text('{"kind": "Pod"}')
+    assert plugin("explain", *(word.format(file) for word in asked)) == Done(1, "the cause\n", "")
+    assert plugin.ran() == [["numaplace", "explain", "--filename", "-", "--daemons", "-"]]
+    sent = (plugin.folder / "stdin").read_text().strip()
+    assert sent.endswith('worker-2 http://10.1.0.1:9477\n---\n{"kind": "Pod"}')
+
+
+@pytest.mark.parametrize("asked", [(), ("p", "-f", "x"), ("-f", "/nonexistent"), ("-f", "a", "-f", "b")])
+def test_explain_needs_one_pod_or_one_file(plugin: Plugin, asked: tuple[str, ...]) -> None:
+    plugin.site(ONE)
+    assert plugin("explain", *asked).code == 2

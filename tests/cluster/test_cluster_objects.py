@@ -113,7 +113,7 @@ class Told:
     def __init__(self) -> None:
         self.changes = 0
         self.refused: list[str] = []
-        self.store = PodStore(on_change=self._count, on_refused=lambda pod: self.refused.append(pod.name))
+        self.store = PodStore(on_change=self._count, on_refused=lambda one: self.refused.append(one.pod.name))
 
     def _count(self) -> None:
         self.changes += 1

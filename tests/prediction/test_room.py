@@ -16,7 +16,7 @@ from numaplace.model.device import Device
 from numaplace.model.names import CPU, MEMORY, DeviceId, ResourceName
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.model.topology import NumaTopology
-from numaplace.prediction.fewest_pods import Holder, fewest
+from numaplace.prediction.evictions import Holder, fewest
 from numaplace.prediction.model import cpu_policy_from
 from numaplace.prediction.room import find_room
 from numaplace.state.view import AlignmentPolicy, NodeView

@@ -89,10 +89,8 @@ def test_explain_names_the_vetoes_and_what_would_help():
     assert vetoes[(0,)] == ["nvidia.com/gpu"]
     assert vetoes[(1,)] == ["nvidia.com/gpu"]
     assert decision["masks"][0]["lacks"] == [{"resource": "nvidia.com/gpu", "free": 0, "requested": 1}]
-    assert decision["wouldHelp"] == [
-        "NUMA 0 would fit with 1 more nvidia.com/gpu.",
-        "NUMA 1 would fit with 1 more nvidia.com/gpu.",
-    ]
+    assert "It would be admitted without pod default/infer." in decision["wouldHelp"]
+    assert document["cause"]["resources"][0]["free"] == [{"numa": [n], "amount": 0} for n in (0, 1)]
 
 
 def test_explain_shows_scores_weights_and_the_rule():
@@ -130,12 +128,12 @@ steps:
         (
             "single-numa-node",
             "container",
-            ["Container c: 2 CPUs", "NUMA 0 would fit with 1 more cpu.", "best-effort would admit it there"],
+            ["Container c: 2 CPUs", "with cpu: 1 for container c.", "under the policy best-effort"],
         ),
         (
             "restricted",
             "pod",
-            ["All containers together: 2 CPUs", "but not preferred", "would admit it on NUMA 0-1."],
+            ["All containers together: 2 CPUs", "but not preferred", "without pod default/a."],
         ),
         ("best-effort", "container", ["NUMA 0-1, decided by: the only choice; not preferred"]),
         ("none", "container", ["policy is none"]),
@@ -273,8 +271,8 @@ steps:
   - create: {name: b, containers: [{name: c, cpu: 4, memory: 2Gi}]}
 """)
     _, out, _ = call("explain", str(file))
-    assert "NUMA 0 would fit with 1 more cpu." in out
-    assert "NUMA 1 would fit" not in out
+    assert "cpu (4) fits on NUMA 1, memory (2Gi) fits on NUMA 0" in out
+    assert "It would be admitted with cpu: 3 for container c." in out
 
 
 def test_gates_that_play_no_part_are_named(tmp_path):

@@ -41,7 +41,9 @@ def test_an_app_container_reuses_the_devices_of_an_init_container():
 def test_a_rejection_names_the_container_the_resource_and_the_amount():
     found = turn([6, 6])
     assert (found.rejected, found.prediction.reason) == (True, "TopologyAffinityError")
-    assert found.prediction.cause.endswith(f"for container c1 {VF} (6) fits nowhere")
+    assert (
+        f"for container c1 {VF} (6) fits nowhere (free: 2 on NUMA 0, 0 on NUMA 1)" in found.prediction.cause
+    )
 
 
 @pytest.mark.parametrize(

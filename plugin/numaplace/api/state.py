@@ -14,6 +14,7 @@ from typing import Annotated, ClassVar
 
 import msgspec
 
+from numaplace.api.admission import Admission
 from numaplace.api.codec import Endpoint, Record
 from numaplace.devices.host import parse_cpulist
 from numaplace.engine.options import PolicyName
@@ -145,6 +146,7 @@ class State(Endpoint, frozen=True):
     machine_memory: tuple[Memory, ...] = ()
     devices: tuple[DeviceGroup, ...] = ()
     pods: tuple[Pod, ...] = ()
+    admission: Admission | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

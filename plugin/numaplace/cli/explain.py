@@ -1,36 +1,84 @@
-"""``numaplace explain``: why a scenario's pod lands where it does, or why not."""
+"""``numaplace explain``: why a pod lands where it does, or why not; in a scenario, or on live nodes."""
 
 from __future__ import annotations
 
-from argparse import ArgumentParser
+import asyncio
+import sys
+from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
-from numaplace.cli.console import Console, add_output_option, command_parser
+from numaplace.api.rejections import RejectedPod, Rejections
+from numaplace.cli.console import Console, command_parser
+from numaplace.cli.explain_live import explain_live, live_document, live_text
 from numaplace.cli.explanation import as_document, as_text
+from numaplace.cli.fleet import add_fleet_options, local_daemon, read_fleet
+from numaplace.errors import InputError
+from numaplace.reading.document import read_text
 from numaplace.simulate.scenario.load import load_scenario
+from numaplace.simulate.scenario.manifests import MAX_FILE_BYTES, parse_manifests
+from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.simulate.simulator.explain import explain
 
 
 def parser() -> ArgumentParser:
     made = command_parser(
         "explain",
-        "Runs a scenario file up to one pod and shows its admission in full: what each resource\n"
-        "reports for each set of NUMA nodes, the scores and weights, which set wins by which rule, and\n"
-        "what is missing if the pod is refused.",
-        epilog="example: numaplace explain docs/examples/scenario.yaml --pod infer",
+        "Shows why a pod is admitted or rejected: the container, the resources, the pods in the way, and\n"
+        "the smallest changes that would help. With FILE, runs a scenario up to one pod and also shows\n"
+        "each resource's hints and scores. With -f, explains manifests on live nodes.",
+        epilog="exit codes: 0 success, 1 no node would admit a new pod of -f, 2 bad input\n"
+        "example: numaplace explain docs/examples/scenario.yaml --pod infer",
     )
-    made.add_argument("file", metavar="FILE", type=Path, help="the scenario, YAML or JSON")
-    made.add_argument("--pod", metavar="NAME", help="the pod to explain (default: the last one created)")
-    add_output_option(made)
+    source = made.add_mutually_exclusive_group(required=True)
+    source.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
+    source.add_argument(
+        "-f",
+        "--filename",
+        metavar="MANIFEST",
+        type=Path,
+        help="pods or workloads, as for kubectl apply or from kubectl get; - is standard input, after a line "
+        "--- if --daemons reads it too",
+    )
+    made.add_argument("--pod", metavar="NAME", help="the scenario's pod (default: the last one created)")
+    made.add_argument("-n", "--namespace", metavar="NAME", help="with -f: for objects without a namespace")
+    add_fleet_options(made)
     return made
 
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
+    if arguments.filename is not None:
+        return _live(arguments, console)
+    if arguments.daemons or arguments.config or arguments.namespace:
+        raise InputError("--daemons, --config and --namespace need -f MANIFEST instead of a scenario")
     explanation = explain(load_scenario(arguments.file), arguments.pod)
     if arguments.output != "table":
         console.say_result(as_document(explanation), arguments.output)
     else:
         console.say(as_text(explanation, colour=console.colour))
     return 0
+
+
+def _live(arguments: Namespace, console: Console) -> int:
+    if arguments.pod:
+        raise InputError("--pod needs a scenario: -f explains all pods of the manifest")
+    fleet = None
+    if arguments.daemons == str(arguments.filename) == "-":
+        fleet, text = read_fleet(arguments, console), sys.stdin.read(MAX_FILE_BYTES)
+    else:
+        text = read_text(arguments.filename, max_bytes=MAX_FILE_BYTES)
+    namespace = arguments.namespace or DEFAULT_NAMESPACE
+    manifests = parse_manifests(text, source=str(arguments.filename), namespace=namespace)
+    for note in manifests.notes:
+        console.warn(f"numaplace: {note}")
+    nodes = fleet or read_fleet(arguments, console)
+    records: dict[str, RejectedPod] = {}
+    if arguments.daemons is None and (page := asyncio.run(local_daemon(arguments, console).read(Rejections))):
+        records = {record.uid: record for record in page.pods}
+    found = [explain_live(workload, nodes, records) for workload in manifests.workloads]
+    if arguments.output != "table":
+        console.say_result({"pods": list(map(live_document, found))}, arguments.output)
+    else:
+        console.say("\n\n".join(live_text(one, colour=console.colour) for one in found))
+    return 1 if any(one.unplaceable for one in found) else 0

@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from numaplace.cli.cause import cause_document, cause_lines
 from numaplace.cli.outcome import numa, request_text, steps_table
 from numaplace.cli.table import BOLD, NOTHING, amount, paint, render_table
 from numaplace.engine.compare import Rule
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.model.mask import width
-from numaplace.model.names import ResourceName, Strategy
+from numaplace.model.names import CPU, ResourceName, Strategy
 from numaplace.model.ranges import ranges
 from numaplace.placement.reasons import Placement
 from numaplace.placement.text import why
+from numaplace.prediction.cause_text import why_shared
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.document import numa_list, step_document
 from numaplace.simulate.simulator.explain import DecisionView, Explanation, Leftover, MaskView
@@ -45,6 +47,7 @@ def as_document(explanation: Explanation) -> dict[str, Any]:
         "enforcement": str(explanation.enforcement),
         "strategy": str(_strategist(explanation).strategy),
         "weights": _strategist(explanation).weights.text,
+        "cause": cause_document(explanation.cause),
         "heldByEndedInitContainers": [
             {"pod": one.pod, "container": one.container, "cpus": ranges(one.cpus)}
             for one in explanation.leftovers
@@ -104,7 +107,7 @@ def _decision_document(explanation: Explanation, decision: DecisionView) -> dict
         ],
         "unheard": dict(decision.unheard),
         "masks": [_mask_document(one) for one in decision.masks],
-        "wouldHelp": list(what_would_help(explanation, decision)),
+        "wouldHelp": cause_lines(explanation.cause) if decision is explanation.decisions[-1] else [],
     }
 
 
@@ -134,11 +137,18 @@ def as_text(explanation: Explanation, *, colour: bool = False) -> str:
     parts.extend(_decision_text(explanation, one, colour=colour) for one in explanation.decisions)
     if not explanation.decisions:
         parts.append("The Topology Manager's policy is none: no hints are collected, and nothing is aligned.")
+    if lines := [*cause_lines(explanation.cause), *_shared(explanation)]:
+        parts.append("\n".join(lines))
     parts.extend(_placement_texts(explanation, colour=colour))
     if explanation.leftovers:
         parts.append("\n".join(map(_leftover_text, explanation.leftovers)))
     parts.append(steps_table([explanation.created], colour=colour))
     return "\n\n".join(parts)
+
+
+def _shared(explanation: Explanation) -> Iterator[str]:
+    if any(CPU in container.requests for container in explanation.pod.in_order):
+        yield from why_shared(explanation.cause)
 
 
 def _leftover_text(one: Leftover) -> str:
@@ -206,7 +216,6 @@ def _decision_text(explanation: Explanation, decision: DecisionView, *, colour: 
     if len(decision.needs) > len(decision.indifferent):
         lines.append(_mask_table(explanation, decision, colour=colour))
     lines.append(_sentence(explanation, decision))
-    lines.extend(what_would_help(explanation, decision))
     return "\n".join(lines)
 
 
@@ -271,11 +280,7 @@ def _sentence(explanation: Explanation, decision: DecisionView) -> str:
     if not decision.admitted:
         if decision.hint.mask is None or decision.rule is Rule.NO_CANDIDATE:
             return f"Refused: {RULES[Rule.NO_CANDIDATE]}."
-        return (
-            f"Refused: NUMA {numa(decision.hint.mask)} is the best candidate, but not preferred: some "
-            "resource prefers fewer or other nodes. "
-            f"{explanation.policy} admits preferred ones only."
-        )
+        return f"Refused: NUMA {numa(decision.hint.mask)} is the best candidate, but not preferred."
     if decision.hint.mask is None:
         return "No preference: every NUMA node suits."
     text = f"NUMA {numa(decision.hint.mask)}, decided by: {RULES[decision.rule]}"
@@ -288,21 +293,3 @@ def _sentence(explanation: Explanation, decision: DecisionView) -> str:
     if explanation.policy is PolicyName.BEST_EFFORT:
         return f"{text}; not preferred, which best-effort admits."
     return f"{text}; not preferred, but numaplace cannot refuse a pod without devices."
-
-
-def what_would_help(explanation: Explanation, decision: DecisionView) -> Iterator[str]:
-    """Yield sentences on what a refused pod would need."""
-    if decision.admitted:
-        return
-    for mask in decision.masks:
-        if width(mask.mask) == 1 and mask.lacks and all(one.needed <= one.allocatable for one in mask.lacks):
-            needs = " and ".join(
-                f"{amount(lack.resource, lack.needed - lack.free)} more {lack.resource}"
-                for lack in mask.lacks
-            )
-            yield f"NUMA {numa(mask.mask)} would fit with {needs}."
-    fitting = next((one for one in decision.masks if width(one.mask) > 1 and not one.vetoes), None)
-    if fitting is not None and explanation.policy is PolicyName.SINGLE_NUMA_NODE:
-        yield f"NUMA {numa(fitting.mask)} together could hold it: best-effort would admit it there."
-    elif decision.hint.mask is not None and explanation.policy is PolicyName.RESTRICTED:
-        yield f"best-effort would admit it on NUMA {numa(decision.hint.mask)}."

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 from numaplace.api.state import DRA
+from numaplace.cli.cause import MOST_ADVISED_NODES, cause_document, cause_lines, pods_document
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
 from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
@@ -17,8 +17,9 @@ from numaplace.model.mask import nodes_of
 from numaplace.model.names import CPU, MARKER, Amounts, PodKey, ResourceName, is_extended_resource, is_memory
 from numaplace.model.quantity import ALLOWED_QUANTITY, parse_quantity, quantity_text
 from numaplace.model.ranges import ranges
-from numaplace.prediction.room import Room, find_room
-from numaplace.state.snapshot import Snapshot
+from numaplace.prediction.cause import Cause
+from numaplace.prediction.evictions import held_by
+from numaplace.prediction.room import Room, find_room, rejection_cause
 
 NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
@@ -31,6 +32,7 @@ class Answer:
     room: Room
     held: Mapping[PodKey, Amounts]
     caveats: tuple[str, ...] = ()
+    cause: Cause | None = None
 
     @property
     def aligns(self) -> str:
@@ -64,7 +66,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     request = parse_request(arguments.request)
     nodes = read_fleet(arguments, console)
-    answers = sorted((_answer(node, request) for node in nodes), key=lambda answer: answer.order)
+    answers = sorted(_answers(nodes, request), key=lambda answer: answer.order)
     if arguments.output != "table":
         document = {"request": dict(request), "nodes": [_document(answer) for answer in answers]}
         console.say_result(document, arguments.output)
@@ -101,6 +103,16 @@ def parse_request(text: str) -> dict[ResourceName, int]:
     return request
 
 
+def _answers(nodes: Iterable[FleetNode], request: Amounts) -> Iterator[Answer]:
+    explained = 0
+    for node in nodes:
+        answer = _answer(node, request)
+        if node.view is not None and answer.aligns == NEVER and explained < MOST_ADVISED_NODES:
+            answer = replace(answer, cause=rejection_cause(node.view, request))
+            explained += answer.cause is not None
+        yield answer
+
+
 def _answer(node: FleetNode, request: Amounts) -> Answer:
     if node.view is None:
         problem = node.problem or "its kubelet has not answered yet"
@@ -108,19 +120,6 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
     room = find_room(node.view, request)
     caveats = tuple(feature.why for feature in (node.state.off if node.state else ()) if feature.part == DRA)
     return Answer(node.name, room, held_by(node.view.snapshot, room.leaving), caveats)
-
-
-def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amounts]:
-    """Return the CPUs, bytes and devices that these pods hold."""
-    if not pods:
-        return {}
-    found: dict[PodKey, Counter[ResourceName]] = {key: Counter() for key in pods}
-    for pod in snapshot.pods:
-        if pod.key in found:
-            for container in pod.containers:
-                for name, _, number in snapshot.held(container):
-                    found[pod.key][name] += number
-    return found
 
 
 def pods_text(held: Mapping[PodKey, Amounts], names: Collection[ResourceName]) -> str:
@@ -135,10 +134,6 @@ def _amounts_text(amounts: Amounts) -> str:
     return ", ".join(f"{amount(name, number)} {name}" for name, number in amounts.items())
 
 
-def pods_document(held: Mapping[PodKey, Amounts]) -> list[dict[str, Any]]:
-    return [{"namespace": key[0], "name": key[1], "holds": dict(has)} for key, has in held.items()]
-
-
 def _document(answer: Answer) -> dict[str, Any]:
     room = answer.room
     return {
@@ -147,6 +142,7 @@ def _document(answer: Answer) -> dict[str, Any]:
         "numaNodes": list(nodes_of(room.mask)),
         "leaving": pods_document(answer.held),
         "problem": room.problem,
+        "cause": None if answer.cause is None else cause_document(answer.cause),
         "uncounted": list(room.uncounted),
         "caveats": list(answer.caveats),
     }
@@ -174,6 +170,11 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
     for caveat in sorted({caveat for answer in answers for caveat in answer.caveats}):
         nodes = sorted(answer.name for answer in answers if caveat in answer.caveats)
         lines.append(f"On {_nodes_text(nodes)}, {caveat}.")
+    causes: dict[str, list[str]] = {}
+    for answer in answers:
+        if answer.cause is not None:
+            causes.setdefault(" ".join(cause_lines(answer.cause)), []).append(answer.name)
+    lines += [f"On {_nodes_text(nodes)}: {text}" for text, nodes in causes.items()]
     return "\n\n".join((table, "\n".join(lines)))
 
 

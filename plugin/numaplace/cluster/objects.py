@@ -54,6 +54,10 @@ class _ListMeta(msgspec.Struct, rename="camel"):
     continue_: str | None = msgspec.field(default=None, name="continue")
 
 
+class _Owner(msgspec.Struct):
+    uid: str = ""
+
+
 class _Meta(msgspec.Struct, rename="camel"):
     resource_version: str = ""
     name: str = ""
@@ -61,6 +65,7 @@ class _Meta(msgspec.Struct, rename="camel"):
     uid: str = ""
     annotations: dict[str, str] | None = None
     creation_timestamp: str | None = None
+    owner_references: list[_Owner] | None = None
 
 
 class _ContainerClaim(msgspec.Struct):
@@ -146,6 +151,7 @@ class KnownPod:
     ``reason`` is that of its status: the kubelet's reason for refusing the pod, where it did.
     ``pending``: no container runs yet. ``guaranteed`` is ``None`` where the server does not say the class.
     ``annotations`` are those of numaplace. ``created`` is when it was made, as the API server writes it.
+    ``owner`` is the UID of its first owner, if it has one.
     ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     """
 
@@ -160,6 +166,7 @@ class KnownPod:
     annotations: Mapping[str, str] = field(default_factory=dict)
     created: str = ""
     address: str = ""
+    owner: str = ""
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
 
@@ -299,6 +306,7 @@ def _known(item: _Pod) -> KnownPod | None:
         annotations=our_annotations(meta.annotations or {}),
         created=meta.creation_timestamp or "",
         address=status.address or "",
+        owner=meta.owner_references[0].uid[:253] if meta.owner_references else "",
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
     )

@@ -10,13 +10,22 @@ from functools import partial
 
 from numaplace.cluster.bound import BoundPod, BoundPods
 from numaplace.cluster.objects import POD, Change, KnownPod
-from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR
+from numaplace.managers.admission import MANAGER_REASONS
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Pod
 from numaplace.managers.pod_size import SpecBudget, size_bytes
 from numaplace.model.names import PodKey
 from numaplace.slices import at_once
 from numaplace.state.attribution import Specs
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """A rejected pod with the kubelet's reason. ``owner`` is its controller's UID, or else its own name."""
+
+    pod: Pod
+    reason: str
+    owner: str
 
 
 @dataclass(slots=True)
@@ -53,7 +62,7 @@ class Listing:
         self,
         before: _Seen,
         refused_before: set[PodUid] | None,
-        done: Callable[[_Seen, set[PodUid], Iterable[Pod]], None],
+        done: Callable[[_Seen, set[PodUid], Iterable[Refused]], None],
         *,
         bound: BoundPods | None = None,
     ) -> None:
@@ -63,7 +72,7 @@ class Listing:
         self.bound = bound
         self._seen = _Seen()
         self._refused: set[PodUid] = set()
-        self._news: list[Pod] = []
+        self._news: list[Refused] = []
 
     def take(self, pods: Iterable[KnownPod]) -> Generator[None, None, None]:
         """Take some pods in, one in each step."""
@@ -75,7 +84,7 @@ class Listing:
             elif _is_refused(known):
                 self._refused.add(known.uid)
                 if self._refused_before is not None and known.uid not in self._refused_before:
-                    self._news.extend(filter(None, [known.read()]))
+                    self._news.extend(_refused(known))
             yield
 
     def complete(self) -> None:
@@ -86,7 +95,7 @@ class PodStore:
     """Known pods by (namespace, name). On the event loop; known pods stay while the server is unavailable.
 
     ``on_change`` is called when a pod has come, gone, or got another spec; ``on_refused`` for each pod that
-    the kubelet has refused for its NUMA alignment, once, but not for those that were refused before the
+    one of the kubelet's managers has rejected, once, but not for those that were rejected before the
     first list. ``on_bound``, if given, is called when schedulers count the pods otherwise (``bound``).
     """
 
@@ -96,7 +105,7 @@ class PodStore:
         self,
         *,
         on_change: Callable[[], None] = lambda: None,
-        on_refused: Callable[[Pod], None] = lambda _: None,
+        on_refused: Callable[[Refused], None] = lambda _: None,
         on_bound: Callable[[], None] | None = None,
     ) -> None:
         self._on_change = on_change
@@ -136,7 +145,7 @@ class PodStore:
         return Listing(self._seen, self._refused, partial(self._replaced, bound), bound=bound)
 
     def _replaced(
-        self, bound: BoundPods | None, seen: _Seen, refused: set[PodUid], news: Iterable[Pod]
+        self, bound: BoundPods | None, seen: _Seen, refused: set[PodUid], news: Iterable[Refused]
     ) -> None:
         self._seen, self._refused = seen, refused
         if bound is not None and self._on_bound is not None:
@@ -165,9 +174,9 @@ class PodStore:
         elif change.deleted:
             refused.discard(known.uid)
         if new or changed:
-            self._tell(filter(None, [known.read()]) if new else ())
+            self._tell(_refused(known) if new else ())
 
-    def _tell(self, refused: Iterable[Pod]) -> None:
+    def _tell(self, refused: Iterable[Refused]) -> None:
         self._changed.set()
         for pod in refused:
             self._on_refused(pod)
@@ -175,4 +184,9 @@ class PodStore:
 
 
 def _is_refused(known: KnownPod) -> bool:
-    return known.terminal and known.reason == TOPOLOGY_AFFINITY_ERROR
+    return known.terminal and known.reason in MANAGER_REASONS
+
+
+def _refused(known: KnownPod) -> list[Refused]:
+    pod = known.read()
+    return [] if pod is None else [Refused(pod, known.reason, known.owner or known.name)]

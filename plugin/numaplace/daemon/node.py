@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from numaplace.api.turn import TurnRequest
 from numaplace.config.schema import Config, NriMode, SteeringMode
 from numaplace.daemon.cluster.connect import cluster_part
+from numaplace.daemon.cluster.explainer import Explainer, NodeAtMoment
 from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
 from numaplace.daemon.kubelet_link import KubeletLink
 from numaplace.daemon.kubelet_probe import KubeletOfNode, KubeletProbe
@@ -38,7 +39,7 @@ from numaplace.daemon.steering.status import SteeringStatus
 from numaplace.daemon.steering.suspension import BreakerBox
 from numaplace.daemon.steering.times import Times
 from numaplace.daemon.steering.turn_endpoint import TurnEndpoint
-from numaplace.daemon.view import node_view
+from numaplace.daemon.view import node_at_moment, node_view
 from numaplace.devices.host import read_topology
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.podresources.poller import Poller
@@ -57,6 +58,7 @@ from numaplace.steering.text import steered_text
 if TYPE_CHECKING:
     from numaplace.daemon.cluster.claims import ClaimTracker
     from numaplace.daemon.cluster.part import ClusterPart
+    from numaplace.daemon.cluster.rejections import RejectionReporter
     from numaplace.daemon.cluster.topology_publisher import TopologyPublisher
     from numaplace.daemon.nri.part import NriPart
     from numaplace.daemon.relay.relay import Relay
@@ -130,6 +132,8 @@ class Node:
         self._relay = self._plugins.relay_for(config)
         self._nri = nri = self._make_nri() if config.nri.mode is not NriMode.OFF else None
         self._publisher = self._make_publisher() if config.cluster.node_resource_topology else None
+        self._explainer = Explainer(self._moment)
+        self._rejections = None if self._cluster is None else self._make_rejections(self._cluster)
         self._decider = Decider(
             node_state=self._node_state,
             poller=self._poller,
@@ -192,6 +196,8 @@ class Node:
             None if self._cluster is None or self._cluster.peers is None else self._cluster.peers.has,
             {TurnRequest.PATH: self._turn_endpoint()},
             self._claims,
+            moment=self._moment,
+            rejections=None if self._rejections is None else self._rejections.page,
         )
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
@@ -224,6 +230,24 @@ class Node:
             claims=self._claims,
         )
         return NriPart(self._config, context)
+
+    def _make_rejections(self, cluster: ClusterPart) -> RejectionReporter:
+        from numaplace.daemon.cluster.rejections import LIST_SECONDS, RejectionReporter
+
+        async def refresh() -> None:
+            await self._poller.live_with_capacity(timeout_seconds=LIST_SECONDS)
+            await self.probe.read()
+
+        reporter = RejectionReporter(
+            self._explainer,
+            refresh=refresh,
+            send=cluster.send,
+            counted=self._metrics.rejection,
+            log=self._log,
+            clock=self._clock,
+        )
+        cluster.on_rejected = reporter.rejected
+        return reporter
 
     def _make_publisher(self) -> TopologyPublisher | None:
         """Return the publisher, or ``None`` if there is no API server to write to."""
@@ -386,6 +410,7 @@ class Node:
             lambda: self._config.gate.service_account,
             None if peers is None else peers.account_has,
             self._registered,
+            self._explainer.denial,
         )
 
     def _registered(self) -> Mapping[ResourceName, bool]:
@@ -414,6 +439,8 @@ class Node:
     @property
     def _cluster_tasks(self) -> Mapping[str, Callable[[], Awaitable[None]]]:
         tasks = dict(self._cluster.tasks) if self._cluster else {}
+        if self._rejections is not None:
+            tasks["rejections"] = self._rejections.run
         if self._publisher is not None:
             tasks["node-resource-topology"] = self._publisher.run
         return tasks
@@ -438,6 +465,9 @@ class Node:
             cpu_policy=self.probe.model.cpu,
             nri=None if self._nri is None else self._nri.view,
         )
+
+    def _moment(self) -> NodeAtMoment:
+        return node_at_moment(self._view(), self.probe.model, self._pods.specs)
 
     def _tell_topology(self) -> None:
         topology = self._node_state.now.topology

@@ -8,15 +8,20 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+import msgspec
+
 from numaplace import __version__
+from numaplace.api.admission import Admission
 from numaplace.api.claims import ClaimsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
+from numaplace.api.rejections import Rejections
 from numaplace.api.relay import RelayStatus
 from numaplace.api.state import DRA, InactiveFeature, State, numa_nodes_of
 from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
+from numaplace.daemon.cluster.explainer import NodeAtMoment
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.places.page import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
@@ -63,6 +68,8 @@ class NodePages:
     is_peer: Callable[[str], Awaitable[bool]] | None = None
     posts: Mapping[str, Post] = field(default_factory=dict)
     claims: ClaimTracker | None = None
+    moment: Callable[[], NodeAtMoment] = lambda: lambda: None
+    rejections: Callable[[], Callable[[], Rejections]] | None = None
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)
     _server: HttpServer | None = field(default=None, init=False)
@@ -107,6 +114,8 @@ class NodePages:
             State.PATH: self._state,
             ClaimsStatus.PATH: self._claims,
         }
+        if self.rejections is not None:
+            endpoints[Rejections.PATH] = self.rejections
         if (relay := self.relay) is not None:
             from numaplace.daemon.relay.page import relay_status
 
@@ -144,13 +153,18 @@ class NodePages:
             off=tuple(self._inactive_features()),
         )
 
+        moment = self.moment()
+
         def render() -> State:
             if view is None:
                 return state
             # Hugepages can be reconfigured at any time.
             memory = read_memory(config.host.sysfs, view.topology.nodes)
             created = {key: pod.created_seconds for key, pod in specs.pods.items()}
-            return state.with_view(replace(view, machine_memory=memory), created_seconds=created)
+            admission = (known := moment()) and Admission.of(known)
+            return msgspec.structs.replace(state, admission=admission).with_view(
+                replace(view, machine_memory=memory), created_seconds=created
+            )
 
         return render
 

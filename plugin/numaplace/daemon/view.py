@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from numaplace.engine.options import PolicyName
@@ -9,6 +10,9 @@ from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.policy import CpuPolicy
 from numaplace.managers.cpu.static import StaticCpuPolicy
+from numaplace.prediction.cause import KnownNode
+from numaplace.prediction.model import KubeletModel, model_of
+from numaplace.state.attribution import Specs
 from numaplace.state.node_state import NodeState
 from numaplace.state.view import AlignmentPolicy, NodeView
 
@@ -27,6 +31,16 @@ def node_view(
         return view.with_nri(nri)
     static = cpu_policy if isinstance(cpu_policy, StaticCpuPolicy) else None
     return replace(view, policy=_kubelet_policy(kubelet), cpu_policy=static)
+
+
+def node_at_moment(
+    view: NodeView | None, model: KubeletModel, specs: Specs
+) -> Callable[[], KnownNode | None]:
+    """Return the work for a thread that makes the input of ``explain_pod``. Call it on the event loop."""
+    pods = dict(specs.pods)
+    if view is None:
+        return lambda: None
+    return lambda: KnownNode.of(model_of(view) if view.nri else model, view, pods)
 
 
 def _kubelet_policy(kubelet: KnownKubelet) -> AlignmentPolicy | None:

@@ -130,7 +130,7 @@ class Decider:
 
     def _deny(self, binding: Binding, pod: PendingPod, response: TurnResponse) -> str:
         history = self._denials.record(pod)
-        cause = cut(response.cause, 500)
+        cause = cut(response.cause, 800)
         self._metrics.denials.at(response.verdict).inc()
         self._log.info(
             "binding denied", pod=pod.key, node=binding.node, verdict=response.verdict, cause=cause

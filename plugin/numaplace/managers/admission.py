@@ -28,6 +28,9 @@ UNEXPECTED_ADMISSION_ERROR = "UnexpectedAdmissionError"
 OWN_REASONS = frozenset({"SMTAlignmentError"})
 """Reasons of managers that reach the pod's status as they are; all others read as unexpected."""
 
+MANAGER_REASONS = frozenset({TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR, *OWN_REASONS})
+"""The reasons in the status of a pod that the Topology Manager or a resource manager has rejected."""
+
 NO_AFFINITY = Hint(None, preferred=False)
 """What a manager sees for a container that the Topology Manager has not considered (policy ``none``)."""
 
@@ -69,7 +72,7 @@ class Outcome:
     """Whether a pod is admitted, with the kubelet's reason and message if not, and the decisions on the way.
 
     ``affinities`` holds the hint that each container was allocated with, in order; the ones after a failure
-    are missing.
+    are missing. ``error`` is that of the manager that rejected the last of these containers.
     """
 
     admitted: bool
@@ -77,6 +80,7 @@ class Outcome:
     message: str = ""
     decisions: tuple[Decision, ...] = ()
     affinities: Mapping[str, Hint] = field(default_factory=dict)
+    error: AllocationError | None = field(default=None, compare=False)
 
 
 def admit(
@@ -86,9 +90,14 @@ def admit(
     decisions: list[Decision] = []
     affinities: dict[str, Hint] = {}
 
-    def refused(reason: str, message: str) -> Outcome:
+    def refused(reason: str, message: str, error: AllocationError | None = None) -> Outcome:
         return Outcome(
-            admitted=False, reason=reason, message=message, decisions=tuple(decisions), affinities=affinities
+            admitted=False,
+            reason=reason,
+            message=message,
+            decisions=tuple(decisions),
+            affinities=affinities,
+            error=error,
         )
 
     affinity = NO_AFFINITY
@@ -112,8 +121,9 @@ def admit(
                 provider.allocate(pod, container, affinity)
         except AllocationError as error:
             if error.reason in OWN_REASONS:
-                return refused(error.reason, str(error))
-            return refused(UNEXPECTED_ADMISSION_ERROR, f"Allocate failed due to {error}, which is unexpected")
+                return refused(error.reason, str(error), error)
+            message = f"Allocate failed due to {error}, which is unexpected"
+            return refused(UNEXPECTED_ADMISSION_ERROR, message, error)
     return Outcome(admitted=True, decisions=tuple(decisions), affinities=affinities)
 
 

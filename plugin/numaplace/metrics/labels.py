@@ -58,6 +58,20 @@ class ReloadResult(StrEnum):
     REFUSED = "refused"
 
 
+class RejectionResult(StrEnum):
+    """What the daemon found for a pod that the kubelet rejected."""
+
+    EXPLAINED = "explained"
+    CHANGED = "changed"
+    """Only the state of the List before the rejection explains it."""
+    MISMATCH = "mismatch"
+    """The model admits the pod, or rejects it for another reason."""
+    UNKNOWN = "unknown"
+    """The kubelet's configuration or state is not fully known."""
+    SUPPRESSED = "suppressed"
+    """Its controller has had its share of Events, or too many pods wait."""
+
+
 class TopologyWrite(StrEnum):
     """What became of a write of the NodeResourceTopology object."""
 

@@ -17,6 +17,7 @@ from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
     RegistrationResult,
+    RejectionResult,
     ReloadResult,
     TopologyWrite,
     VendorRegistrationResult,
@@ -126,6 +127,9 @@ class Metrics:
             "dra_unlocated_pods", "Pods with claimed devices that cannot be located."
         )
         self._events = families.counter("events", "Events on pods.", "result")
+        self._rejections = families.counter(
+            "rejections", "Pods that the kubelet's managers rejected, by what was found.", "reason", "result"
+        )
         self._topology_writes = families.counter(
             "node_resource_topology_writes", "Writes of the node's NodeResourceTopology object.", "result"
         )
@@ -243,6 +247,9 @@ class Metrics:
 
     def event(self, result: str) -> None:
         self._events.at(result).inc()
+
+    def rejection(self, reason: str, result: RejectionResult) -> None:
+        self._rejections.at(reason, result).inc()
 
     def topology_written(self, result: TopologyWrite) -> None:
         self._topology_writes.at(result).inc()

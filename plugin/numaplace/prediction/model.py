@@ -18,6 +18,7 @@ from numaplace.managers.memory.static import MAX_NUMA_NODES, PartialMemoryPolicy
 from numaplace.model.names import ResourceName
 from numaplace.model.podresources import Allocatable
 from numaplace.model.topology import NumaTopology
+from numaplace.state.view import NodeView
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,23 @@ class KubeletModel:
     @property
     def refuses(self) -> bool:
         return self.policy in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE)
+
+
+def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletModel:
+    """Return the managers that a view shows: the kubelet's, or numaplace's own under NRI."""
+    allocatable, policy = view.allocatable, view.policy
+    cpu: CpuPolicy | None = view.cpu_policy if allocatable.cpus else NoneCpuPolicy()
+    if isinstance(cpu, StaticCpuPolicy) and view.nri:
+        # The CPUs that numaplace keeps in the shared pool count as reserved.
+        cpu = cpu_policy_from(allocatable, cpu.topology, options=cpu.options, static=True)
+    return KubeletModel(
+        view.topology,
+        None if policy is None else policy.name,
+        Scope.CONTAINER if policy is None else policy.scope,
+        options or PolicyOptions(),
+        cpu,
+        memory_policy_from(allocatable, view.topology, static=bool(allocatable.memory)),
+    )
 
 
 def cpu_policy_from(

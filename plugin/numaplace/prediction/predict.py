@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import POLICIES, PolicyResult
-from numaplace.managers.admission import Merge
+from numaplace.managers.admission import Merge, Outcome, admit
 from numaplace.managers.cpu.state import CpuState
 from numaplace.managers.device_manager import DeviceManager, PodUid
 from numaplace.managers.kubelet import Kubelet, StatefulProvider, TopologyManager
@@ -52,9 +52,10 @@ class LoadedKubelet:
         self.memory: StatefulProvider[MemoryState] = StatefulProvider[MemoryState](node.memory)
         self.cpu.state, self.memory.state = state.cpu, state.memory
         self.devices = DeviceManager()
+        self._topology_manager = TopologyManager(merge or _merge_of(node, node.options), node.scope)
         self.kubelet = Kubelet(
             node.topology,
-            topology_manager=TopologyManager(merge or _merge_of(node, node.options), node.scope),
+            topology_manager=self._topology_manager,
             cpu=self.cpu,
             memory=self.memory,
             devices=self.devices,
@@ -64,6 +65,12 @@ class LoadedKubelet:
         self.kubelet.devices.active.add(HOLDER)
         for resource, groups in state.devices.items():
             _load(self.devices, resource, groups, hidden=withheld.get(resource, 0))
+
+    def admit_once(self, pod: Pod) -> Outcome:
+        """Admit a pod. After a rejection the managers keep the state in which it failed."""
+        devices, manager = self.kubelet.devices, self._topology_manager
+        devices.active.add(pod.uid)
+        return admit(pod, (devices, self.cpu, self.memory), merge=manager.merge, scope=manager.scope)
 
 
 def _merge_of(node: KubeletModel, options: PolicyOptions) -> Merge | None:

@@ -7,23 +7,20 @@ leads to a request that the kubelet would still spread.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass, replace
-from itertools import combinations
-from math import comb
 
 from numaplace.engine.options import PolicyName
 from numaplace.managers.admission import Scope
-from numaplace.managers.cpu.policy import NoneCpuPolicy
 from numaplace.managers.memory.static import StaticMemoryPolicy
-from numaplace.model.mask import is_subset, mask_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, MemoryBlock, PodUse
+from numaplace.prediction.cause import Cause, KnownNode, explain_pod
 from numaplace.prediction.demand import demand_of
-from numaplace.prediction.fewest_pods import Holder, fewest, keys_of
+from numaplace.prediction.evictions import evictions
 from numaplace.prediction.forecast import Budget, Forecast
 from numaplace.prediction.harm import Prediction, harm
-from numaplace.prediction.model import KubeletModel, memory_policy_from
+from numaplace.prediction.model import KubeletModel, model_of
 from numaplace.prediction.pod_request import managed_part
 from numaplace.prediction.predict import predict
 from numaplace.prediction.request import Request
@@ -31,7 +28,6 @@ from numaplace.prediction.state import StateUnknown, SteeringState, state_of
 from numaplace.state.snapshot import Snapshot
 from numaplace.state.view import NodeView
 
-MAX_MASKS = 64
 NO_LIMIT = 1 << 60
 MAX_TRIES = 4
 """How many sets of pods to evict the managers check, smallest first."""
@@ -58,13 +54,7 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
     Aligned means as good as on the empty node: all resources from the same NUMA nodes where possible, and
     from as few as the hardware allows. Amounts are whole CPUs, bytes and devices.
     """
-    allocatable = node.allocatable
-    model = KubeletModel(
-        node.topology,
-        node.policy.name if node.policy else None,
-        cpu=node.cpu_policy if allocatable.cpus else NoneCpuPolicy(),
-        memory=memory_policy_from(allocatable, node.topology, static=bool(allocatable.memory)),
-    )
+    model = replace(model_of(node), scope=Scope.CONTAINER)
     if model.cpu is None or model.memory is None:
         return Room(0, problem="the kubelet's managers are not known", known=False)
     wanted = managed_part(Request.of(request), model)
@@ -84,6 +74,15 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
         return Room(0, problem=str(unknown), uncounted=uncounted, known=False)
 
 
+def rejection_cause(node: NodeView, request: Amounts) -> Cause | None:
+    """Return why the node's policy rejects a container with this request; ``None`` if it does not."""
+    model = model_of(node)
+    if not model.refuses:
+        return None
+    cause = explain_pod(KnownNode(model, node), Request.of(request).pod())
+    return None if cause.rejection is None else cause
+
+
 def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
@@ -91,7 +90,7 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
     if mask := judge.mask(now):
         return Room(mask)
-    for leaving in _evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
+    for leaving in evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
     return Room(0, problem="no eviction was found that would make room")
@@ -190,107 +189,3 @@ def _capacity(node: NodeView, name: ResourceName, *, pinned: bool) -> int | None
     sizes = sum(map(Counter, node.machine_memory.values()), Counter[ResourceName]())
     hugepages = sizes.total() - sizes[MEMORY]
     return sizes[name] - hugepages if name == MEMORY else sizes[name]
-
-
-Places = Mapping[ResourceName, int]
-"""The mask of the NUMA nodes that a resource is to come from."""
-
-
-def _evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
-    """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
-    weights = {pod.key: _weight(now, pod) for pod in now.pods}
-    found = {}
-    for places in _places(now, total, spread=spread):
-        leaving = _leaving(now, total, places, weights)
-        if leaving:
-            found[tuple(sorted(leaving))] = sum(weights[key] for key in leaving)
-    return sorted(found, key=lambda keys: (len(keys), found[keys], keys))
-
-
-def _leaving(
-    now: Snapshot, total: Amounts, places: Places, weights: Mapping[PodKey, float]
-) -> tuple[PodKey, ...] | None:
-    must, others = list[Holder](), list[Holder]()
-    for pod in now.pods:
-        if holder := _holder(now, pod, places, weights[pod.key]):
-            (must if _ties_memory(now, pod, places) else others).append(holder)
-    lacking = {}
-    for name, mask in places.items():
-        free = now.usage(name, mask).free + sum(one.frees.get(name, 0) for one in must)
-        if free < total[name]:
-            lacking[name] = total[name] - free
-    more = fewest(others, lacking)
-    return None if more is None else (*keys_of(must), *more)
-
-
-def _ties_memory(now: Snapshot, pod: PodUse, places: Places) -> bool:
-    """Return whether a pod has memory of a set of NUMA nodes that is not the wanted one.
-
-    The kubelet gives memory of these nodes only as that set until it has left (``policy_static.go``).
-    """
-    return any(
-        mask & places[name] and mask != places[name]
-        for container in pod.containers
-        for name, mask, _ in now.held(container)
-        if is_memory(name) and name in places
-    )
-
-
-def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
-    """Yield where the resources may come from: each from as few NUMA nodes as have the capacity for it.
-
-    The narrower ones are among the nodes of the widest, where most is free. With ``spread`` the Topology
-    Manager's affinity is the widest mask, and all resources come from it.
-    """
-    fitting = {name: _narrowest(now, name, amount) for name, amount in total.items()}
-    widest = max(fitting.values(), key=lambda masks: width(masks[0]))
-    for mask in widest:
-        if spread:
-            yield dict.fromkeys(total, mask)
-            continue
-        inside = {name: [one for one in masks if is_subset(one, mask)] for name, masks in fitting.items()}
-        if all(inside.values()):
-            yield {
-                name: max(masks, key=lambda one, name=name: now.usage(name, one).free)  # type: ignore[misc]
-                for name, masks in inside.items()
-            }
-
-
-def _narrowest(now: Snapshot, name: ResourceName, amount: int) -> list[int]:
-    nodes = now.topology.nodes
-    for size in range(1, len(nodes) + 1):
-        if comb(len(nodes), size) <= MAX_MASKS:
-            masks = map(mask_of, combinations(nodes, size))
-            if found := [mask for mask in masks if now.usage(name, mask).allocatable >= amount]:
-                return found
-    return [now.topology.mask]
-
-
-def _holder(now: Snapshot, pod: PodUse, places: Places, weight: float) -> Holder | None:
-    frees: dict[ResourceName, int] = {}
-    for container in pod.containers:
-        for name, mask, amount in now.held(_healthy_part(now, container)):
-            if mask & places.get(name, 0):
-                frees[name] = frees.get(name, 0) + amount
-    return Holder(pod.key, frees, weight) if frees else None
-
-
-def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
-    """Drop unhealthy devices: an eviction does not make them available."""
-    if not container.devices:
-        return container
-    blocks = (
-        replace(block, ids=tuple(id_ for id_ in block.ids if now.devices(block.resource)[id_].healthy))
-        for block in container.devices
-    )
-    return replace(container, devices=tuple(blocks))
-
-
-def _weight(now: Snapshot, pod: PodUse) -> float:
-    """Return the share of the node that a pod has, summed over the resources."""
-    everywhere = now.topology.mask
-    return sum(
-        amount / max(1, now.usage(name, everywhere).allocatable)
-        for container in pod.containers
-        for name, _, amount in now.held(container)
-    )

@@ -11,7 +11,7 @@ from numaplace.model.mask import width
 from numaplace.prediction.harm import Prediction
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.predict import LoadedKubelet
-from numaplace.prediction.rejection import rejection_text
+from numaplace.prediction.rejection import Rejection, clause, rejection_of
 from numaplace.prediction.state import SteeringState
 
 
@@ -19,24 +19,36 @@ from numaplace.prediction.state import SteeringState
 class PodPrediction:
     """``units`` are the Topology Manager's decisions by container; under scope ``pod`` the key is empty.
 
-    ``reason`` is the kubelet's for a rejection; ``cause`` names the container, resources and amounts.
     It is not ``certain`` if a decision follows a container whose devices may come from several NUMA nodes:
     the device plugin chooses how many come from each.
     """
 
-    admitted: bool
-    reason: str = ""
-    cause: str = ""
+    rejection: Rejection | None = None
     units: Mapping[str, Prediction] = field(default_factory=dict)
     certain: bool = True
+
+    @property
+    def admitted(self) -> bool:
+        return self.rejection is None
+
+    @property
+    def reason(self) -> str:
+        """The kubelet's reason for a rejection."""
+        return "" if self.rejection is None else self.rejection.reason
+
+    @property
+    def cause(self) -> str:
+        """The rejection in one clause. ``cause.explain_pod`` adds the pods in the way and advice."""
+        return "" if self.rejection is None else f"{self.reason}: {clause(self.rejection)}"
 
 
 def predict_pod(node: KubeletModel, state: SteeringState, pod: Pod) -> PodPrediction:
     """Return what the kubelet does with the pod when it sees all topology. The node's policies are known."""
-    return prediction_of(LoadedKubelet(node, state).kubelet.admit(pod), pod)
+    managers = LoadedKubelet(node, state)
+    return prediction_of(managers.admit_once(pod), pod, managers)
 
 
-def prediction_of(outcome: Outcome, pod: Pod) -> PodPrediction:
+def prediction_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = None) -> PodPrediction:
     units = {
         one.container: Prediction(
             one.result.admit, mask=one.result.hint.mask, preferred=one.result.hint.preferred
@@ -49,5 +61,5 @@ def prediction_of(outcome: Outcome, pod: Pod) -> PodPrediction:
         and not (one.result.hint.preferred and width(one.result.hint.mask or 0) <= 1)
         for one in outcome.decisions[:-1]
     )
-    cause = "" if outcome.admitted else rejection_text(outcome, pod)
-    return PodPrediction(outcome.admitted, outcome.reason, cause, units, certain=not spread)
+    rejection = None if outcome.admitted else rejection_of(outcome, pod, managers)
+    return PodPrediction(rejection, units, certain=not spread)

@@ -11,7 +11,7 @@ from numaplace.cluster.client import ApiClient
 from numaplace.cluster.configz import fetch_configz, fetch_kubelet_version
 from numaplace.cluster.events import Note
 from numaplace.cluster.peers import Peers
-from numaplace.cluster.pods import PodStore
+from numaplace.cluster.pods import PodStore, Refused
 from numaplace.cluster.sender import EventSender, SenderClocks
 from numaplace.cluster.watch import NOT_PERMITTED, Selection, Watch, WatchObserver
 from numaplace.daemon.cluster.event_texts import (
@@ -26,6 +26,7 @@ from numaplace.daemon.cluster.event_texts import (
 from numaplace.daemon.runtime.paced import Paced
 from numaplace.engine.pod_overrides import PodOverride
 from numaplace.errors import PeerError
+from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import PodKey, ResourceName
 from numaplace.placement.reasons import Placement
@@ -72,9 +73,7 @@ class ClusterPart:
         self.client = client
         self._store = PodStore(
             on_change=self._pods_changed,
-            on_refused=lambda pod: self._on_refused(
-                (pod.namespace, pod.name), frozenset(pod.effective_limits)
-            ),
+            on_refused=self._refused,
             on_bound=(lambda: self.on_bound()) if counted else None,
         )
         self.on_bound: Callable[[], None] = lambda: None
@@ -83,6 +82,8 @@ class ClusterPart:
         """Called at once when ``specs`` or ``responded`` may have changed."""
         self.responded = False
         """Whether the first list of pods has completed or failed."""
+        self.on_rejected: Callable[[Refused], None] = lambda _: None
+        """Called for each pod that one of the kubelet's managers rejects."""
         self._on_change = Paced(lambda: None)
         self._on_refused: Callable[[PodKey, Collection[ResourceName]], None] = lambda _pod, _resources: None
         self._clock = clock
@@ -169,6 +170,11 @@ class ClusterPart:
     ) -> None:
         """Call these when ``specs`` change, and for pods that the kubelet refuses, with what they request."""
         self._on_change, self._on_refused = Paced(on_change), on_refused
+
+    def _refused(self, refused: Refused) -> None:
+        if refused.reason == TOPOLOGY_AFFINITY_ERROR:
+            self._on_refused(refused.pod.key, frozenset(refused.pod.effective_limits))
+        self.on_rejected(refused)
 
     async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
         """Wait a moment for the specs of these pods; not while the server is unreachable."""

@@ -23,12 +23,14 @@ class TurnEndpoint:
 
     ``account`` returns the gate's service account. ``has_pod`` says whether a pod of an account has an
     address; it is ``None`` without an API server. ``resources`` returns whether each is registered.
+    ``denial`` returns a fuller cause within so many seconds, or an empty text.
     """
 
     turns: Turns
     account: Callable[[], str]
     has_pod: Callable[[str, str], Awaitable[bool]] | None
     resources: Callable[[], Mapping[ResourceName, bool]]
+    denial: Callable[[Pod, float], Awaitable[str]]
 
     @property
     def enabled(self) -> bool:
@@ -53,7 +55,8 @@ class TurnEndpoint:
         return self._respond(pod, wait_seconds, check=request.check, may_deny=request.may_deny)
 
     async def _respond(self, pod: Pod, wait_seconds: float, *, check: bool, may_deny: bool) -> TurnResponse:
-        registered = self.resources()
+        registered, clock = self.resources(), asyncio.get_running_loop().time
+        deadline = clock() + wait_seconds
         missing = sorted(
             name for name, n in pod.effective_limits.items() if n and not registered.get(name, True)
         )
@@ -68,5 +71,8 @@ class TurnEndpoint:
             except asyncio.CancelledError:
                 self.turns.report.count(TurnOutcome.DROPPED)
                 raise
+        if response.verdict == Verdict.REJECT:
+            # The pod's turn is over, so no other pod waits for this.
+            response = replace(response, cause=await self.denial(pod, deadline - clock()) or response.cause)
         self.turns.report.answered(pod, response, check=check)
         return replace(response, resources=tuple(sorted(registered)))

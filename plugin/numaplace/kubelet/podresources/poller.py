@@ -104,6 +104,11 @@ class Poller:
         """
         return await self.begin_live()(timeout_seconds)
 
+    async def live_with_capacity(self, *, timeout_seconds: float) -> Observation:
+        """Read the capacity, then do as ``live``: other plugins' devices may have changed."""
+        await self._refresh()
+        return await self.live(timeout_seconds=timeout_seconds)
+
     def begin_live(self) -> LiveList:
         """Do as ``live`` in two steps, for a caller that has work to do while the kubelet answers."""
         return partial(self._awaited, self._request())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from numaplace.allocation.plan import aligned_resources
 from numaplace.engine.compare import Criteria, Rule, compare, criteria_for
@@ -12,19 +12,22 @@ from numaplace.engine.merge import filter_providers_hints, max_of_min_affinity_c
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import single_node_hints
 from numaplace.errors import InputError
-from numaplace.managers.admission import Decision, Scope
+from numaplace.managers.admission import MANAGER_REASONS, Decision, Scope
 from numaplace.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.memory.requests import container_requests, is_placed, pod_requests
 from numaplace.managers.pod import Pod
 from numaplace.model.mask import nodes_of, width
 from numaplace.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
+from numaplace.prediction.cause import Cause, KnownNode, explain_pod
+from numaplace.prediction.model import model_of
 from numaplace.prediction.predict import Withheld
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Created, NodeUse
 from numaplace.simulate.simulator.run import Simulator
+from numaplace.state.view import AlignmentPolicy
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +36,6 @@ class Lack:
 
     resource: ResourceName
     free: int
-    allocatable: int
     needed: int
 
 
@@ -93,7 +95,7 @@ class Explanation:
 
     ``policy``, ``scope`` and ``options`` are the Topology Manager's, or numaplace's where it decides as one.
     ``plugin`` are the plugin's options, None if it does not decide. ``leftovers`` are those of the pods that
-    were there before.
+    were there before. ``cause`` has a rejection only if the simulated kubelet has the same reason.
     """
 
     created: Created
@@ -102,6 +104,7 @@ class Explanation:
     scope: Scope
     enforcement: Enforcement
     options: PolicyOptions
+    cause: Cause
     plugin: PolicyOptions | None = None
     decisions: tuple[DecisionView, ...] = field(default_factory=tuple)
     leftovers: tuple[Leftover, ...] = ()
@@ -125,6 +128,7 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
         simulator.play(step, number=number)
     uses.clear()
     leftovers = tuple(_leftovers(simulator.node))
+    view, specs = simulator.node.view(), {one.key: one for one in simulator.node.kubelet.pods.values()}
     created = simulator.play(create, number=last)
     assert isinstance(created, Created)  # noqa: S101 - it was a create step
     requested = create.pod.effective_limits.keys() & scenario.machine.devices.keys()
@@ -134,7 +138,16 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     if simulator.managers.allocator is not None:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
+    view = replace(view, policy=AlignmentPolicy(policy, scope), nri=simulator.managers.allocator is not None)
+    known = KnownNode.of(model_of(view, options), view, specs)
+    cause = explain_pod(
+        replace(known, allocatable=simulator.managers.fit.allocatable, hidden=False), create.pod
+    )
+    reason = created.reason if created.reason in MANAGER_REASONS else ""
+    if cause.prediction is not None and cause.prediction.reason != reason:
+        cause = Cause(create.pod, shared=cause.shared)
     return Explanation(
+        cause=cause,
         created=created,
         pod=create.pod,
         policy=policy,
@@ -263,5 +276,4 @@ def _lacks(
     for resource in vetoes:
         free = sum(max(0, one.free(resource)) for one in use if one.id in nodes)
         if free < needs.get(resource, 0):
-            allocatable = sum(one.allocatable.get(resource, 0) for one in use if one.id in nodes)
-            yield Lack(resource, free, allocatable, needs[resource])
+            yield Lack(resource, free, needs[resource])

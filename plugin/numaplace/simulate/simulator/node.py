@@ -22,12 +22,20 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.located import LocatedResources, locate
 from numaplace.model.names import CPU, MARKER, DeviceId, IdsByResource, ResourceName
-from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.model.podresources import (
+    Allocatable,
+    ContainerUse,
+    DeviceBlock,
+    MemoryBlock,
+    PodUse,
+    ids_by_resource,
+)
 from numaplace.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.simulate.scenario.records import Health, Held
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.results import HeldDevices, NodeUse
 from numaplace.state.snapshot import ContributionCache, Snapshot, build_snapshot
+from numaplace.state.view import NodeView
 from numaplace.steering.published_topology import published_devices
 
 Allocated = Callable[[Pod, Container], None]
@@ -129,6 +137,28 @@ class SimulatedNode:
                     ContainerUse(name, devices, self.held_cpus(uid, name), self.held_memory(uid, name))
                 )
         return PodUse("", uid, tuple(containers))
+
+    def view(self) -> NodeView:
+        """Return all holdings, also those that ended init containers keep, without a policy."""
+        pods = []
+        for uid in sorted(self.kubelet.devices.active):
+            pod = self.kubelet.pods.get(uid)
+            containers = self._list(uid, pod).containers
+            for name in (
+                (one.name for one in pod.init_containers if one.kind is ContainerKind.INIT) if pod else ()
+            ):
+                cpus = self.held_cpus(uid, name).difference(*(one.cpus for one in containers))
+                taken = ids_by_resource(block for one in containers for block in one.devices)
+                devices = tuple(
+                    DeviceBlock(kind, tuple(ids.keys() - taken.get(kind, set())))
+                    for kind, ids in self.devices.held(uid, name).items()
+                )
+                containers += (ContainerUse(name, devices, cpus),)
+            pods.append(PodUse(*(pod.key if pod else ("", uid)), containers))
+        cpu = self.cpu_policy
+        allocatable = Allocatable(cpus=cpu.allocatable - self._kept, memory=self.memory_policy.allocatable())
+        view = NodeView.of(self.topology, allocatable, pods, devices=dict(self._hardware))
+        return replace(view, cpu_policy=cpu if isinstance(cpu, StaticCpuPolicy) else None)
 
     def hardware(self, resource: ResourceName) -> Mapping[DeviceId, Device]:
         """Return the resource's devices with their real topology, whatever is published."""

@@ -1,0 +1,55 @@
+"""The part of ``/state`` that ``explain`` needs beside the allocations to admit a whole pod in the model."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from numaplace.api.codec import Record
+from numaplace.engine.options import PolicyOptions
+from numaplace.managers.admission import Scope
+from numaplace.model.names import ResourceName
+from numaplace.prediction.cause import KnownNode
+from numaplace.prediction.model import KubeletModel, model_of
+from numaplace.state.view import NodeView
+
+
+class Admission(Record, frozen=True):
+    """``problem`` says why admissions cannot be predicted. The other fields follow ``KnownNode``.
+
+    ``distances`` are present under ``prefer-closest-numa-nodes``. A request is (namespace, name, amounts).
+    """
+
+    scope: Scope = Scope.CONTAINER
+    nri: bool = False
+    problem: str = ""
+    distances: dict[int, dict[int, int]] | None = None
+    hidden: bool = False
+    allocatable: dict[ResourceName, int] = {}  # noqa: RUF012 - msgspec copies it
+    requests: tuple[tuple[str, str, dict[ResourceName, int]], ...] = ()
+
+    @classmethod
+    def of(cls, known: KnownNode) -> Admission:
+        model = known.model
+        distances = {node: dict(row) for node, row in model.topology.distances.items()}
+        return cls(
+            model.scope,
+            known.view.nri,
+            model.problem,
+            distances if model.options.prefer_closest else None,
+            known.hidden,
+            dict(known.allocatable),
+            tuple((*key, dict(amounts)) for key, amounts in known.requests.items() if amounts),
+        )
+
+    def known_node(self, view: NodeView) -> KnownNode:
+        """Join this record with the view of the same response."""
+        view = replace(view, nri=self.nri)
+        if self.problem:
+            return KnownNode(KubeletModel(view.topology, None, problem=self.problem), view)
+        model = replace(
+            model_of(view, PolicyOptions(prefer_closest=self.distances is not None)),
+            scope=self.scope,
+            topology=replace(view.topology, distances=self.distances or {}),
+        )
+        requests = {(namespace, name): amounts for namespace, name, amounts in self.requests}
+        return KnownNode(model, view, requests, self.allocatable, self.hidden)

@@ -1,0 +1,53 @@
+"""A ``Cause`` as lines and as a JSON document, for ``explain`` and ``fit``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from numaplace.model.mask import nodes_of
+from numaplace.model.names import Amounts, PodKey
+from numaplace.prediction.cause import Cause
+from numaplace.prediction.cause_text import why_rejected, would_help
+from numaplace.prediction.rejection import Need
+
+MOST_ADVISED_NODES = 20
+"""A command searches for changes on so many nodes: it runs in a daemon's container."""
+
+
+def cause_lines(cause: Cause) -> list[str]:
+    return [*why_rejected(cause), *would_help(cause)]
+
+
+def cause_document(cause: Cause) -> dict[str, Any]:
+    """Return the keys that ``docs/cli.md`` describes."""
+    rejection = cause.rejection
+    return {
+        "admitted": None if cause.prediction is None else cause.admitted,
+        "reason": "" if rejection is None else rejection.reason,
+        "container": None if rejection is None else rejection.container or None,
+        "resources": [] if rejection is None else [_need_document(need) for need in rejection.needs],
+        "why": list(why_rejected(cause)),
+        "resize": [
+            {"container": one.container, "resource": one.resource, "from": one.before, "to": one.after}
+            for one in cause.resize
+        ],
+        "leaving": pods_document(cause.evict),
+        "policy": cause.policy,
+        "wouldHelp": list(would_help(cause)),
+        "noExclusiveCpus": dict(cause.shared),
+    }
+
+
+def _need_document(need: Need) -> dict[str, Any]:
+    return {
+        "name": need.resource,
+        "requested": need.amount,
+        "prefersNumaNodes": need.prefers or None,
+        "fitsOn": None if need.fits is None else [list(nodes_of(mask)) for mask in need.fits],
+        "free": [{"numa": list(nodes_of(mask)), "amount": amount} for mask, amount in need.free.items()],
+    }
+
+
+def pods_document(held: Mapping[PodKey, Amounts]) -> list[dict[str, Any]]:
+    return [{"namespace": key[0], "name": key[1], "holds": dict(has)} for key, has in held.items()]
