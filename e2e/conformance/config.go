@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -10,6 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	utilfeature "k8s.io/apiserver/pkg/util/feature"
+	"k8s.io/component-base/featuregate"
+	logsapi "k8s.io/component-base/logs/api/v1"
+	metricsfeatures "k8s.io/component-base/metrics/features"
 	kubeletconfig "k8s.io/kubernetes/pkg/kubelet/apis/config"
 	"k8s.io/kubernetes/pkg/kubelet/apis/config/scheme"
 	"k8s.io/kubernetes/pkg/kubelet/apis/config/validation"
@@ -143,7 +147,15 @@ func (s *settings) reserveForEviction(machine *cadvisorapi.MachineInfo) error {
 }
 
 // pristineGates are the process's gates as the kubelet registers them, before any was set.
-var pristineGates = utilfeature.DefaultMutableFeatureGate.DeepCopyAndReset()
+var pristineGates = withServerGates(utilfeature.DefaultMutableFeatureGate.DeepCopyAndReset())
+
+// withServerGates adds the gates that the kubelet's command and its server register.
+func withServerGates(gates featuregate.MutableVersionedFeatureGate) featuregate.MutableVersionedFeatureGate {
+	if err := errors.Join(logsapi.AddFeatureGates(gates), metricsfeatures.AddFeatureGates(gates)); err != nil {
+		panic(err)
+	}
+	return gates
+}
 
 // setFeatureGates gives the managers gates with their defaults and the scenario's settings. They are
 // exchanged as a whole, since gates that were set cannot all be reset.

@@ -31,7 +31,7 @@ func newFit(n *node, config *settings) lifecycle.PodAdmitHandler {
 type noPreemption struct{}
 
 func (noPreemption) HandleAdmissionFailure(
-	_ context.Context, _ *v1.Pod, reasons []lifecycle.PredicateFailureReason, _ lifecycle.Operation,
+	_ context.Context, _ *v1.Pod, reasons []lifecycle.PredicateFailureReason, _ failureContext,
 ) ([]lifecycle.PredicateFailureReason, error) {
 	return reasons, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 
@@ -79,6 +80,11 @@ func prepare(ctx context.Context, request *Request, dir string) (*node, error) {
 	scratch, err := os.MkdirTemp(dir, "n")
 	if err != nil {
 		return nil, err
+	}
+	for name, content := range request.StateFiles {
+		if err := os.WriteFile(filepath.Join(scratch, filepath.Base(name)), []byte(content), 0o600); err != nil {
+			return nil, err
+		}
 	}
 	n, err := newNode(ctx, machine, config, scratch)
 	if err == nil {

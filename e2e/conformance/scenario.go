@@ -14,6 +14,8 @@ type Request struct {
 	Scenario   Scenario `json:"scenario"`
 	Preference string   `json:"preference"`
 	Tries      int      `json:"tries"`
+
+	StateFiles map[string]string `json:"stateFiles"` // in the managers' directory before they start
 }
 
 // Scenario is a scenario file. Placement is read only to refuse what a stock kubelet does not do.
@@ -23,6 +25,8 @@ type Scenario struct {
 	Placement map[string]any    `json:"placement"`
 	Allocated []json.RawMessage `json:"allocated"`
 	Steps     []StepSpec        `json:"steps"`
+
+	KubeletVersion string `json:"kubeletVersion"`
 }
 
 // NodeSpec is the hardware. Distances are rows in the order of the NUMA node ids, as the kernel's are.
@@ -168,6 +172,9 @@ func decodeStrictly(data []byte, into any) error {
 
 // refuse says what a stock kubelet, or this program, does not do.
 func (s *Scenario) refuse() error {
+	if s.KubeletVersion != "" && s.KubeletVersion != kubeletVersion {
+		return fmt.Errorf("kubeletVersion %s: this program was built with %s", s.KubeletVersion, kubeletVersion)
+	}
 	if len(s.Allocated) > 0 {
 		return fmt.Errorf("allocated: the kubelet's managers know no anonymous shares; write pods instead")
 	}

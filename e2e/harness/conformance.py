@@ -84,13 +84,23 @@ class ConformanceProcess:
         shutil.rmtree(self._state)
 
     def run(
-        self, scenario: Mapping[str, Any], *, preference: Preference = "lowest", tries: int = 64
+        self,
+        scenario: Mapping[str, Any],
+        *,
+        preference: Preference = "lowest",
+        tries: int = 64,
+        state_files: Mapping[str, str] | None = None,
     ) -> Outcome:
         """Run one scenario; ``ConformanceError`` if no answer comes within the limit.
 
         ``tries`` bounds the runs until the kubelet's arbitrary picks among reusable devices are the lowest.
         """
-        request = {"scenario": normalise(scenario), "preference": preference, "tries": tries}
+        request = {
+            "scenario": normalise(scenario),
+            "preference": preference,
+            "tries": tries,
+            "stateFiles": state_files,
+        }
         try:
             self._input.write(json.dumps(request).encode() + b"\n")
             self._input.flush()

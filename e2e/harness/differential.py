@@ -20,10 +20,12 @@ from numaplace.simulate.simulator.preferred import prefer_lowest
 from numaplace.simulate.simulator.run import simulate
 
 from harness.conformance import ConformanceProcess, Outcome, Preference, Scenario, differences, normalise
-from harness.generate import generate_scenario
+from harness.generate import for_1_38, generate_scenario
 from harness.shrink import shrink
 
 _MOST_RERUNS = 40
+IS_1_38 = os.environ.get("NUMAPLACE_E2E_MANAGERS") == "1.38"
+"""Whether ``build.sh`` builds the managers of kubelet 1.38."""
 BUILD = Path(__file__).parent.parent / "conformance" / "build.sh"
 
 
@@ -94,7 +96,7 @@ def compare_seeds(program: Path, seeds: range, *, most_failures: int = 3) -> Tal
     with ConformanceProcess(program) as process:
         for seed in seeds:
             scenario = generate_scenario(seed, uncore_caches=seed % 2 == 1)
-            _compare(process, seed, scenario, tally)
+            _compare(process, seed, for_1_38(scenario, seed) if IS_1_38 else scenario, tally)
             if len(tally.failures) >= most_failures:
                 break
     return tally

@@ -38,6 +38,23 @@ def generate_scenario(seed: int, *, uncore_caches: bool = False) -> Scenario:
     }
 
 
+def for_1_38(scenario: Scenario, seed: int) -> Scenario:
+    """Return the scenario for kubelet 1.38: mostly with a strategy, and then mostly with weights."""
+    rng = random.Random(f"1.38 {seed}")
+    node, kubelet = scenario["node"], dict(scenario["kubelet"])
+    options = {"numa-allocation-strategy": _pick(rng, {"none": 1, "most-allocated": 7, "least-allocated": 7})}
+    if rng.random() < 0.8:
+        names = {"cpu", "memory", "example.com/absent", *(one["resource"] for one in node.get("devices", ()))}
+        names.update(key for one in node["numaNodes"] for key in one if key.startswith("hugepages-"))
+        named = [name for name in sorted(names) if rng.random() < 0.7]
+        options["numa-score-weights"] = ",".join(
+            f"{name}={rng.choice([0, 1, 1, 3, 10, 100])}" for name in named
+        )
+    kubelet["topologyManagerPolicyOptions"] = kubelet.get("topologyManagerPolicyOptions", {}) | options
+    kubelet["featureGates"] = kubelet.get("featureGates", {}) | {"TopologyManagerPolicyAlphaOptions": True}
+    return {**scenario, "kubelet": kubelet, "kubeletVersion": "1.38"}
+
+
 def make_kubelet(rng: random.Random, machine: Machine, *, policies: dict[str, int]) -> Scenario:
     """Return a kubelet section for the machine; ``policies`` are the Topology Manager's, with weights."""
     policy = _pick(rng, policies)

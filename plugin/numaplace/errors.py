@@ -7,10 +7,13 @@ The classes follow what the caller does: ``InputError`` is for the user to fix (
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Iterable
 from typing import ClassVar
 
 _PLACE = re.compile(r"[^:]*:([0-9]{1,9}):")
+INVISIBLE = re.compile(r"[\u00a0\u00ad\u2000-\u200f\u202a-\u202f\u205f\u2060\u3000\ufeff]")
+"""Characters that look like a space, or like nothing. They come with text pasted from a web page."""
 
 
 class NumaplaceError(Exception):
@@ -47,11 +50,16 @@ class Problems(list[str]):
     def append(self, problem: str) -> None:
         self.total += 1
         if not self.full:
-            super().append(cut(problem, MAX_PROBLEM_LENGTH))
+            super().append(visible(cut(problem, MAX_PROBLEM_LENGTH)))
 
     def extend(self, problems: Iterable[str]) -> None:
         for problem in problems:
             self.append(problem)
+
+
+def visible(text: str) -> str:
+    """Return a text for a message, with the code and name of each invisible character."""
+    return INVISIBLE.sub(lambda found: f"<U+{ord(found[0]):04X} {unicodedata.name(found[0]).lower()}>", text)
 
 
 def cut(text: str, length: int) -> str:
@@ -110,9 +118,11 @@ class AllocationError(NumaplaceError):
     """A manager refuses a container its devices, CPUs or memory.
 
     ``reason`` is the manager's code (``managers.devices.Refusal``, ``CpuRefusal``, ``MemoryRefusal``);
-    in the kubelet emulator it may be the resource's name.
+    in the kubelet emulator it may be the resource's name. ``out_of`` is set where the kubelet reports
+    ``OutOf<resource>``: from 1.38, for too few exclusive CPUs or too little memory.
     """
 
-    def __init__(self, message: str, *, reason: str) -> None:
+    def __init__(self, message: str, *, reason: str, out_of: str = "") -> None:
         self.reason = reason
+        self.out_of = out_of
         super().__init__(message)

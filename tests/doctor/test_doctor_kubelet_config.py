@@ -10,16 +10,18 @@ from textwrap import indent
 from typing import Any
 
 import pytest
-from doctor_site import Patient
+from doctor_site import Patient, Report
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.api.steering import Kubelet, Steering
 from numaplace.doctor.checks.kubelet_config import kubelet_config
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
-from numaplace.doctor.findings import Level
+from numaplace.doctor.findings import Finding, Level
 from numaplace.kubelet.config.distributions import DISTRIBUTIONS, Distribution
 from numaplace.kubelet.config.read import KubeletSettings, look_at_kubelet, settings_of
+from numaplace.kubelet.config.validation import refusals
+from yaml_text import read_yaml
 
 ALIGNED = {"topologyManagerPolicy": "best-effort"}
 
@@ -61,12 +63,80 @@ async def test_a_file_with_the_configuration_inside(running: Patient, text: str)
     report.one("kubelet-config", Level.OK, "policy restricted")
 
 
-async def test_an_object_with_a_part_of_the_configuration(running: Patient) -> None:
+async def test_an_object_with_a_part_of_the_configuration(patient: Patient) -> None:
     """OpenShift adds its own reservations: what a kubelet would refuse of this alone says nothing."""
-    running.kubelet_file(kind="KubeletConfig", spec={"kubeletConfig": {"cpuManagerPolicy": "static"}})
-    report = await running.examine()
-    found = report.problem("kubelet-config", "is not a KubeletConfiguration, but of kind KubeletConfig")
-    assert "proxy/configz" in found.advice
+    part = {
+        "cpuManagerPolicy": "static",
+        "memoryManagerPolicy": "Static",
+        "reservedMemory": [{"numaNode": 0, "limits": {"memory": "1124Mi"}}],
+    }
+
+    async def findings(**more: Any) -> Report:
+        file = patient.kubelet_file("theirs.yaml", kind="KubeletConfig", spec={"kubeletConfig": part | more})
+        return await patient.examine(kubelet={"configFile": str(file)})
+
+    report = await findings()
+    report.one("kubelet-config", Level.OK, "CPU manager static", "only a part")
+    assert not [one for one in report.findings if "does not start" in one.summary]
+    (await findings(systemReserved={"memory": "2Gi"})).problem("kubelet-config", "reservedMemory")
+
+
+@pytest.mark.parametrize(
+    ("gate", "marker", "named"),
+    [("GatewayAPI", "tmp", False), ("Example", "etc/machine-config-daemon", False), ("Example", "tmp", True)],
+)
+async def test_openshifts_gates_are_no_problem_and_no_gate_hides_another_one(
+    patient: Patient, gate: str, marker: str, named: bool
+) -> None:
+    patient.host.tree.directory(f"proc/1/root/{marker}")
+    patient.kubelet_file(featureGates={gate: True, "NodeSwap": False}, cpuManagerPolicy="static")
+    report = await patient.examine()
+    report.problem("kubelet-config", "CPU reservation")
+    gates = [(one.level, gate in one.summary) for one in report.findings if "featureGates." in one.summary]
+    assert gates == [(Level.PROBLEM, True), (Level.WARNING, False)] * named
+
+
+async def test_a_state_file_of_another_policy(patient: Patient) -> None:
+    root = patient.site.load().config.kubelet.pod_resources_socket.parent.parent
+    (await patient.examine()).one("kubelet-config", Level.UNKNOWN, "cpu_manager_state", "cannot be seen")
+    (root / "cpu_manager_state").write_text('{"policyName":"none","defaultCpuSet":"","checksum":1353318690}')
+    (await patient.examine()).one("kubelet-config", Level.OK, "no conflict", "cpu_manager_state")
+    patient.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
+    found = (await patient.examine()).problem("kubelet-config", "does not start with cpu_manager_state")
+    assert f"delete {root}/cpu_manager_state" in found.advice
+    async with patient.kubelet:
+        (await patient.examine()).warning("kubelet-config", "will not start again with cpu_manager_state")
+
+
+async def test_the_printed_kubelet_options_have_numaplaces_weights(running: Patient) -> None:
+    async def finding(version: str, **keys: Any) -> Finding:
+        running.kubelet_file(topologyManagerPolicy="restricted", **keys)
+        facts = await running.facts(strategy="least-allocated", weights={"cpu": 0, "nvidia.com/gpu": 5})
+        found = kubelet_config(replace(facts, kubelet_program=version))
+        return next(one for one in found if "numa-allocation-strategy" in one.summary)
+
+    assert "with kubelet 1.38" in (await finding("v1.37.2")).summary
+    keys = read_yaml("{" + (await finding("v1.38.0")).summary.partition("itself: ")[2] + "}")
+    options = keys["topologyManagerPolicyOptions"]
+    assert options["numa-score-weights"] == "cpu=0,intel.com/vf=1,memory=1,nvidia.com/gpu=5"
+    assert (await finding("v1.38.0", **keys)).level is Level.OK
+    assert "needs kubelet 1.38, not 1.37" in (await finding("v1.37.2", **keys)).summary
+    del options["numa-score-weights"]
+    differing = await finding("", **keys)
+    assert differing.level is Level.WARNING
+    assert "not scored: intel.com/vf, nvidia.com/gpu" in differing.detail
+
+
+def test_flags_are_valid_values(patient: Patient) -> None:
+    flags = "--feature-gates=MemoryQoS=false --feature-gates=AllBeta=t --memory-manager-policy=Static "
+    flags += "--reserved-memory 0:memory=1Gi,hugepages-1Gi=2Gi;1:memory=1Gi --reserved-memory=2:memory=1Gi"
+    patient.host.tree.file("proc/77/comm", "kubelet")
+    patient.host.tree.file("proc/77/cmdline", "\0".join(("kubelet", *flags.split())))
+    procfs = patient.host.roots.procfs
+    fact = look_at_kubelet(file=None, folder=None, procfs=procfs, socket=Path("/none"), listener=lambda _: 77)
+    assert not list(refusals(fact.document))
+    assert fact.document["featureGates"] == {"MemoryQoS": False, "AllBeta": True}
+    assert [entry["numaNode"] for entry in fact.document["reservedMemory"]] == [0, 1, 2]
 
 
 async def test_a_policy_that_no_kubelet_has(running: Patient) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from numaplace.kubelet.config.start_up import HostMachine, start_up_refusals
+from numaplace.kubelet.config.start_up import HostMachine, start_up_refusals, state_problems
 from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.model.names import MEMORY
 from numaplace.model.topology import NumaTopology
@@ -18,13 +19,13 @@ CASES = read_yaml((Path(__file__).parent.parent / "cases/kubelet/configurations.
 MACHINE = HostMachine(
     NumaTopology(nodes=(0, 1), cpus={0: frozenset(range(8)), 1: frozenset(range(8, 16))}, distances={}),
     CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu // 2 * 2, cpu // 8) for cpu in range(16)}),
-    {0: {MEMORY: 8 << 30}, 1: {MEMORY: 8 << 30}},
+    {node: {MEMORY: 8 << 30, "hugepages-1Gi": 0, "hugepages-2Mi": 0} for node in (0, 1)},
 )
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: str(case["config"]))
 def test_a_kubelet_starts_or_says_which_key_is_wrong(case: Any) -> None:
-    found = start_up_refusals(case["config"], MACHINE)
+    found = start_up_refusals(case["config"], replace(MACHINE, minor=case.get("minor", 37)))
     assert [one.key for one in found][:1] == ([case["refused"]] if case["refused"] else [])
     assert all(one.text and one.source for one in found)
 
@@ -43,6 +44,35 @@ def test_no_more_can_be_kept_back_than_there_is(config: Any, starts: bool) -> No
     """``cm.validateNodeAllocatable``; the managers alone, which ``make e2e`` asks, do not look at it."""
     found = [one.key for one in start_up_refusals(config, MACHINE)]
     assert found == ([] if starts else ["systemReserved"])
+
+
+STATE_FILES = read_yaml((Path(__file__).parent.parent / "cases/kubelet/state_files.yaml").read_text())
+
+
+@pytest.mark.parametrize("case", STATE_FILES, ids=lambda case: case["id"])
+def test_a_kubelet_starts_with_its_state_file_or_not(case: Any) -> None:
+    manager = "cpu" if "cpu" in case else "memory"
+    files = {f"{manager}_manager_state": case[manager].replace(*case.get("edit", ("", ""))).encode()}
+    [problem] = state_problems(case["config"], MACHINE, files).values()
+    assert case["problem"] in problem if case["problem"] else not problem
+
+
+@pytest.mark.parametrize(
+    ("gate", "rejected_by"),
+    [
+        ("PerPodPIDLimit", [37]),
+        ("SidecarContainers", [37, 38]),
+        ("NodeSwap", [38]),
+        ("ContextualLogging", []),
+        ("Misspelt", [0, 33, 37, 38]),
+    ],
+)
+def test_gates_are_judged_only_for_known_versions(gate: str, rejected_by: list[int]) -> None:
+    config = {"featureGates": {gate: True}}
+    minors = (0, 28, 33, 37, 38, 39)
+    assert [
+        minor for minor in minors if start_up_refusals(config, replace(MACHINE, minor=minor))
+    ] == rejected_by
 
 
 VALUES = st.recursive(

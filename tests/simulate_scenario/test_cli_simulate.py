@@ -60,6 +60,17 @@ def test_a_wrong_file_is_bad_input(tmp_path):
         assert err.startswith(f'numaplace: the scenario is refused (1 to fix):\n{file}:2: unknown key "step"')
 
 
+@pytest.mark.parametrize("command", ["simulate", "explain"])
+def test_notes_are_printed(tmp_path, command):
+    file = tmp_path / "s.yaml"
+    file.write_text(
+        "node: {numaNodes: [{id: 0, cpus: 0-3}]}\nkubelet: {topologyManagerScope: pod}\n"
+        "steps: [{create: {name: a, containers: [{name: c}]}}]"
+    )
+    code, _, err = call(command, str(file))
+    assert (code, "topologyManagerScope: pod has no effect" in err) == (0, True)
+
+
 def test_a_scenario_without_steps_shows_the_node(tmp_path):
     file = tmp_path / "s.yaml"
     file.write_text("node: {numaNodes: [{id: 0}, {id: 1}]}\n")

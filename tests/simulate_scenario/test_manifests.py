@@ -76,6 +76,14 @@ def test_a_file_of_several_documents(tmp_path):
     assert "ignoring JobSet set" in note
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_stream_of_json_objects_as_jq_and_powershell_write_it(tmp_path, encoding):
+    pods = [item("Pod", name, metadata={"annotations": {"a": "\U0001f600 \\ud83d\\ude00"}}) for name in "ab"]
+    file = tmp_path / "pods.json"
+    file.write_text("\n".join(json.dumps(pod, indent="\t") for pod in pods), encoding, newline="\r\n")
+    assert [found.pod.name for found in load_manifests(file).workloads] == ["a", "b"]
+
+
 def test_kubectl_get_all_counts_each_live_or_rejected_pod_once():
     of_web = owned("ReplicaSet", "web-5d", labels={"pod-template-hash": "5d"})
     items = [

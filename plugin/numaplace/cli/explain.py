@@ -52,7 +52,10 @@ def main(argv: Sequence[str], console: Console) -> int:
         return _live(arguments, console)
     if arguments.daemons or arguments.config or arguments.namespace:
         raise InputError("--daemons, --config and --namespace need -f MANIFEST instead of a scenario")
-    explanation = explain(load_scenario(arguments.file), arguments.pod)
+    scenario = load_scenario(arguments.file)
+    for note in scenario.notes:
+        console.warn(f"note: {note}")
+    explanation = explain(scenario, arguments.pod)
     if arguments.output != "table":
         console.say_result(as_document(explanation), arguments.output)
     else:

@@ -8,14 +8,13 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
 
 from numaplace import __version__
 from numaplace.api.steering import Steering
 from numaplace.cli.console import Console
 from numaplace.cli.inspection import TIMEOUT_SECONDS, read_node
 from numaplace.cluster.client import ApiClient
-from numaplace.cluster.configz import fetch_configz
+from numaplace.cluster.configz import fetch_configz, fetch_kubelet_version
 from numaplace.cluster.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.cluster.listing import fetch_pods
 from numaplace.config.load import load_config
@@ -26,6 +25,8 @@ from numaplace.devices.memory import read_memory
 from numaplace.devices.roots import HostRoots
 from numaplace.doctor.look import look_at_configuration
 from numaplace.errors import InputError, PeerError
+from numaplace.kubelet.config.running_version import running_version
+from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.kubelet.podsapi.client import PodsApi
 from numaplace.managers.pod import Pod
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
@@ -65,9 +66,8 @@ class _Reader:
         config, sysfs = self._config, self._sysfs
         view, _, steering = await read_node(self._arguments, config)
         kubelet, specs = self._kubelet(steering), await self._pods_api()
-        if not kubelet.document or kubelet.problem or not specs:
-            configz, more = await self._server(kubelet, specs)
-            kubelet, specs = configz or kubelet, more or specs
+        if not kubelet.document or kubelet.problem or not kubelet.version or not specs:
+            kubelet, specs = await self._server(kubelet, specs)
         ids = {id_ for name in view.snapshot.device_states for id_ in view.snapshot.devices(name)}
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
         return LiveNode(
@@ -84,6 +84,7 @@ class _Reader:
             problem="it is another node's",
             policy=(steering and steering.kubelet.policy) or "",
             scope=(steering and steering.kubelet.scope) or "",
+            version=(steering and steering.kubelet.version) or self._own_version(),
         )
         if self._elsewhere and self._kubelet_file is None:
             return known
@@ -97,6 +98,10 @@ class _Reader:
             source=", ".join(found.sources) or "the kubelet's defaults",
             problem="" if self._kubelet_file is not None else changed,
         )
+
+    def _own_version(self) -> str:
+        socket = self._config.kubelet.device_plugin_directory / KUBELET_SOCKET
+        return "" if self._elsewhere else running_version(socket, procfs=self._config.host.procfs)
 
     async def _pods_api(self) -> tuple[Pod, ...]:
         path = self._config.kubelet.pods_socket
@@ -112,23 +117,27 @@ class _Reader:
 
     async def _server(
         self, kubelet: KubeletFacts, specs: tuple[Pod, ...]
-    ) -> tuple[KubeletFacts | None, tuple[Pod, ...]]:
-        """Return what the API server says in place of what is missing."""
+    ) -> tuple[KubeletFacts, tuple[Pod, ...]]:
+        """Return both, completed from the API server."""
         name = self._env.get(NODE_NAME_ENV)
         if self._elsewhere or not name or self._config.cluster.enabled is ClusterMode.OFF:
-            return None, ()
+            return kubelet, specs
         try:
             client = ApiClient(find_credentials(self._env), user_agent=f"numaplace/{__version__}")
         except InputError:
-            return None, ()
-        document: Mapping[str, Any] = {}
-        pods: tuple[Pod, ...] = ()
+            return kubelet, specs
         # Each needs another right; what is not known is said in the file.
         with closing(client):
             if not specs:
                 with suppress(PeerError):
-                    pods = await fetch_pods(client, name)
+                    specs = await fetch_pods(client, name)
             if not kubelet.document or kubelet.problem:
                 with suppress(PeerError):
                     document = await fetch_configz(client, name)
-        return KubeletFacts(document, f"configz of node {name}") if document else None, pods
+                    kubelet = replace(
+                        kubelet, document=document, source=f"configz of node {name}", problem=""
+                    )
+            if not kubelet.version:
+                with suppress(PeerError):
+                    kubelet = replace(kubelet, version=await fetch_kubelet_version(client, name))
+        return kubelet, specs

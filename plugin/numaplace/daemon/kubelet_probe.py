@@ -234,9 +234,12 @@ async def find_kubelet(config: Config, cluster: ApiServer | None) -> KnownKubele
             socket=config.kubelet.device_plugin_directory / KUBELET_SOCKET,
         )
         fact = await in_thread(look, name="kubelet configuration")
-        if fact.settings is not None and not fact.changed:
+        if fact.partial:
+            problem = f"{config.kubelet.config_file} has only a part of the kubelet's configuration"
+        elif fact.settings is not None and not fact.changed:
             return KnownKubelet(fact.settings, f"file {', '.join(fact.sources)}")
-        problem = fact.problem or f"{fact.changed} was changed after the kubelet's start"
+        else:
+            problem = fact.problem or f"{fact.changed} was changed after the kubelet's start"
     if cluster is None:
         return KnownKubelet(problem=f"{problem}, and the API server is not used")
     try:

@@ -18,6 +18,7 @@ from numaplace.devices.places import Place
 from numaplace.devices.scan import Scan
 from numaplace.kubelet.config.distributions import Distribution
 from numaplace.kubelet.config.read import KubeletFact
+from numaplace.kubelet.config.state_files import StateFiles
 from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.metrics.parse import Sample
 from numaplace.model.names import Amounts, DeviceId, ResourceName
@@ -164,6 +165,7 @@ class Facts:
     kubelet: KubeletFact
     topology: NumaTopology
     kubelet_program: str = ""
+    state_files: StateFiles | None = None
     pods_api: PodsApiFact | None = None
     cpu_topology: CpuTopology | None = None
     memory: Mapping[int, Amounts] = field(default_factory=dict)

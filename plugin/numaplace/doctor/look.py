@@ -44,9 +44,10 @@ from numaplace.doctor.facts import (
 )
 from numaplace.doctor.sockets import kind_of, look_at_folder, look_at_socket
 from numaplace.errors import PeerError
-from numaplace.kubelet.config.distributions import distribution_of
+from numaplace.kubelet.config.distributions import USUAL_ROOT, distribution_of
 from numaplace.kubelet.config.read import USUAL_FILE, KubeletFact, look_at_kubelet
 from numaplace.kubelet.config.running_version import running_version
+from numaplace.kubelet.config.state_files import StateFiles, read_state_files
 from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.kubelet.podresources.client import PodResources, connect
 from numaplace.kubelet.podsapi.client import PodsApi
@@ -120,6 +121,7 @@ async def look(options: ProbeOptions) -> Facts:
             name="kubelet configuration",
         ),
         topology=topology,
+        state_files=await in_thread(partial(_state_files, config), name="kubelet state files"),
         kubelet_program=await in_thread(
             partial(running_version, folder / KUBELET_SOCKET, procfs=options.own_procfs),
             name="kubelet version",
@@ -156,6 +158,17 @@ def look_at_configuration(
         usual_file=its_file or usual_file,
         root=config.host.procfs / "1/root",
     )
+
+
+def _state_files(config: Config) -> StateFiles:
+    """Read them in the kubelet's root directory, which is also the parent of ``pod-resources``."""
+    root, distribution = (
+        config.kubelet.pod_resources_socket.parent.parent,
+        distribution_of(config.host.procfs),
+    )
+    if distribution is not None and root == Path(USUAL_ROOT):
+        root = Path(distribution.root)
+    return read_state_files(root, host_root=config.host.procfs / "1/root")
 
 
 async def _daemon(client: DaemonClient) -> DaemonFact:

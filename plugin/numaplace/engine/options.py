@@ -6,8 +6,9 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import partial
 
-from numaplace.engine.weights import Weights, parse_weights
+from numaplace.engine.weights import KUBELET_DEFAULT, Weights, parse_kubelet_weights, parse_weights
 from numaplace.errors import OptionError
 from numaplace.model.names import Strategy
 
@@ -17,6 +18,9 @@ NUMA_ALLOCATION_STRATEGY = "numa-allocation-strategy"
 NUMA_SCORE_WEIGHTS = "numa-score-weights"
 
 DEFAULT_MAX_ALLOWABLE_NUMA_NODES = 8
+
+V1_38 = 38
+"""The minor version that added KEP-6007's options, and changed the CPU and memory managers."""
 
 # What Go's strconv.ParseBool and strconv.Atoi take.
 _BOOLEANS = {
@@ -99,18 +103,26 @@ def _strategy(options: PolicyOptions, text: str) -> PolicyOptions:
     return replace(options, strategy=parse_strategy(text))
 
 
-def _weights(options: PolicyOptions, text: str) -> PolicyOptions:
+def _weights(parse: Callable[[str], Weights], options: PolicyOptions, text: str) -> PolicyOptions:
     try:
-        return replace(options, weights=parse_weights(text))
+        return replace(options, weights=parse(text))
     except OptionError as error:
         raise OptionError(f"{NUMA_SCORE_WEIGHTS}: {error}") from error
 
 
-OPTIONS: Mapping[str, Option] = {
+_BEFORE_1_38: Mapping[str, Option] = {
     PREFER_CLOSEST: Option(Stability.STABLE, _prefer_closest),
     MAX_ALLOWABLE_NUMA_NODES: Option(Stability.STABLE, _max_allowable_numa_nodes),
+}
+OPTIONS: Mapping[str, Option] = {
+    **_BEFORE_1_38,
     NUMA_ALLOCATION_STRATEGY: Option(Stability.ALPHA, _strategy),
-    NUMA_SCORE_WEIGHTS: Option(Stability.ALPHA, _weights),
+    NUMA_SCORE_WEIGHTS: Option(Stability.ALPHA, partial(_weights, parse_weights)),
+}
+"""As the text of KEP-6007 has them."""
+_SINCE_1_38 = {
+    **OPTIONS,
+    NUMA_SCORE_WEIGHTS: Option(Stability.ALPHA, partial(_weights, parse_kubelet_weights)),
 }
 
 
@@ -120,18 +132,25 @@ def parse_options(
     alpha: bool = False,
     beta: bool = True,
     known: Mapping[str, Option] = OPTIONS,
+    minor: int = 0,
 ) -> ParsedOptions:
     """Parse ``topologyManagerPolicyOptions`` (``NewPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``TopologyManagerPolicyAlphaOptions`` and
     ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none.
     Raises ``OptionError`` for the first refused option in the order of the names: unknown, gate off, or a
-    wrong value.
+    wrong value. ``minor``, if not 0, selects the options of that kubelet version in place of ``known``.
     """
     enabled = {Stability.ALPHA: alpha, Stability.BETA: beta, Stability.STABLE: True}
     parsed = PolicyOptions()
+    if minor >= V1_38:
+        known, parsed = _SINCE_1_38, PolicyOptions(weights=KUBELET_DEFAULT)
+    elif minor:
+        known = _BEFORE_1_38
     for name, text in sorted(options.items()):
         option = known.get(name)
+        if option is None and minor and name in OPTIONS:
+            raise OptionError(f"Topology Manager policy option {name!r} needs kubelet 1.38, not 1.{minor}")
         if option is None:
             raise OptionError(
                 f"unknown Topology Manager policy option {name!r} (known: {', '.join(sorted(known))})"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from numaplace.errors import OptionError
-from numaplace.model.names import ResourceName
+from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, ResourceName, is_extended_resource
 
 DEFAULT_WEIGHT = 1
 MAX_WEIGHT = 100
@@ -17,25 +17,28 @@ ALLOWED = f"resource=weight, each resource once, with a whole number from 0 to {
 _DIGITS = re.compile(r"[0-9]+")
 _NEGATIVE = re.compile(r"-[0-9]+(\.[0-9]*)?")
 _FRACTION = re.compile(r"[0-9]*\.[0-9]+|[0-9]+\.")
+_SIGN = re.compile(r"=\s*(?:\+(?=[0-9])|-(?=0+\b))")
+"""A sign that changes nothing; Go's ``Atoi`` accepts it."""
 _BLANKS = " \t\r\n"
 
 
 @dataclass(frozen=True, slots=True)
 class Weights:
-    """How much each resource counts in a score: 0 excludes it, an unnamed one weighs 1.
+    """How much each resource counts in a score: 0 excludes it, an unnamed one weighs ``unnamed``.
 
     ``entries`` are (resource, weight) in the order of the names; made by ``parse_weights`` or
     ``weights_from_mapping``, which check them.
     """
 
     entries: tuple[tuple[ResourceName, int], ...] = ()
+    unnamed: int = DEFAULT_WEIGHT
     _table: Mapping[str, int] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "_table", dict(self.entries))
 
     def of(self, resource: ResourceName) -> int:
-        return self._table.get(resource, DEFAULT_WEIGHT)
+        return self._table.get(resource, self.unnamed)
 
     @property
     def text(self) -> str:
@@ -50,6 +53,28 @@ def parse_weights(text: str) -> Weights:
     Raises one ``OptionError`` that names every bad entry, and what is allowed.
     """
     return _collect(partial(_split, entry) for entry in text.split(",") if entry.strip(_BLANKS))
+
+
+KUBELET_DEFAULT = Weights(((CPU, 1), (MEMORY, 1)), unnamed=0)
+"""The weights of kubelet 1.38 without ``numa-score-weights`` (``defaultNUMAScoreWeights``)."""
+
+
+def parse_kubelet_weights(text: str) -> Weights:
+    """Parse the option as kubelet 1.38 does (``parseNUMAScoreWeights``): unnamed resources do not count.
+
+    Raises ``OptionError`` as ``parse_weights`` does, and for a name that no resource can have.
+    """
+    entries = parse_weights(_SIGN.sub("=", text)).entries
+    for name, _ in entries:
+        if (
+            name not in (CPU, MEMORY)
+            and not name.startswith(HUGEPAGES_PREFIX)
+            and not is_extended_resource(name)
+        ):
+            raise OptionError(
+                f'"{name}" is not a resource: expected cpu, memory, hugepages-<size> or domain/name'
+            )
+    return Weights(entries, unnamed=0) if entries else KUBELET_DEFAULT
 
 
 def weights_from_mapping(mapping: Mapping[str, object]) -> Weights:

@@ -23,6 +23,12 @@ def minor_of(version: str) -> str:
     return match[1] if match else ""
 
 
+def minor_number(version: str) -> int:
+    """Return 37 of ``v1.37.2+k3s1``; 0 for what is no version of Kubernetes."""
+    major, _, minor = minor_of(version).partition(".")
+    return int(minor) if major == "1" and len(minor) < 4 else 0
+
+
 TESTED_MINORS = tuple(map(minor_of, TESTED))
 
 

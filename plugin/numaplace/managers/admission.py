@@ -120,6 +120,8 @@ def admit(
             for provider in providers:
                 provider.allocate(pod, container, affinity)
         except AllocationError as error:
+            if error.out_of:
+                return refused(f"OutOf{error.out_of}", str(error), error)
             if error.reason in OWN_REASONS:
                 return refused(error.reason, str(error), error)
             message = f"Allocate failed due to {error}, which is unexpected"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.engine.options import V1_38, PolicyName, PolicyOptions
 from numaplace.errors import InputError
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.options import CpuPolicyOptions
@@ -82,7 +82,7 @@ def cpu_policy_from(
 
 
 def memory_policy_from(
-    allocatable: Allocatable, topology: NumaTopology, *, static: bool
+    allocatable: Allocatable, topology: NumaTopology, *, static: bool, minor: int = 0
 ) -> MemoryPolicy | None:
     """Return the memory manager's policy on the memory that ``allocatable`` shows; None if it shows none.
 
@@ -103,4 +103,4 @@ def memory_policy_from(
     machine = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items()})
     if not static:
         return NoneMemoryPolicy(machine)
-    return StaticMemoryPolicy(machine=machine, capacity=capacity_of(machine))
+    return StaticMemoryPolicy(machine=machine, capacity=capacity_of(machine), since_1_38=minor >= V1_38)

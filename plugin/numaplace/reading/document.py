@@ -7,15 +7,17 @@ make a number of it, and ``off`` is ``off``.
 
 from __future__ import annotations
 
+import codecs
 import re
 import unicodedata
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import yaml
 
-from numaplace.errors import MAX_PROBLEM_LENGTH, ConfigError, Problems, cut
+from numaplace.errors import INVISIBLE, MAX_PROBLEM_LENGTH, ConfigError, Problems, cut
 from numaplace.reading.files import read_given
 from numaplace.reading.limits import MAX_KEY_LENGTH, TooLargeError, check_size
 
@@ -24,7 +26,10 @@ _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 SMALL_LENGTH = 64 * 1024
 """Longer texts are parsed by the C parser, in a tenth of the time."""
 
-_INVISIBLE = re.compile(r"[\t\u00a0\u2000-\u200d\u202f\u2060\u3000]")
+_INVISIBLE = re.compile(rf"\t|{INVISIBLE.pattern}")
+_JSON_START = re.compile(r"\ufeff?\s*[\[{]")
+_NEXT_OBJECT = re.compile(r"(\}[ \r\n]*\n)\{")
+_ESCAPE = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})|\\\\", re.IGNORECASE)
 
 _PREFIX = "tag:yaml.org,2002:"
 _MERGE = f"{_PREFIX}merge"
@@ -36,11 +41,17 @@ _TAGS = frozenset(
 
 
 def read_text(file: Path, *, max_bytes: int) -> str:
-    """Return a file's text; ``ConfigError`` if it cannot be read, is too large, or is not UTF-8."""
+    """Return a file's text; ``ConfigError`` if it cannot be read, is too large, or is not UTF-8.
+
+    UTF-16 with a byte order mark is read, too: Windows PowerShell saves a command's output so.
+    """
+    content = read_given(file, max_bytes=max_bytes)
+    wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) and len(content) > 2
     try:
-        return read_given(file, max_bytes=max_bytes).decode()
+        return content.decode("utf-16" if wide else "utf-8").removeprefix("\ufeff")
     except UnicodeDecodeError as error:
-        raise ConfigError((f"{file}: is not UTF-8 text: {error.reason} at byte {error.start}",)) from error
+        line = content.count(b"\n", 0, error.start) + 1
+        raise ConfigError((f"{file}: is not UTF-8 text: {error.reason} in line {line}",)) from error
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,8 +121,7 @@ def parse_document(
 def parse_documents(text: str, *, source: str, large: bool = False) -> tuple[tuple[Node, ...], Problems]:
     """Return the documents that are not empty, of whatever kind; otherwise as ``parse_document``."""
     converter = _Converter(source)
-    if text.lstrip()[:1] in ("{", "["):
-        text = text.replace("\t", " ")  # JSON may be indented with tabs, YAML may not
+    text = _json_as_yaml(text)
     loader = _FAST_LOADER if large or len(text) > SMALL_LENGTH else yaml.SafeLoader
     try:
         check_size(text, loader=loader)
@@ -126,6 +136,19 @@ def parse_documents(text: str, *, source: str, large: bool = False) -> tuple[tup
         raise ConfigError((f"{source}: is not YAML: {reason}",)) from error
     except RecursionError as error:
         raise ConfigError((f"{source}: is nested too deeply",)) from error
+
+
+def _json_as_yaml(text: str) -> str:
+    """Rewrite what JSON may have and YAML may not: tabs, surrogate pairs, a stream of objects (``jq``)."""
+    if not _JSON_START.match(text):
+        return text
+
+    def joined(escape: re.Match[str]) -> str:
+        if not escape[1]:
+            return escape[0]
+        return bytes.fromhex(escape[1] + escape[2]).decode("utf-16-be")
+
+    return _NEXT_OBJECT.sub(r"\1--- {", _ESCAPE.sub(joined, text.replace("\t", " ")))
 
 
 def _is_empty(node: yaml.Node) -> bool:
@@ -149,6 +172,11 @@ def load_plain(text: str | bytes) -> object:
 
 def plain_documents(text: str | bytes) -> Iterator[object]:
     """Yield the values of each document; ``ValueError`` as ``load_plain``, where the first bad one begins."""
+    if isinstance(text, bytes):
+        with suppress(UnicodeDecodeError):  # PyYAML reads UTF-16, and reports other encodings.
+            text = text.decode()
+    if isinstance(text, str):
+        text = _json_as_yaml(text)
     try:
         check_size(text, loader=_FAST_LOADER)
         yield from yaml.load_all(text, Loader=_PlainLoader)

@@ -32,7 +32,7 @@
 - {config: {cgroupsPerQOS: false, enforceNodeAllocatable: [none]}, refused: null}
 - {config: {reservedSystemCPUs: "0", kubeReservedCgroup: /kube}, refused: reservedSystemCPUs}
 - {config: {reservedSystemCPUs: first}, refused: reservedSystemCPUs}
-- {config: {defaultPodSysctls: {net.core.somaxconn: "1024"}}, refused: defaultPodSysctls}
+- {minor: 37, config: {defaultPodSysctls: {net.core.somaxconn: "1024"}}, refused: defaultPodSysctls}
 - {config: {containerLogMaxFiles: 1}, refused: containerLogMaxFiles}
 - {config: {enableSystemLogQuery: true, enableSystemLogHandler: false}, refused: enableSystemLogQuery}
 - {config: {evictionHard: {memory.free: 100Mi}}, refused: evictionHard.memory.free}
@@ -139,3 +139,17 @@
 - {config: {reservedSystemCPUs: "0-1, 3"}, refused: reservedSystemCPUs}
 - {config: {defaultPodSysctls: {net.core.somaxconn: "1024"}, featureGates: {DefaultPodSysctls: true}}, refused: null}
 - {config: {defaultPodSysctls: {vm.swappiness: "1"}, featureGates: {DefaultPodSysctls: true}}, refused: defaultPodSysctls.vm.swappiness}
+- {config: {featureGates: {ContextualLogging: true}}, refused: null}
+- {config: {memoryThrottlingFactor: 0.8}, refused: null}
+- {config: {memoryThrottlingFactor: 0.8, featureGates: {MemoryQoS: false}}, refused: memoryThrottlingFactor}
+- {config: {cpuManagerPolicy: "", memoryManagerPolicy: "", topologyManagerPolicy: "", maxPods: 0}, refused: null}
+- {minor: 37, config: {topologyManagerPolicy: restricted, featureGates: &alpha {TopologyManagerPolicyAlphaOptions: true}, topologyManagerPolicyOptions: {numa-allocation-strategy: none}}, refused: topologyManagerPolicyOptions}
+- {minor: 38, config: {topologyManagerPolicy: restricted, featureGates: *alpha, topologyManagerPolicyOptions: {numa-score-weights: "cpu=+3, memory = -0,,hugepages-1Gi=100,nvidia.com/gpu=01"}}, refused: null}
+- {minor: 38, config: {topologyManagerPolicy: restricted, featureGates: *alpha, topologyManagerPolicyOptions: {numa-score-weights: "gpu=1"}}, refused: topologyManagerPolicyOptions}
+- {minor: 38, config: {topologyManagerPolicy: restricted, featureGates: *alpha, topologyManagerPolicyOptions: {numa-score-weights: "kubernetes.io/x=1"}}, refused: topologyManagerPolicyOptions}
+- {minor: 38, config: {topologyManagerPolicy: restricted, featureGates: *alpha, topologyManagerPolicyOptions: {numa-score-weights: "cpu=101"}}, refused: topologyManagerPolicyOptions}
+- {minor: 38, config: {topologyManagerPolicy: restricted, featureGates: *alpha, topologyManagerPolicyOptions: {numa-score-weights: "cpu=1,cpu=1"}}, refused: topologyManagerPolicyOptions}
+- {minor: 38, config: {featureGates: {PodLevelResources: false}}, refused: featureGates.PodLevelResources}
+- {minor: 38, config: {defaultPodSysctls: {net.core.somaxconn: "1024"}}, refused: null}
+- {minor: 38, config: {memoryReservationPolicy: Soft, featureGates: {NodeMemoryReservationPolicy: true}}, refused: null}
+- {minor: 38, config: {memorySwap: {swapBehavior: WorkloadControlledSwap}, featureGates: {WorkloadControlledSwap: true}}, refused: null}

@@ -17,7 +17,7 @@
     steps:
       - create: {name: p, containres: [], containers: [{name: c, cpu: 1, nvidia.com/gpu/x: 1}]}
   problems:
-    - 's.yaml:3: unknown key "kublet": allowed are node, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
+    - 's.yaml:3: unknown key "kublet": allowed are node, kubeletVersion, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
     - 's.yaml:5: steps[0].create.containers[0]: unknown key "nvidia.com/gpu/x": allowed are name, resources, requests, limits, cpu, memory, hugepages-<size>, or domain/name'
     - 's.yaml:5: steps[0].create: unknown key "containres": allowed are name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
 - id: NUMA nodes
@@ -34,7 +34,7 @@
     - 's.yaml:4: node.numaNodes[1].id: "64" is not allowed'
     - 's.yaml:4: node.numaNodes[1].id: NUMA node 0 is given twice'
     - 's.yaml:5: node.numaNodes[2].cpus: "7-4" is not allowed: allowed is a list of CPUs'
-    - 's.yaml:5: node.numaNodes[2].memory: "8Gb" is not allowed: allowed is a quantity'
+    - 's.yaml:5: node.numaNodes[2].memory: "8Gb" is not allowed: allowed is a size'
     - 's.yaml:5: node.numaNodes[2].nvidia.com/gpu: a NUMA node has memory and hugepages only'
     - 's.yaml:6: node.numaNodes[3].hugepages-1Gi: hugepages are more than the node''s memory'
     - 's.yaml:6: node.numaNodes[3].id: NUMA node 1 is given twice'
@@ -98,17 +98,48 @@
       topologyManagerScope: containers
       memoryManagerPolicy: static
       reservedMemory: [{numaNode: 0}]
-      featureGates: {PodLevelResourceManagers: true, CPUManagerPolicyOptions: false, NoSwap: true}
+      featureGates: {CPUManagerPolicyOptions: false, CPUManagerPolicyAlphaOption: true}
       maxPod: 110
   problems:
     - 's.yaml:3: kubelet.topologyManagerPolicy: "single" is not allowed: allowed is none, best-effort, restricted, single-numa-node'
     - 's.yaml:4: kubelet.topologyManagerScope: "containers" is not allowed: allowed is container, pod'
     - 's.yaml:5: kubelet.memoryManagerPolicy: "static" is not allowed: allowed is None, Static'
     - 's.yaml:6: kubelet.reservedMemory[0]: "limits" is missing'
-    - 's.yaml:7: kubelet.featureGates.PodLevelResourceManagers: would change the result, and is not modelled'
-    - 's.yaml:7: kubelet.featureGates.CPUManagerPolicyOptions: is always on: a kubelet would not start'
-    - 's.yaml:7: kubelet.featureGates: unknown key "NoSwap"'
+    - 's.yaml:7: kubelet.featureGates.CPUManagerPolicyOptions: is always on'
+    - 's.yaml:7: kubelet.featureGates: unknown feature gate "CPUManagerPolicyAlphaOption" (did you mean'
     - 's.yaml:8: kubelet: unknown key "maxPod"'
+- id: a gate that is not modelled
+  text: |
+    node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
+    kubelet: {featureGates: {PodLevelResourceManagers: true}}
+    steps: [{create: {name: a, resources: {cpu: 1}, containers: [{name: c}]}}]
+  problems: ["s.yaml:2: kubelet.featureGates: PodLevelResourceManagers=true is not modelled, and pod a has"]
+- id: an option of a later kubelet
+  text: |
+    node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
+    kubeletVersion: v1.37.2
+    kubelet: {topologyManagerPolicy: restricted, topologyManagerPolicyOptions: {numa-allocation-strategy: none}}
+  problems: ["'numa-allocation-strategy' needs kubelet 1.38, not 1.37"]
+- id: no version, and no kubelet settings
+  text: |
+    node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
+    kubeletVersion: latest
+    kubelet: {kind: PerformanceProfile, spec: {cpu: {reserved: "0"}}}
+  problems: ['s.yaml:2: kubeletVersion: "latest" is not allowed', "s.yaml:3: kubelet.kind: this PerformanceProfile has no"]
+- id: a value inside another object
+  text: |
+    node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
+    kubelet:
+      kind: KubeletConfig
+      spec:
+        kubeletConfig:
+          systemReserved:
+            cpu: "1"
+            memory: 1 GB
+  problems: ['s.yaml:8: kubelet.spec.kubeletConfig.systemReserved.memory: "1 GB" is not a quantity']
+- id: a character that cannot be seen
+  text: "node: {numaNodes: [{id: 0, cpus: 0-3, memory: 8Gi\u00a0}]}\n\u200bsteps: []"
+  problems: ['"8Gi<U+00A0 no-break space>" is not allowed', 'unknown key "<U+200B zero width space>steps"']
 - id: placement
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

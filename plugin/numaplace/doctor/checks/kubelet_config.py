@@ -6,9 +6,13 @@ from collections.abc import Iterator
 
 from numaplace.doctor.checks.cpus import STATIC as _STATIC_CPU
 from numaplace.doctor.checks.cpus import cpus_beside_devices
+from numaplace.doctor.checks.kubelet_state import state_files
+from numaplace.doctor.checks.kubelet_strategy import kubelet_strategy
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
+from numaplace.engine.options import PolicyName
+from numaplace.errors import visible
+from numaplace.kubelet.config.gates import is_openshift
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.kubelet.config.start_up import HostMachine, start_up_refusals
 from numaplace.kubelet.config.validation import Refusal
@@ -37,8 +41,17 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
             "ignores the file",
         )
     yield from _ignored(facts)
-    yield from _refused(facts, settings)
-    yield from _disagrees(facts, settings)
+    settings = settings.of_version(facts.kubelet_version, running=facts.kubelet_socket.listening)
+    openshift = is_openshift(settings.gates) or (
+        facts.distribution is not None and facts.distribution.name == "OpenShift"
+    )
+    machine = HostMachine(facts.topology, facts.cpu_topology, facts.memory, settings.minor, openshift)
+    yield from _refused(facts, settings, machine)
+    contradictions = tuple(_disagrees(facts, settings))
+    yield from contradictions
+    accepted = facts.kubelet_socket.listening and not facts.kubelet.changed and not contradictions
+    yield from state_files(facts, machine, accepted=accepted)
+    yield from kubelet_strategy(facts, settings)
     if len(facts.topology.nodes) > 1:
         yield from cpus_beside_devices(facts.config, settings)
 
@@ -85,6 +98,8 @@ def _who_decides(facts: Facts, settings: KubeletSettings) -> Finding:
     if settings.reserved_cpus:
         managers += f", reserved CPUs {settings.reserved_cpus}"
     detail = f"{managers}; read from {', '.join(facts.kubelet.sources)}"
+    if facts.kubelet.partial:
+        detail += ", which has only a part of the kubelet's configuration"
     if settings.policy not in tuple(PolicyName):
         return Finding(
             Level.PROBLEM,
@@ -110,31 +125,34 @@ def _decides(policy: str, scope: str) -> str:
 
 def _ignored(facts: Facts) -> Iterator[Finding]:
     """Yield keys that no kubelet has: it starts with its defaults in their place, and says so in its log."""
-    for key in sorted(facts.kubelet.document.keys() - KUBELET_CONFIGURATION):
+    for key in sorted(map(str, facts.kubelet.document.keys() - KUBELET_CONFIGURATION)):
         yield Finding(
             Level.WARNING,
-            f"the kubelet ignores {key}: it has no such setting{did_you_mean(key, KUBELET_CONFIGURATION)}",
+            f"the kubelet ignores {visible(key)}: it has no such setting"
+            f"{did_you_mean(key, KUBELET_CONFIGURATION)}",
             f"read from {', '.join(facts.kubelet.sources)}",
             "correct the key, or remove it",
             sets_kubelet=True,
         )
 
 
-def _refused(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
+def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
     """Yield what a kubelet does not start with; a running kubelet has other settings."""
     runs = facts.kubelet_socket.listening
     gates = settings.gates
-    machine = HostMachine(facts.topology, facts.cpu_topology, facts.memory)
-    for one in start_up_refusals(facts.kubelet.document, machine):
-        if one.key != "topologyManagerPolicy":  # said already
-            yield _not_started(one, runs=runs)
-    if NUMA_ALLOCATION_STRATEGY in settings.options:
-        yield Finding(
-            Level.WARNING,
-            f"the kubelet is configured to follow a strategy itself ({NUMA_ALLOCATION_STRATEGY})",
-            "KEP-6007; no released kubelet has the option, and one that does not know it does not start",
-            "remove the option, or leave the choice of NUMA nodes to such a kubelet",
-        )
+    for refusal in start_up_refusals(facts.kubelet.document, machine, partial=facts.kubelet.partial):
+        if refusal.key == "topologyManagerPolicy":
+            continue  # said already
+        if refusal.certain:
+            yield _not_started(refusal, runs=runs)
+        elif not runs and not machine.openshift:
+            yield Finding(
+                Level.WARNING,
+                f"the kubelet may not start with this: {refusal.key}: {refusal.text}",
+                "the kubelet's version is not known here",
+                "check kubelet --version; if the gate is locked there, remove it",
+                sets_kubelet=True,
+            )
     off = [gate for gate in _NEEDED_GATES if gates.get(gate) is False]
     if off:
         yield Finding(
@@ -147,7 +165,7 @@ def _refused(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
 
 
 def _not_started(refusal: Refusal, *, runs: bool) -> Finding:
-    why = f"{refusal.key}: {refusal.text}"
+    why = visible(f"{refusal.key}: {refusal.text}")
     advice = refusal.advice or f"correct {refusal.key}"
     if runs:
         return Finding(

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from numaplace.devices.host import parse_cpulist
-from numaplace.engine.options import PolicyName, PolicyOptions, parse_options
+from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import policy_for
 from numaplace.errors import InputError
 from numaplace.kubelet.config.read import KubeletSettings
@@ -72,6 +72,7 @@ def steering_node(
     if settings is None:
         problem = f"the kubelet's configuration is not known: {known.problem}"
         return KubeletModel(topology, None, steerable=steerable, problem=problem)
+    settings = settings.of_version(known.version)
     problems: list[str] = []
     policy, options = _attempt(lambda: _policy(settings, topology), problems) or (None, PolicyOptions())
     scope = _attempt(lambda: _named(Scope, "topologyManagerScope", settings.scope), problems)
@@ -107,14 +108,9 @@ def _policy(settings: KubeletSettings, topology: NumaTopology) -> tuple[PolicyNa
     if policy != PolicyName.NONE:
         _check_number(topology)
     for gate in NOT_PREDICTED_GATES:
-        # Alpha gates, and beta gates that are off by default: ``AllAlpha`` and ``AllBeta`` switch them on.
-        if settings.alpha(gate) or settings.gates.get(gate, settings.gates.get("AllBeta", False)):
+        if settings.enables(gate):
             raise InputError(f"the effect of the feature gate {gate} is not predicted")
-    options = parse_options(
-        settings.options,
-        alpha=settings.alpha("TopologyManagerPolicyAlphaOptions"),
-        beta=settings.beta("TopologyManagerPolicyBetaOptions"),
-    ).options
+    options = settings.policy_options()
     policy_for(policy, topology=topology, options=options)
     return policy, options
 
@@ -148,6 +144,7 @@ def _cpu_options(settings: KubeletSettings, cpu_topology: CpuTopology) -> CpuPol
         settings.cpu_options,
         alpha=settings.alpha("CPUManagerPolicyAlphaOptions"),
         beta=settings.beta("CPUManagerPolicyBetaOptions"),
+        minor=settings.minor,
     )
     check_cpu_options(options, cpu_topology, topology_manager_policy=settings.policy)
     return options
@@ -179,7 +176,7 @@ def _memory(settings: KubeletSettings, allocatable: Allocatable, topology: NumaT
         raise InputError(_other_policy("memoryManagerPolicy", name, "memory of NUMA nodes", shown=not static))
     if static:
         _check_number(topology)
-    policy = memory_policy_from(allocatable, topology, static=static)
+    policy = memory_policy_from(allocatable, topology, static=static, minor=settings.minor)
     if policy is None:
         raise InputError("the kubelet reports memory on NUMA nodes that the host does not show")
     return policy

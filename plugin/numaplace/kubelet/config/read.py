@@ -15,12 +15,22 @@ from pathlib import Path
 from typing import Any
 
 from numaplace.devices.files import read_text
+from numaplace.engine.options import (
+    NUMA_ALLOCATION_STRATEGY,
+    NUMA_SCORE_WEIGHTS,
+    V1_38,
+    PolicyName,
+    PolicyOptions,
+    parse_options,
+)
 from numaplace.kubelet.config.embedded import embedded_flags
-from numaplace.kubelet.config.within import KIND, configuration_within
+from numaplace.kubelet.config.within import KIND, Found, configurations_within
 from numaplace.kubelet.sockets import trusted_listener
+from numaplace.kubelet.versions import minor_number
 from numaplace.model.quantity import parse_quantity, rounded_up
-from numaplace.reading.document import load_plain
+from numaplace.reading.document import load_plain, plain_documents
 from numaplace.reading.files import read_regular
+from numaplace.reading.kubernetes_fields import KUBELET_KEYS
 
 USUAL_FILE = Path("/var/lib/kubelet/config.yaml")
 
@@ -56,7 +66,7 @@ class KubeletSettings:
     ``options`` and ``cpu_options`` are those of the policies of the Topology Manager and the CPU manager.
     ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``. ``reserves_memory``:
     whether any setting reserves memory per NUMA node.
-    ``gates`` are the feature gates that are named.
+    ``gates`` are the feature gates that are named. ``minor`` is the kubelet's minor version, or 0.
     """
 
     policy: str = "none"
@@ -69,6 +79,7 @@ class KubeletSettings:
     reserved_millicores: int = 0
     reserves_memory: bool = False
     gates: Mapping[str, bool] = field(default_factory=dict)
+    minor: int = 0
 
     @property
     def reserves_cpu(self) -> bool:
@@ -82,6 +93,27 @@ class KubeletSettings:
         """Return whether a beta gate that is on by default is on: named, or else by ``AllBeta``."""
         return self.gates.get(gate, self.gates.get("AllBeta", True))
 
+    def enables(self, gate: str) -> bool:
+        """Return whether a gate is on that is off by default, and alpha or beta depending on the version."""
+        return self.gates.get(gate, self.gates.get("AllAlpha", False) or self.gates.get("AllBeta", False))
+
+    def of_version(self, version: str, *, running: bool = True) -> KubeletSettings:
+        """Return the settings with their version. A kubelet that runs with KEP-6007's options is 1.38."""
+        has_options = not self.options.keys().isdisjoint((NUMA_ALLOCATION_STRATEGY, NUMA_SCORE_WEIGHTS))
+        at_least = V1_38 if running and has_options and self.policy != PolicyName.NONE else 0
+        return replace(self, minor=minor_number(version) or at_least)
+
+    def policy_options(self) -> PolicyOptions:
+        """Return the Topology Manager's options, or raise ``OptionError``; policy ``none`` reads none."""
+        if self.policy == PolicyName.NONE:
+            return PolicyOptions()
+        return parse_options(
+            self.options,
+            alpha=self.alpha("TopologyManagerPolicyAlphaOptions"),
+            beta=self.beta("TopologyManagerPolicyBetaOptions"),
+            minor=self.minor,
+        ).options
+
 
 @dataclass(frozen=True, slots=True)
 class KubeletFact:
@@ -89,7 +121,8 @@ class KubeletFact:
 
     ``document`` is the KubeletConfiguration in effect.
     ``refused``: the file exists and is not a KubeletConfiguration. ``changed`` is a source that was changed
-    after the kubelet's start: the running kubelet has read something else.
+    after the kubelet's start: the running kubelet has read something else. ``partial``: a distribution adds
+    its own settings to these.
     """
 
     settings: KubeletSettings | None = None
@@ -98,6 +131,7 @@ class KubeletFact:
     problem: str = ""
     refused: bool = False
     changed: str = ""
+    partial: bool = False
 
 
 class _RefusedError(Exception):
@@ -140,15 +174,17 @@ def _look(
         named = usual_file
     sources: list[str] = []
     document: dict[str, Any] = {}
+    partial = False
     try:
         if named is not None:
             found = _load(named, follow=file is not None or process is None, within=file is not None)
             if found is None:
                 return KubeletFact(problem=f"{named} cannot be read from here")
-            document = found
+            document, partial = found.completed, found.partial
             sources.append(str(named))
         for dropin in () if folder is None else sorted(islice(folder.rglob("*.conf"), MAX_DROP_INS)):
-            document = _merged(document, _load(dropin, follow=process is None) or {})
+            patch = _load(dropin, follow=process is None)
+            document = _merged(document, patch.document if patch else {})
             sources.append(str(dropin))
     except _RefusedError as error:
         return KubeletFact(problem=str(error), refused=True)
@@ -157,10 +193,10 @@ def _look(
         sources.append(f"the command line of process {process.name}")
     sources += embedded
     for key, text in given.items():
-        value = _pairs(text) if key in _MAPPINGS else text
+        value = _flag_value(key, text)
         joins = key == "featureGates" and isinstance(document.get(key), dict)
         document[key] = {**document[key], **value} if joins and isinstance(value, dict) else value
-    return KubeletFact(settings_of(document), document, tuple(sources))
+    return KubeletFact(settings_of(document), document, tuple(sources), partial=partial)
 
 
 def _changed_since(socket: Path, sources: Sequence[str]) -> str:
@@ -216,22 +252,25 @@ def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
     )
 
 
-def _load(path: Path, *, follow: bool, within: bool = False) -> dict[str, Any] | None:
+def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
     """Return the file's content, or with ``within`` that of another object; ``None`` if it cannot be read."""
     try:
         text = read_regular(path, max_bytes=_MAX_FILE_BYTES, follow=follow)
         parsed = load_plain(text)
+        if isinstance(parsed, dict) and parsed.get("kind") == KIND:
+            return Found(parsed)
+        found = list(configurations_within(plain_documents(text))) if within else []
     except OSError:
         return None
     except ValueError as error:
         raise _RefusedError(f"{path} is not YAML: {error}") from error
-    if not isinstance(parsed, dict) or parsed.get("kind") != KIND:
-        if within and (found := configuration_within(text)):
-            return found
+    if len(found) > 1:
+        raise _RefusedError(f"{path} has {len(found)} configurations: keep the one of this node")
+    if not found:
         kind = parsed.get("kind") if isinstance(parsed, dict) else None
         of_kind = f", but of kind {kind}" if isinstance(kind, str) else ""
         raise _RefusedError(f"{path} is not a {KIND}{of_kind}")
-    return parsed
+    return found[0]
 
 
 def _merged(base: dict[str, Any], patch: dict[str, Any]) -> dict[str, Any]:
@@ -270,14 +309,16 @@ def _is_another(found: Path | None, file: Path | None) -> bool:
 
 
 def _flags(command_line: str) -> dict[str, str]:
-    """Return flags by name; ``--flag=value`` and ``--flag value``, the last one counts (pflag)."""
+    """Return flags by name; ``--flag=value`` and ``--flag value``. The last counts; lists add up."""
     words = [word for word in command_line.split("\0") if word][1:]
     flags: dict[str, str] = {}
     for word, following in zip(words, [*words[1:], ""], strict=True):
         if not word.startswith("-"):
             continue
         name, equals, value = word.lstrip("-").partition("=")
-        flags[name.replace("_", "-")] = value if equals else following
+        name, value = name.replace("_", "-"), value if equals else following
+        separator = ";" if name == "reserved-memory" else "," if _FLAGS.get(name) in _MAPPINGS else ""
+        flags[name] = f"{flags[name]}{separator}{value}" if separator and name in flags else value
     return flags
 
 
@@ -291,6 +332,27 @@ def _host_path(text: str | None, process: Path | None) -> Path | None:
         return through if through.exists() else Path(text)
     except OSError:
         return Path(text)
+
+
+def _flag_value(key: str, text: str) -> Any:
+    """Return a flag's text as the value that the same setting has in a file."""
+    if key == "featureGates":
+        return {name: _truth(value) for name, value in _pairs(text).items()}
+    if key == "reservedMemory":
+        entries = (entry.partition(":") for entry in text.split(";") if entry.strip())
+        return [
+            {"numaNode": int(node) if node.strip().isdecimal() else node, "limits": _pairs(limits)}
+            for node, _, limits in entries
+        ]
+    if key in _MAPPINGS:
+        return _pairs(text)
+    return _truth(text) if key in KUBELET_KEYS["bool"] else text
+
+
+def _truth(text: str) -> bool | str:
+    return {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}.get(
+        text.lower(), text
+    )
 
 
 def _pairs(text: str) -> dict[str, str]:

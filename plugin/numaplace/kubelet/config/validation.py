@@ -9,8 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from posixpath import normpath
 
+from numaplace.engine.options import V1_38
+from numaplace.kubelet.config.gates import GATES, is_openshift, is_unknown, unknown_text
 from numaplace.kubelet.config.values import (
     Document,
     Problems,
@@ -21,8 +24,9 @@ from numaplace.kubelet.config.values import (
     seconds,
     wrong_types,
 )
+from numaplace.managers.cpu.policy import CPU_POLICIES
+from numaplace.managers.memory.policies import MEMORY_POLICIES
 from numaplace.reading.kinds import CPU_LIST
-from numaplace.reading.kubernetes_fields import FEATURE_GATES, LOCKED_OFF, LOCKED_ON
 from numaplace.reading.readers import did_you_mean
 
 
@@ -30,13 +34,15 @@ from numaplace.reading.readers import did_you_mean
 class Refusal:
     """One reason why the kubelet does not start: the key, what is wrong, and the upstream function.
 
-    ``advice`` is what to do, where that is more than to correct the key.
+    ``advice`` is what to do, where that is more than to correct the key. It is not ``certain`` if it
+    depends on the kubelet's version, and that is not known.
     """
 
     key: str
     text: str
     source: str
     advice: str = ""
+    certain: bool = True
 
 
 _RANGES: Mapping[str, tuple[int, int | None]] = {
@@ -71,6 +77,11 @@ _CHOICES: Mapping[str, tuple[str, ...]] = {
     "topologyManagerPolicy": ("none", "best-effort", "restricted", "single-numa-node"),
     "topologyManagerScope": ("container", "pod"),
 }
+_GATED_CHOICES = {
+    "memoryReservationPolicy": ("NodeMemoryReservationPolicy", ("Soft", "Hard")),
+    "swapBehavior": ("WorkloadControlledSwap", ("WorkloadControlledSwap",)),
+}
+"""Further values, and the gate that allows them."""
 
 _GATED: Mapping[str, tuple[str, bool]] = {
     "defaultPodSysctls": ("DefaultPodSysctls", False),
@@ -108,26 +119,39 @@ _SYSCTL = re.compile(
 )
 
 _RESERVABLE = ("cpu", "memory", "ephemeral-storage", "pid")
+_SET_GATES = "featuregate.SetFromMap"
 _VALIDATE = "validation.ValidateKubeletConfiguration"
 
 
-def refusals(document: Document) -> Iterator[Refusal]:
-    """Yield why a kubelet does not start with this configuration. Values of a wrong type are refused, too."""
+def refusals(document: Document, *, minor: int = 0) -> Iterator[Refusal]:
+    """Yield the values with which a kubelet does not start. ``minor`` is its minor version, or 0."""
+    if minor >= V1_38 and isinstance(gates := document.get("featureGates") or {}, dict):
+        document = {**document, "featureGates": {"DefaultPodSysctls": True, **gates}}
     for source, rule in RULES:
         for key, text in rule(document):
             yield Refusal(key, text, source)
 
 
-Rule = Callable[[Document], Problems]
+def gate_refusals(document: Document, *, minor: int = 0, openshift: bool = False) -> Iterator[Refusal]:
+    """Yield the feature gates that a kubelet of that minor version does not have, or has locked."""
+    gates = mapping(document, "featureGates")
+    if not (openshift or is_openshift(gates)):
+        for name in map(str, gates):
+            if is_unknown(name, minor):
+                yield Refusal(f"featureGates.{name}", unknown_text(name, minor), _SET_GATES)
+    yield from locked_gates(document, minor=minor)
 
 
-def _gates(document: Document) -> Problems:
-    known = FEATURE_GATES | LOCKED_ON | LOCKED_OFF
+def locked_gates(document: Document, *, minor: int) -> Iterator[Refusal]:
+    judged = minor or min(GATES)
     for name, value in mapping(document, "featureGates").items():
-        if name not in known:
-            yield f"featureGates.{name}", f"no such feature gate{did_you_mean(name, known)}"
-        elif name in LOCKED_ON | LOCKED_OFF and value != (name in LOCKED_ON):
-            yield f"featureGates.{name}", f"is always {'on' if name in LOCKED_ON else 'off'}"
+        locked = GATES.get(judged, {}).get(name)
+        if locked is not None and value is (not locked):
+            text = f"is always {'on' if locked else 'off'} in kubelet 1.{judged}"
+            yield Refusal(f"featureGates.{name}", text, _SET_GATES, certain=bool(minor))
+
+
+Rule = Callable[[Document], Problems]
 
 
 def _ranges(document: Document) -> Problems:
@@ -140,11 +164,19 @@ def _ranges(document: Document) -> Problems:
             )
 
 
-def _choices(document: Document) -> Problems:
-    for key, allowed in _CHOICES.items():
-        value = document.get(key) or allowed[0]
-        if value not in allowed:
-            yield key, f'"{value}" is not allowed: allowed is {", ".join(allowed)}'
+def _choices(document: Document, table: Mapping[str, tuple[str, ...]] = _CHOICES) -> Problems:
+    for key, allowed in table.items():
+        if text := _not_among(document, key, document.get(key), allowed):
+            yield key, text
+
+
+def _not_among(document: Document, name: str, value: object, allowed: tuple[str, ...]) -> str:
+    gate, more = _GATED_CHOICES.get(name, ("", ()))
+    if mapping(document, "featureGates").get(gate):
+        allowed += more
+    if not value or value in allowed:
+        return ""
+    return f'"{value}" is not allowed: allowed is {", ".join(allowed)}{did_you_mean(str(value), allowed)}'
 
 
 def _gated(document: Document) -> Problems:
@@ -238,9 +270,8 @@ def _sysctls(document: Document) -> Problems:
 def _below_keys(document: Document) -> Problems:
     """Yield what is wrong inside mappings, and with two values that have rules of their own."""
     for key, name, allowed in _NESTED:
-        value = mapping(document, key).get(name) or allowed[0]
-        if value not in allowed:
-            yield f"{key}.{name}", f'"{value}" is not allowed: allowed is {", ".join(allowed)}'
+        if text := _not_among(document, name, mapping(document, key).get(name), allowed):
+            yield f"{key}.{name}", text
     longest = mapping(document, "crashLoopBackOff").get("maxContainerRestartPeriod")
     if longest is not None:
         if not mapping(document, "featureGates").get("KubeletCrashLoopBackOffMax", True):
@@ -257,7 +288,7 @@ def _below_keys(document: Document) -> Problems:
     if isinstance(factor, int | float):
         if not 0 < factor <= 1:
             yield "memoryThrottlingFactor", f"{factor} is not allowed: allowed is more than 0, up to 1"
-        elif factor != 0.9 and not mapping(document, "featureGates").get("MemoryQoS", False):
+        elif factor != 0.9 and not mapping(document, "featureGates").get("MemoryQoS", True):
             yield "memoryThrottlingFactor", "needs the feature gate MemoryQoS"
     logs = document.get("podLogsDir")
     if isinstance(logs, str) and logs and not (logs[0] == "/" and logs.isascii() and normpath(logs) == logs):
@@ -325,7 +356,6 @@ def _reservations(document: Document) -> Problems:
 RULES: tuple[tuple[str, Rule], ...] = (
     ("the configuration's codec", wrong_types),
     ("the configuration's codec", bare_values),
-    ("featuregate.SetFromMap", _gates),
     (_VALIDATE, _ranges),
     (_VALIDATE, _choices),
     (_VALIDATE, _gated),
@@ -340,5 +370,7 @@ RULES: tuple[tuple[str, Rule], ...] = (
     ("validation.validateReservedMemoryConfiguration", _reserved_memory),
     ("app.parseResourceList", _reservations),
     ("eviction.ParseThresholdConfig", eviction),
+    ("cpumanager.NewManager", partial(_choices, table={"cpuManagerPolicy": tuple(CPU_POLICIES)})),
+    ("memorymanager.NewManager", partial(_choices, table={"memoryManagerPolicy": tuple(MEMORY_POLICIES)})),
 )
 """By the upstream function that refuses."""

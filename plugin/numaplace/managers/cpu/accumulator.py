@@ -5,14 +5,15 @@ walked from the outermost in, and an element that lies in several outer ones app
 kubelet. That matters on machines whose sockets and NUMA nodes cross: the kubelet then counts the element
 again when it is met again, and so does this code.
 
-A socket or core counts as free if it has as many free CPUs as the average one has CPUs, and is then taken
-whole. Where cores or sockets are unequal (hybrid processors, CPUs offline) the kubelet so gives CPUs away
-that were not offered, even another container's; so does this code.
+Before 1.38, a socket or core counts as free if it has as many free CPUs as the average one has CPUs, and is
+then taken whole. Where cores or sockets are unequal (hybrid processors, CPUs offline) the kubelet so gives
+CPUs away that were not offered, even another container's; so does this code.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import zip_longest
 
 from numaplace.managers.cpu.bits import ascending, bits_of
 from numaplace.managers.cpu.topology import CpuTopology, Level, Nested
@@ -21,7 +22,10 @@ from numaplace.managers.cpu.topology import CpuTopology, Level, Nested
 class Accumulator:
     """``free`` CPUs to take from, the ``result`` so far, and how many are still ``needed``."""
 
-    def __init__(self, topology: CpuTopology, available: int, wanted: int, *, spread: bool) -> None:
+    def __init__(
+        self, topology: CpuTopology, available: int, wanted: int, *, spread: bool, since_1_38: bool = False
+    ) -> None:
+        self.since_1_38 = since_1_38
         self.topology = topology
         self.free = available & topology.all_bits
         self.needed = wanted
@@ -90,21 +94,31 @@ class Accumulator:
     def sorted_uncore(self) -> list[int]:
         """Return the last-level caches with free CPUs (``sortAvailableUncoreCaches``)."""
         topology = self.topology
-        return [
+        caches = [
             cache
             for node in self.sorted_numa()
             for cache in self._order(self._with_free(topology.uncore_in_numa, node), topology.uncore)
         ]
+        return list(dict.fromkeys(caches)) if self.since_1_38 else caches
 
     def sorted_cpus(self) -> list[int]:
         """Return the free CPUs: core by core, or, spread, socket by socket in the order of the ids."""
         topology = self.topology
+        if self._spread and self.since_1_38:
+            return [cpu for socket in self.sorted_sockets() for cpu in self._across_cores(socket)]
         ids, level = (
             (self.sorted_sockets(), topology.sockets)
             if self._spread
             else (self.sorted_cores(), topology.cores)
         )
         return [cpu for one in ids for cpu in ascending(self.free & level[one])]
+
+    def _across_cores(self, socket: int) -> list[int]:
+        """Return the first free CPU of each core, then the second (1.38's ``sortAvailableCPUsSpread``)."""
+        level = self.topology.cores
+        cores = self._order(self._with_free(self.topology.cores_in_socket, socket), level)
+        threads = (ascending(self.free & level[core]) for core in cores)
+        return [cpu for cpus in zip_longest(*threads) for cpu in cpus if cpu is not None]
 
     def take_full_first_level(self) -> None:
         """Take whole NUMA nodes, or whole sockets where those hold the NUMA nodes."""
@@ -129,11 +143,16 @@ class Accumulator:
         level, free = self.topology.numa, self.free
         self._take_whole([one for one in self.sorted_numa() if level[one] & ~free == 0], level)
 
+    def _free_ones(self, ids: Iterable[int], level: Level, *, average: int) -> list[int]:
+        """Return the free sockets or cores (``isSocketFree``, ``isCoreFree``)."""
+        free = self.free
+        if self.since_1_38:
+            return [one for one in ids if level[one] & ~free == 0]
+        return [one for one in ids if (free & level[one]).bit_count() == average]
+
     def _take_full_sockets(self) -> None:
-        # Free means as many free CPUs as an average socket has; the same goes for cores.
-        level, free, size = self.topology.sockets, self.free, self.topology.cpus_per_socket
-        whole = [one for one in self.sorted_sockets() if (free & level[one]).bit_count() == size]
-        self._take_whole(whole, level)
+        level, size = self.topology.sockets, self.topology.cpus_per_socket
+        self._take_whole(self._free_ones(self.sorted_sockets(), level, average=size), level)
 
     def _take_full_uncore(self) -> None:
         level, free = self.topology.uncore, self.free
@@ -141,15 +160,17 @@ class Accumulator:
 
     def take_full_cores(self) -> None:
         """Take whole cores (``takeFullCores``)."""
-        level, free, size = self.topology.cores, self.free, self.topology.cpus_per_core
-        whole = [one for one in self.sorted_cores() if (free & level[one]).bit_count() == size]
-        self._take_whole(whole, level)
+        level, size = self.topology.cores, self.topology.cpus_per_core
+        self._take_whole(self._free_ones(self.sorted_cores(), level, average=size), level)
 
     def take_uncore(self) -> None:
         """Take whole last-level caches, then the rest from one cache if it fits (``takeUncoreCache``)."""
         size = self.topology.cpus_per_uncore
-        for cache in self.sorted_uncore():
-            if self.needed >= size:
+        caches = self.sorted_uncore()
+        if self.since_1_38:
+            self._take_full_uncore()
+        for cache in caches:
+            if self.needed >= size and not self.since_1_38:
                 self._take_full_uncore()
             if self.satisfied:
                 return

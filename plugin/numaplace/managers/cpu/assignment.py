@@ -18,6 +18,7 @@ def take_by_topology_packed(
     wanted: int,
     spread: bool = False,
     prefer_uncore: bool = False,
+    since_1_38: bool = False,
 ) -> int:
     """Take ``wanted`` of the ``available`` CPUs, filling the fullest parts first.
 
@@ -25,7 +26,7 @@ def take_by_topology_packed(
     ``spread``, which is ``distribute-cpus-across-cores``), single CPUs. Port of
     ``takeByTopologyNUMAPacked``. Raises ``AllocationError`` with a reason of ``CpuRefusal``.
     """
-    acc = Accumulator(topology, available, wanted, spread=spread)
+    acc = Accumulator(topology, available, wanted, spread=spread, since_1_38=since_1_38)
     if acc.satisfied:
         return acc.result
     if acc.failed:

@@ -5,7 +5,7 @@ first width at which the CPUs can be split evenly wins, and of its sets the one 
 nodes most evenly filled. CPUs go out in groups of ``group``, which is a core's worth with
 ``full-pcpus-only``.
 
-Two faults of upstream decide CPUs and are reproduced:
+Two faults of kubelets before 1.38 decide CPUs and are reproduced:
 
 - A set that is kept while the walk goes on may change afterwards. Upstream extends one slice per step of the
   walk; Go doubles its storage at lengths 1, 2, 4, 8, so that a set of four nodes (or six to eight) shares
@@ -22,6 +22,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import combinations
 
 from numaplace.errors import AllocationError
@@ -40,6 +41,7 @@ class _Ask:
     align_by_socket: bool
     numas: Sequence[int]
     free: dict[int, int]
+    since_1_38: bool
 
     def whole_groups(self, numa: int) -> int:
         """Return the free CPUs of the NUMA node, rounded down to groups."""
@@ -89,44 +91,57 @@ def take_by_topology_distributed(
     group: int = 1,
     spread: bool = False,
     align_by_socket: bool = False,
+    since_1_38: bool = False,
+    hint_width: int = 0,
 ) -> int:
     """Take ``wanted`` of the ``available`` CPUs (bits), evenly from as few NUMA nodes as can give them so.
 
     A number that is not a multiple of ``group``, and one that no set of NUMA nodes can split, is taken
-    packed. Raises ``AllocationError`` with a reason of ``CpuRefusal``.
+    packed. From 1.38, at least ``hint_width`` NUMA nodes are used if that is possible.
+    Raises ``AllocationError`` with a reason of ``CpuRefusal``.
     """
+    packed = partial(
+        take_by_topology_packed, topology, available, wanted=wanted, spread=spread, since_1_38=since_1_38
+    )
     if wanted % group:
-        return take_by_topology_packed(topology, available, wanted=wanted, spread=spread)
-    acc = Accumulator(topology, available, wanted, spread=spread)
+        return packed()
+    acc = Accumulator(topology, available, wanted, spread=spread, since_1_38=since_1_38)
     if acc.satisfied:
         return acc.result
     if acc.failed:
         raise too_few(wanted, available.bit_count())
     numas = acc.sorted_numa()
     ask = _Ask(
-        wanted, group, align_by_socket, numas, {numa: acc.free & topology.numa[numa] for numa in numas}
+        wanted,
+        group,
+        align_by_socket,
+        numas,
+        {numa: acc.free & topology.numa[numa] for numa in numas},
+        since_1_38,
     )
-    for size in _widths(acc, group):
+    for size in _widths(acc, group, hint_width=hint_width if since_1_38 else 0):
         best = _best_of_width(topology, ask, size)
         if best.combo.indices:
             return _carry_out(acc, ask, best, spread=spread)
-    return take_by_topology_packed(topology, available, wanted=wanted, spread=spread)
+    return packed()
 
 
-def _widths(acc: Accumulator, group: int) -> Iterable[int]:
+def _widths(acc: Accumulator, group: int, *, hint_width: int) -> Iterable[int]:
     """Return the numbers of NUMA nodes to try (``rangeNUMANodesNeededToSatisfy``)."""
     topology = acc.topology
     groups = (len(topology.details) - 1) // group + 1
     groups_per_numa = (groups - 1) // len(topology.numa) + 1
     groups_needed = (acc.needed - 1) // group + 1
     with_free = sum(1 for bits in topology.numa.values() if bits & acc.free)
-    return range((groups_needed - 1) // groups_per_numa + 1, min(groups_needed, with_free) + 1)
+    fewest, most = (groups_needed - 1) // groups_per_numa + 1, min(groups_needed, with_free)
+    return range(hint_width if fewest < hint_width <= most else fewest, most + 1)
 
 
 def _best_of_width(topology: CpuTopology, ask: _Ask, size: int) -> _Best:
     best = _Best()
     for indices in combinations(range(len(ask.numas)), size):
-        best.combo.follow(indices)
+        if not ask.since_1_38:
+            best.combo.follow(indices)
         if best.balance == 0 and (not ask.align_by_socket or best.in_one_socket):
             break
         combo = [ask.numas[index] for index in indices]
@@ -160,21 +175,23 @@ def _weigh(ask: _Ask, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | N
     remainder = ask.wanted - share * len(combo)
     if remainder == 0:
         return standard_deviation(left.values()), ()
-    return _best_remainder(left, combo, remainder=remainder, group=ask.group)
+    return _best_remainder(left, combo, remainder=remainder, ask=ask)
 
 
 def _best_remainder(
-    left: dict[int, int], combo: Sequence[int], *, remainder: int, group: int
+    left: dict[int, int], combo: Sequence[int], *, remainder: int, ask: _Ask
 ) -> tuple[float, tuple[int, ...]]:
     """Return the balance of the best subset to take the remainder from, and that subset as it ends up."""
+    group = ask.group
     givers = [numa for numa in combo if left[numa] >= group]
     best, found = math.inf, _Kept()
     for size in range(len(givers), 0, -1):
         for indices in combinations(range(len(givers)), size):
-            if len(found.indices) == size:
+            if len(found.indices) == size and not ask.since_1_38:
                 found.follow(indices)
             subset = [givers[index] for index in indices]
-            if sum(left[numa] for numa in subset) < remainder:
+            unit = group if ask.since_1_38 else 1
+            if sum(left[numa] // unit for numa in subset) * unit < remainder:
                 continue
             balance = _balance_after(left, subset, remainder=remainder, group=group)
             if balance < best:
@@ -227,7 +244,9 @@ def _packed_or_nothing(acc: Accumulator, numa: int, *, wanted: int, spread: bool
     # Upstream ignores the error of this step; the count at the end finds what is missing.
     free = acc.free & acc.topology.numa[numa]
     try:
-        return take_by_topology_packed(acc.topology, free, wanted=wanted, spread=spread)
+        return take_by_topology_packed(
+            acc.topology, free, wanted=wanted, spread=spread, since_1_38=acc.since_1_38
+        )
     except AllocationError:
         return 0
 

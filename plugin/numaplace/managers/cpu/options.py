@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from numaplace.engine.options import PolicyName, Stability
+from numaplace.engine.options import V1_38, PolicyName, Stability
 from numaplace.errors import OptionError
 from numaplace.managers.cpu.topology import CpuTopology
 
@@ -30,7 +30,7 @@ class CpuPolicyOptions:
     ``full_pcpus_only``: whole cores or refuse. ``distribute_across_numa``: evenly, where one NUMA node does
     not do. ``align_by_socket``: aligned to a socket is aligned enough. ``distribute_across_cores``: one CPU
     per core first. ``strict_reservation``: reserved CPUs are not shared either. ``prefer_uncore_cache``:
-    from as few last-level caches as possible.
+    from as few last-level caches as possible. ``since_1_38`` is no option: it selects that kubelet's rules.
     """
 
     full_pcpus_only: bool = False
@@ -39,6 +39,7 @@ class CpuPolicyOptions:
     distribute_across_cores: bool = False
     strict_reservation: bool = False
     prefer_uncore_cache: bool = False
+    since_1_38: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,17 +69,17 @@ CONFLICTS: tuple[tuple[str, str], ...] = (
 
 
 def parse_cpu_options(
-    options: Mapping[str, str], *, alpha: bool = False, beta: bool = True
+    options: Mapping[str, str], *, alpha: bool = False, beta: bool = True, minor: int = 0
 ) -> CpuPolicyOptions:
     """Parse ``cpuManagerPolicyOptions`` (``NewStaticPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``CPUManagerPolicyAlphaOptions`` and
     ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. Raises
     ``OptionError`` for the first refused option in the order of the names (unknown, gate off, a value that is
-    no boolean), and for two options that exclude each other.
+    no boolean), and for two options that exclude each other. ``minor`` is the kubelet's minor version, or 0.
     """
     enabled = {Stability.ALPHA: alpha, Stability.BETA: beta, Stability.STABLE: True}
-    parsed = CpuPolicyOptions()
+    parsed = CpuPolicyOptions(since_1_38=minor >= V1_38)
     for name, text in sorted(options.items()):
         option = CPU_OPTIONS.get(name)
         if option is None:

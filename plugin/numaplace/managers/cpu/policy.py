@@ -66,6 +66,7 @@ class CpuPolicyConfig:
 
     ``options`` is ``cpuManagerPolicyOptions``; ``alpha`` and ``beta`` are their feature gates.
     ``reserved_millicores`` is the node's reservation of ``cpu``, ``reserved_cpus`` is ``reservedSystemCPUs``.
+    ``minor`` is the kubelet's minor version, 0 if it is not known.
     """
 
     options: Mapping[str, str] = field(default_factory=dict)
@@ -74,6 +75,7 @@ class CpuPolicyConfig:
     topology_manager_policy: str = PolicyName.NONE
     alpha: bool = False
     beta: bool = True
+    minor: int = 0
 
 
 def _none(topology: CpuTopology, config: CpuPolicyConfig) -> NoneCpuPolicy:
@@ -85,7 +87,7 @@ def _none(topology: CpuTopology, config: CpuPolicyConfig) -> NoneCpuPolicy:
 
 
 def _static(topology: CpuTopology, config: CpuPolicyConfig) -> StaticCpuPolicy:
-    options = parse_cpu_options(config.options, alpha=config.alpha, beta=config.beta)
+    options = parse_cpu_options(config.options, alpha=config.alpha, beta=config.beta, minor=config.minor)
     check_cpu_options(options, topology, topology_manager_policy=config.topology_manager_policy)
     return StaticCpuPolicy.of(
         topology,

@@ -11,8 +11,8 @@ class CpuRefusal(StrEnum):
     """``AllocationError.reason`` of the CPU manager.
 
     ``SMT_ALIGNMENT`` is the kubelet's own reason in the pod's status; a pod that is refused for any other
-    one gets ``UnexpectedAdmissionError``. ``ENDLESS`` is where the kubelet would never answer: its admission
-    loop spins, and so does the node.
+    one gets ``UnexpectedAdmissionError``, or from 1.38 ``OutOfcpu`` for a lack of CPUs. ``ENDLESS`` is where
+    the kubelet would never answer: its admission loop spins, and so does the node.
     """
 
     SMT_ALIGNMENT = "SMTAlignmentError"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from numaplace.engine.hint import Hint
 from numaplace.errors import AllocationError, InputError
@@ -197,10 +198,16 @@ class StaticCpuPolicy:
         """Return the CPUs: from the mask's nodes first, the rest anywhere (``allocateCPUs``)."""
         available = self.available_bits(state) | reusable
         chosen = 0
-        if mask is not None:
-            aligned = available & self._aligned_bits(mask)
-            chosen = _take(self.topology, self.options, aligned, min(wanted, aligned.bit_count()))
-        rest = _take(self.topology, self.options, available & ~chosen, wanted - chosen.bit_count())
+        take = partial(_take, self.topology, self.options)
+        try:
+            if mask is not None:
+                aligned = available & self._aligned_bits(mask)
+                chosen = take(aligned, min(wanted, aligned.bit_count()), hint_width=mask.bit_count())
+            rest = take(available & ~chosen, wanted - chosen.bit_count())
+        except AllocationError as error:
+            if self.options.since_1_38 and error.reason in (CpuRefusal.TOO_FEW_CPUS, CpuRefusal.NOT_FOUND):
+                error.out_of = CPU
+            raise
         return chosen | rest
 
     def _aligned_bits(self, mask: int) -> int:
@@ -236,12 +243,19 @@ def pod_exclusive_cpus(pod: Pod) -> int:
     return max(init, sidecars + sum(exclusive_cpus(pod, container) for container in pod.containers))
 
 
-def _take(topology: CpuTopology, options: CpuPolicyOptions, available: int, wanted: int) -> int:
+def _take(
+    topology: CpuTopology, options: CpuPolicyOptions, available: int, wanted: int, *, hint_width: int = 0
+) -> int:
     """Take CPUs as the options say (``takeByTopology``)."""
     spread = options.distribute_across_cores
     if not options.distribute_across_numa:
         return take_by_topology_packed(
-            topology, available, wanted=wanted, spread=spread, prefer_uncore=options.prefer_uncore_cache
+            topology,
+            available,
+            wanted=wanted,
+            spread=spread,
+            prefer_uncore=options.prefer_uncore_cache,
+            since_1_38=options.since_1_38,
         )
     return take_by_topology_distributed(
         topology,
@@ -250,4 +264,6 @@ def _take(topology: CpuTopology, options: CpuPolicyOptions, available: int, want
         group=topology.cpus_per_core if options.full_pcpus_only else 1,
         spread=spread,
         align_by_socket=options.align_by_socket,
+        since_1_38=options.since_1_38,
+        hint_width=hint_width,
     )

@@ -64,7 +64,8 @@ class NoneMemoryPolicy:
         return ()
 
 
-MEMORY_POLICIES: Mapping[str, Callable[[MachineMemory], MemoryPolicy]] = {
-    "None": NoneMemoryPolicy,
+MEMORY_POLICIES: Mapping[str, Callable[..., MemoryPolicy]] = {
+    "None": lambda machine, _minor=0: NoneMemoryPolicy(machine),
     "Static": static_policy,
 }
+"""Each takes the machine and, if it is known, the kubelet's minor version."""

@@ -26,10 +26,10 @@ def container_requests(container: Container) -> Requests:
     return {type_: container.requests[type_] for type_ in sorted(container.requests) if is_memory(type_)}
 
 
-def pod_requests(pod: Pod) -> Requests:
+def pod_requests(pod: Pod, *, since_1_38: bool = False) -> Requests:
     """Return the most bytes that the pod needs at a time: what stays, or an init container and sidecars.
 
-    A type that only init containers request is left out, as in the kubelet.
+    Before 1.38, a type that only init containers and sidecars request is left out.
     """
     sidecars: Counter[ResourceName] = Counter()
     peak: Counter[ResourceName] = Counter()
@@ -42,4 +42,5 @@ def pod_requests(pod: Pod) -> Requests:
     apps: Counter[ResourceName] = Counter()
     for container in pod.containers:
         apps.update(container_requests(container))
-    return {type_: max(apps[type_] + sidecars[type_], peak[type_]) for type_ in sorted(apps)}
+    types = {*apps, *sidecars, *peak} if since_1_38 else apps
+    return {type_: max(apps[type_] + sidecars[type_], peak[type_]) for type_ in sorted(types)}

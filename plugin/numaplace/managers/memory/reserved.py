@@ -32,7 +32,7 @@ class MemoryReservation:
 
 DEFAULT_HARD_EVICTION_BYTES = 100 * 1024**2
 """The kubelet's own default of ``evictionHard: {memory.available}``."""
-_PERCENT = re.compile(r"([0-9]{1,3}(?:\.[0-9]{1,6})?)%")
+_PERCENT = re.compile(r"([0-9]+(?:\.[0-9]+)?)%")
 
 
 def parse_threshold(text: str) -> int | float:

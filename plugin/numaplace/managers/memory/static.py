@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from numaplace.engine.hint import Hint
+from numaplace.engine.options import V1_38
 from numaplace.errors import AllocationError, InputError
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.memory.hints import (
@@ -64,6 +65,7 @@ class StaticMemoryPolicy:
 
     machine: MachineMemory
     capacity: Capacity
+    since_1_38: bool = False
 
     def initial_state(self) -> MemoryState:
         return MemoryState(self.machine)
@@ -80,13 +82,14 @@ class StaticMemoryPolicy:
 
     def pod_hints(self, state: MemoryState, pod: Pod) -> Hints:
         """Return the hints for the whole pod (scope ``pod``); empty for "no preference"."""
-        requests = pod_requests(pod)
+        requests = pod_requests(pod, since_1_38=self.since_1_38)
         if not requests or not is_placed(pod):
             return {}
         for container in pod.in_order:
             blocks = state.assigned.get((pod.uid, container.name))
             if blocks is not None:
-                return regenerate_hints(state.machine, blocks, requests)
+                own = container_requests(container) if self.since_1_38 else requests
+                return regenerate_hints(state.machine, blocks, own)
         return self._hints(state, pod, requests)
 
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
@@ -102,7 +105,12 @@ class StaticMemoryPolicy:
         present = state.assigned.get(key)
         if present is not None:
             return replace(state, reusable=state.reusable.after(pod, container, present))
-        mask = self._choose(state, pod, requests=requests, affinity=affinity)
+        try:
+            mask = self._choose(state, pod, requests=requests, affinity=affinity)
+        except AllocationError as error:
+            if self.since_1_38:
+                error.out_of = MEMORY
+            raise
         blocks = tuple(
             MemoryBlock(type=type_, size_bytes=size, nodes=nodes_of(mask)) for type_, size in requests.items()
         )
@@ -213,11 +221,11 @@ def _named(mask: int) -> str:
     return ",".join(map(str, nodes_of(mask)))
 
 
-def static_policy(machine: MachineMemory) -> StaticMemoryPolicy:
+def static_policy(machine: MachineMemory, minor: int = 0) -> StaticMemoryPolicy:
     """Return the policy for a machine as ``machine_memory`` makes it (``NewPolicyStatic``).
 
     Raises ``InputError`` if no memory is reserved for the system (the kubelet would not start), or if there
-    are more than ``MAX_NUMA_NODES``.
+    are more than ``MAX_NUMA_NODES``. ``minor`` is the kubelet's minor version, 0 if it is not known.
     """
     if not any(node.table(MEMORY).system_reserved for node in machine.nodes.values()):
         raise InputError(
@@ -228,4 +236,4 @@ def static_policy(machine: MachineMemory) -> StaticMemoryPolicy:
             f"memory manager policy Static: {len(machine.nodes)} NUMA nodes are too many,"
             f" at most {MAX_NUMA_NODES} are supported"
         )
-    return StaticMemoryPolicy(machine=machine, capacity=capacity_of(machine))
+    return StaticMemoryPolicy(machine=machine, capacity=capacity_of(machine), since_1_38=minor >= V1_38)

@@ -22,6 +22,7 @@ class KubeletFacts:
     """A KubeletConfiguration and its ``source``; the ``problem``, a clause, if it is missing or doubtful.
 
     ``policy`` and ``scope`` are the Topology Manager's as the running daemon knows them, else empty.
+    ``version`` is empty if it is not known.
     """
 
     document: Mapping[str, Any] = field(default_factory=dict)
@@ -29,6 +30,7 @@ class KubeletFacts:
     problem: str = ""
     policy: str = ""
     scope: str = ""
+    version: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

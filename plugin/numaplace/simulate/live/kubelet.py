@@ -6,30 +6,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from numaplace.allocation.allocator import kept_memory
+from numaplace.kubelet.config.read import settings_of
 from numaplace.model.names import MEMORY, ResourceName
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
-from numaplace.simulate.scenario.kubelet import GATES, NOT_MODELLED
-
-POLICIES = (
-    "topologyManagerPolicy",
-    "topologyManagerScope",
-    "topologyManagerPolicyOptions",
-    "cpuManagerPolicy",
-    "cpuManagerPolicyOptions",
-    "memoryManagerPolicy",
-    "maxPods",
-    "podsPerCore",
-)
-RESERVATIONS = (
-    "reservedSystemCPUs",
-    "reservedMemory",
-    "systemReserved",
-    "kubeReserved",
-    "evictionHard",
-    "mergeDefaultEvictionSettings",
-)
+from numaplace.simulate.scenario.kubelet import POLICY_KEYS, RESERVATION_KEYS, option_gates, pod_level_gate
 
 MANAGED = "The kubelet pins and aligns nothing; numaplace is the node's CPU manager."
 MEMORY_UNKNOWN = "nri.memory is set, but the daemon reports no pinned memory; it may be an older version."
@@ -59,16 +41,16 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         notes.append(SHOWN)
         yield {**theirs, **shown}, tuple(notes)
         return
-    policies = _of(known, POLICIES)
-    gates, others = _gates(known)
-    if gates:
+    policies = _of(known, POLICY_KEYS)
+    settings = settings_of(known)
+    if gates := option_gates(settings):
         policies["featureGates"] = gates
     notes = [f"From {facts.source}."]
     if facts.problem:
         notes.append(f"The running kubelet may have other settings: {facts.problem}.")
-    if others:
-        notes.append(f"Feature gates that change its decisions and are not simulated: {', '.join(others)}.")
-    yield {**policies, **_of(known, RESERVATIONS)}, tuple(notes)
+    if gate := pod_level_gate(settings):
+        notes.append(f"The feature gate {gate} changes its decisions and is not simulated.")
+    yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
     differs = (
         "What the node reserves is not as in that configuration: here it is what the PodResources API shows."
     )
@@ -78,7 +60,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
 def _without_managers(node: LiveNode) -> dict[str, Any]:
     """Return the section of a kubelet that pins nothing, with what numaplace keeps free in its place."""
     known, config = node.kubelet.document, node.config
-    document = _of(known, ("maxPods", "podsPerCore", *RESERVATIONS))
+    document = _of(known, ("maxPods", "podsPerCore", *RESERVATION_KEYS))
     if config is not None and config.nri.memory:
         document["reservedMemory"] = [
             {"numaNode": id_, "limits": {str(name): size for name, size in sizes.items()}}
@@ -89,19 +71,6 @@ def _without_managers(node: LiveNode) -> dict[str, Any]:
 
 def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
     return {key: document[key] for key in keys if document.get(key) not in (None, "", {}, [])}
-
-
-def _gates(document: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    """Return the gates that count here, and the names of those that are not simulated."""
-    given = document.get("featureGates")
-    if not isinstance(given, dict):
-        return {}, []
-    gates = {name: value for name, value in given.items() if name in GATES}
-    return gates, [
-        f"{name}={str(value).lower()}"
-        for name, value in given.items()
-        if name in NOT_MODELLED and str(value).lower() == str(NOT_MODELLED[name]).lower()
-    ]
 
 
 def _shown(node: LiveNode) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from numaplace.errors import ScenarioError
+from numaplace.kubelet.config.read import settings_of
 from numaplace.model.names import ResourceName
 from numaplace.reading.document import yaml_text
 from numaplace.simulate.live.facts import LiveNode, Section
@@ -56,7 +57,7 @@ def scenario_of(node: LiveNode) -> NodeScenario:
     found: list[tuple[Section, list[str]]] = []
     refused = ScenarioError(())
     for kubelet in kubelet_sections(node):
-        document = _document(hardware, kubelet, placement, running[0])
+        document = _document(node, hardware, kubelet, placement, running[0])
         try:
             simulated = first_state(document)
         except ScenarioError as error:
@@ -73,13 +74,21 @@ def scenario_of(node: LiveNode) -> NodeScenario:
         notes["running"] += (
             f"The simulated node does not begin as the real one is: {'; '.join(differing)}.",
         )
-    return NodeScenario(_document(hardware, kubelet, placement, running[0]), notes)
+    return NodeScenario(_document(node, hardware, kubelet, placement, running[0]), notes)
 
 
 def _document(
-    hardware: Section, kubelet: Section, placement: Section, running: list[dict[str, Any]]
+    node: LiveNode, hardware: Section, kubelet: Section, placement: Section, running: list[dict[str, Any]]
 ) -> dict[str, Any]:
-    return {"node": hardware[0], "kubelet": kubelet[0], "placement": placement[0], "running": running}
+    minor = settings_of(node.kubelet.document).of_version(node.kubelet.version).minor
+    version = {"kubeletVersion": f"1.{minor}"} if minor else {}
+    return {
+        **version,
+        "node": hardware[0],
+        "kubelet": kubelet[0],
+        "placement": placement[0],
+        "running": running,
+    }
 
 
 def first_state(document: dict[str, Any]) -> tuple[NodeUse, ...]:

@@ -16,11 +16,11 @@ RESOURCE_KEYS = "cpu, memory, hugepages-<size>, or domain/name such as nvidia.co
 
 
 def read_amounts(
-    keys: Keys, *, ignored: Collection[str] = (), also: str = RESOURCE_KEYS
+    keys: Keys, *, ignored: Collection[str] = (), also: str = RESOURCE_KEYS, size: Kind[int] = SIZE
 ) -> dict[ResourceName, int]:
     """Return the amounts of all remaining keys; a key that is not a resource is a problem.
 
-    ``ignored`` names are allowed and have no effect.
+    ``ignored`` names are allowed and have no effect. ``size`` reads memory and hugepages.
     """
     keys.done.update(ignored)
     amounts: dict[ResourceName, int] = {}
@@ -30,7 +30,7 @@ def read_amounts(
         except ValueError:
             continue
         keys.done.add(name)
-        amounts[resource] = keys.read(Leaf(_kind_of(resource)), node, name=name, default=0)
+        amounts[resource] = keys.read(Leaf(_kind_of(resource, size)), node, name=name, default=0)
     keys.refuse_rest(also=also)
     return amounts
 
@@ -53,7 +53,7 @@ def _parse_resource(text: str) -> ResourceName:
     return RESOURCE_NAME.parse(text)
 
 
-def _kind_of(resource: ResourceName) -> Kind[int]:
+def _kind_of(resource: ResourceName, size: Kind[int]) -> Kind[int]:
     if resource == CPU:
         return MILLICORES
-    return SIZE if is_memory(resource) else PIECES
+    return size if is_memory(resource) else PIECES

@@ -1,142 +1,206 @@
-"""The ``kubelet`` section: the keys of KubeletConfiguration that the resource managers read.
+"""The ``kubelet`` section: a KubeletConfiguration, alone or inside another object.
 
-A whole file of a kubelet is valid here: what plays no part for its managers is passed over.
+``kubelet.config`` finds, validates and reads it, as for ``doctor`` and the daemon. In a scenario, texts
+need no quotes, settings that the resource managers do not read may have any value, and a misspelt key is an
+error.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from difflib import get_close_matches
+from typing import Any
 
 from numaplace.engine.options import PolicyName
+from numaplace.kubelet.config.gates import KNOWN_GATES, is_openshift, is_unknown
+from numaplace.kubelet.config.read import KubeletSettings as Configured
+from numaplace.kubelet.config.read import settings_of
+from numaplace.kubelet.config.reservation import reservation_of
+from numaplace.kubelet.config.validation import locked_gates, refusals
+from numaplace.kubelet.config.values import mapping
+from numaplace.kubelet.config.within import ASSUMED_CPU, KIND, Found, configurations_within
 from numaplace.managers.admission import Scope
-from numaplace.managers.cpu.policy import CPU_POLICIES
-from numaplace.managers.memory.policies import MEMORY_POLICIES
-from numaplace.managers.memory.reserved import MemoryReservation, parse_threshold
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
-from numaplace.model.names import CPU, MEMORY, ResourceName
+from numaplace.model.names import MEMORY
+from numaplace.reading.document import Items, Node, Scalar, Section
 from numaplace.reading.keys import Keys
-from numaplace.reading.kinds import BOOL, TEXT, Kind, choice, integer
-from numaplace.reading.kubernetes_fields import FEATURE_GATES, KUBELET_CONFIGURATION, LOCKED_OFF, LOCKED_ON
-from numaplace.reading.names import CPU_LIST, NUMA_NODE
-from numaplace.reading.readers import Leaf
-from numaplace.simulate.scenario.amounts import read_amounts
+from numaplace.reading.kinds import BOOL, integer
+from numaplace.reading.kubernetes_fields import KUBELET_CONFIGURATION
 from numaplace.simulate.scenario.records import KubeletSettings
 
+POLICY_KEYS = (
+    "topologyManagerPolicy",
+    "topologyManagerScope",
+    "topologyManagerPolicyOptions",
+    "cpuManagerPolicy",
+    "cpuManagerPolicyOptions",
+    "memoryManagerPolicy",
+    "maxPods",
+    "podsPerCore",
+)
+RESERVATION_KEYS = (
+    "reservedSystemCPUs",
+    "reservedMemory",
+    "systemReserved",
+    "kubeReserved",
+    "evictionHard",
+    "mergeDefaultEvictionSettings",
+)
 GATES = (
     "TopologyManagerPolicyAlphaOptions",
     "TopologyManagerPolicyBetaOptions",
     "CPUManagerPolicyAlphaOptions",
     "CPUManagerPolicyBetaOptions",
 )
-KNOWN_GATES = FEATURE_GATES | LOCKED_ON | LOCKED_OFF
-NOT_MODELLED = {
-    "PodLevelResourceManagers": True,
-    "PodLevelResources": False,
-    "AllAlpha": True,
-    "AllBeta": False,
-}
-"""Gates, and the value of each with which the managers do something else."""
-RESERVATION_KEYS = ("systemReserved", "kubeReserved", "evictionHard")
-EVICTION_SIGNALS = (
-    "nodefs.available",
-    "nodefs.inodesFree",
-    "imagefs.available",
-    "imagefs.inodesFree",
-    "containerfs.available",
-    "containerfs.inodesFree",
-    "pid.available",
-)
-PODS = integer(0, 1_000_000)
+_KEYS = (*POLICY_KEYS, *RESERVATION_KEYS, "featureGates")
+_NUMBER = integer(0, 1_000_000)
+_MOST_NAMED = 5
 
 
-THRESHOLD: Kind[int | float | None] = Kind(
-    "a quantity such as 100Mi, or a percentage such as 5%", parse_threshold
-)
+def has_configuration(keys: Keys) -> bool:
+    """Return whether a document is a kubelet's configuration, or has one inside."""
+    return any(configurations_within([_plain(keys.section)]))
 
 
-def read_kubelet(keys: Keys) -> KubeletSettings:
-    gates, note = _gates(keys)
-    settings = KubeletSettings(
-        topology_policy=keys.value("topologyManagerPolicy", choice(PolicyName), PolicyName.NONE),
-        scope=keys.value("topologyManagerScope", choice(Scope), Scope.CONTAINER),
-        topology_options=keys.texts("topologyManagerPolicyOptions", TEXT),
-        cpu_policy=keys.value("cpuManagerPolicy", choice(CPU_POLICIES), "none"),
-        cpu_options=keys.texts("cpuManagerPolicyOptions", TEXT),
-        memory_policy=keys.value("memoryManagerPolicy", choice(MEMORY_POLICIES), "None"),
-        reserved_cpus=keys.value("reservedSystemCPUs", CPU_LIST, frozenset()),
-        reserved_memory=tuple(_reservations(keys)),
-        system_reserved=_reserved(keys, "systemReserved"),
-        kube_reserved=_reserved(keys, "kubeReserved"),
-        hard_eviction=_hard_eviction(keys),
-        states_reservation=any(name in keys.section.entries for name in RESERVATION_KEYS),
-        max_pods=keys.value("maxPods", PODS, DEFAULT_MAX_PODS),
-        pods_per_core=keys.value("podsPerCore", PODS, 0),
-        gates=gates,
-        note=note,
+def read_kubelet(keys: Keys, *, minor: int = 0) -> KubeletSettings:
+    """Return the settings for a kubelet of that minor version; the defaults if there is a problem."""
+    before = keys.problems.total
+    found, keys = _unwrapped(keys)
+    document = {key: _typed(key, value) for key, value in found.completed.items() if key in _KEYS}
+    _check(document, keys, minor=minor)
+    # A kubelet wrote its configz itself: an unknown key is one of another version.
+    if found.path != ("kubeletconfig",):
+        keys.known.extend(_KEYS)
+        keys.pass_over(KUBELET_CONFIGURATION)
+        keys.refuse_rest()
+    if keys.problems.total > before:
+        return KubeletSettings(minor=minor)
+    settings, reservation = settings_of(document), reservation_of(document)
+    stated = any(key in document for key in ("systemReserved", "kubeReserved", "evictionHard"))
+    return KubeletSettings(
+        topology_policy=PolicyName(settings.policy),
+        scope=Scope(settings.scope),
+        topology_options=settings.options,
+        cpu_policy=settings.cpu_policy,
+        cpu_options=settings.cpu_options,
+        memory_policy=settings.memory_policy,
+        reserved_cpus=reservation.cpus,
+        reserved_memory=reservation.numa_memory,
+        system_reserved=reservation.system,
+        kube_reserved=reservation.kube,
+        hard_eviction=reservation.hard_eviction,
+        states_reservation=MEMORY in reservation.system if found.partial else stated,
+        max_pods=document.get("maxPods") or DEFAULT_MAX_PODS,
+        pods_per_core=document.get("podsPerCore") or 0,
+        gates=option_gates(settings),
         places=dict(keys.section.key_where),
+        notes=tuple(_notes(found, settings, keys, minor=minor)),
+        pod_level_gate=pod_level_gate(settings),
+        minor=minor,
     )
-    keys.pass_over(KUBELET_CONFIGURATION)
-    keys.refuse_rest()
-    return settings
 
 
-def _reservations(keys: Keys) -> Iterator[MemoryReservation]:
-    for one in keys.mappings("reservedMemory"):
-        node = one.required("numaNode", NUMA_NODE, 0)
-        limits = one.mapping("limits", required="a mapping such as {memory: 1Gi}")
-        amounts = {} if limits is None else read_amounts(limits, also="memory, hugepages-<size>")
-        one.refuse_rest()
-        yield MemoryReservation(node, amounts)
+def option_gates(settings: Configured) -> dict[str, bool]:
+    """Return the gates of the policies' options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
+    values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
+    return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
 
 
-def _reserved(keys: Keys, name: str) -> dict[ResourceName, int]:
-    """Return the CPUs and memory of a reservation; nothing else can be reserved (``parseResourceList``)."""
-    opened = keys.mapping(name)
-    if opened is None:
-        return {}
-    amounts = read_amounts(opened, ignored=("ephemeral-storage", "pid"))
-    for resource in amounts.keys() - {CPU, MEMORY}:
-        opened.problem("cannot be reserved: allowed are cpu, memory, ephemeral-storage, pid", name=resource)
-    return amounts
+def pod_level_gate(settings: Configured) -> str:
+    """Return a gate under which pods with ``spec.resources`` are not handled as modelled, or ""."""
+    if not settings.beta("PodLevelResources"):
+        return "PodLevelResources=false"
+    return "PodLevelResourceManagers=true" if settings.enables("PodLevelResourceManagers") else ""
 
 
-def _hard_eviction(keys: Keys) -> int | float | None:
-    """Return the threshold of ``memory.available``; the other signals do not concern NUMA nodes."""
-    opened = keys.mapping("evictionHard")
-    if opened is None:
-        return None if "evictionHard" not in keys.section.entries else 0
-    merged = keys.value("mergeDefaultEvictionSettings", BOOL, default=False)
-    threshold = opened.value("memory.available", THRESHOLD, None if merged else 0)
-    for name in EVICTION_SIGNALS:
-        opened.take(name)
-    opened.refuse_rest()
-    return threshold
+def _unwrapped(keys: Keys) -> tuple[Found, Keys]:
+    """Return the configuration, and its mapping in the file."""
+    plain = _plain(keys.section)
+    first, *others = list(configurations_within([plain])) or [Found(plain)]
+    if others:
+        keys.problem(f"has {len(others) + 1} configurations: keep the one of this node")
+    if not first.path and plain.get("kind") not in (None, KIND):
+        expected = f"a {KIND}, a kubelet's configz, kubeadm's ConfigMap or OpenShift's KubeletConfig"
+        keys.problem(f"this {plain['kind']} has no settings of a kubelet: expected {expected}", name="kind")
+        return Found({}), Keys(Section(keys.where), keys.key, keys.problems)
+    node = _at(keys.section, first.path)
+    if not isinstance(node, Section):  # The text of a ConfigMap has one location.
+        node = Section(node.where, {str(key): node for key in first.document})
+    return first, Keys(node, ".".join(filter(None, (keys.key, *map(str, first.path)))), keys.problems)
 
 
-def _gates(keys: Keys) -> tuple[dict[str, bool], str]:
-    """Return the gates that the managers ask, and a note that names those that play no part here."""
-    opened = keys.mapping("featureGates")
-    gates: dict[str, bool] = {}
-    others: list[str] = []
-    if opened is None:
-        return gates, ""
-    for name, node in opened.section.entries.items():
-        if name not in KNOWN_GATES:
-            continue
-        opened.done.add(name)
-        on = opened.read(Leaf(BOOL), node, name=name, default=False)
-        if name in GATES:
-            gates[name] = on
-        elif name in LOCKED_ON | LOCKED_OFF and on != (name in LOCKED_ON):
-            state = "on" if name in LOCKED_ON else "off"
-            opened.problem(f"is always {state}: a kubelet would not start", name=name)
-        elif NOT_MODELLED.get(name) == on:
-            opened.problem("would change the result, and is not modelled", name=name)
-        else:
-            others.append(name)
-    opened.pass_over(KNOWN_GATES)
-    opened.refuse_rest(also="the kubelet's feature gates")
-    return (
-        gates,
-        f"{opened.where}: {opened.key}: no effect on placement: {', '.join(others)}" if others else "",
-    )
+def _check(document: Mapping[str, Any], keys: Keys, *, minor: int) -> None:
+    # Without a version, other gates may be those of an older kubelet, which had not locked them yet.
+    locked = (gate for gate in locked_gates(document, minor=minor) if minor or "ManagerPolicy" in gate.key)
+    for refusal in (*refusals(document, minor=minor), *locked):
+        top, _, rest = refusal.key.partition(".")
+        name, _, number = top.rstrip("]").partition("[")
+        where = _at(keys.section, (name, int(number) if number else rest)).where
+        keys.problems.append(f"{where}: {keys.path(refusal.key)}: {refusal.text}")
+    for name in mapping(document, "featureGates").keys() - KNOWN_GATES:
+        for near in get_close_matches(str(name), GATES, n=1, cutoff=0.85):
+            keys.problem(f'unknown feature gate "{name}" (did you mean "{near}"?)', name="featureGates")
+    if isinstance(keys.section.entries.get("reservedMemory"), Items):
+        for name, node in keys.items("reservedMemory", allowed=""):
+            if isinstance(node, Section):
+                entry = Keys(node, keys.path(name), keys.problems)
+                entry.take("numaNode")
+                entry.take("limits", required="a mapping such as {memory: 1Gi}")
+                entry.refuse_rest()
+
+
+def _notes(found: Found, settings: Configured, keys: Keys, *, minor: int) -> Iterator[str]:
+    if found.completed != found.document and settings.cpu_policy == "static":
+        yield f"{keys.where}: {keys.key}: reserves no CPUs; assuming systemReserved.cpu {ASSUMED_CPU}"
+    place = f"{keys.place('featureGates')}: {keys.path('featureGates')}"
+    others = [name for name in settings.gates if name not in (*GATES, "AllAlpha", "AllBeta")]
+    unknown = [name for name in others if is_unknown(name, minor) and not is_openshift(settings.gates)]
+    if known := [name for name in others if name not in unknown]:
+        yield f"{place}: no effect on placement: {_some(known)}"
+    if unknown:
+        yield f"{place}: ignoring gates with which an upstream kubelet does not start: {_some(unknown)}"
+
+
+def _some(names: list[str]) -> str:
+    more = len(names) - _MOST_NAMED
+    return ", ".join(names[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+
+
+def _plain(node: Node) -> Any:
+    """Return the values, each scalar as its text; a key without a value is not given."""
+    if isinstance(node, Scalar):
+        return None if node.null else node.text
+    if isinstance(node, Items):
+        return [_plain(item) for item in node.items]
+    return {key: value for key, item in node.entries.items() if (value := _plain(item)) is not None}
+
+
+def _typed(key: str, value: Any) -> Any:
+    """Return a setting in the type that a kubelet wants. An invalid value is left for the validation."""
+    with suppress(ValueError):
+        match key, value:
+            case "maxPods" | "podsPerCore" | "numaNode", str():
+                return _NUMBER.parse(value)
+            case "mergeDefaultEvictionSettings" | "gate", str():
+                return BOOL.parse(value)
+            case "reservedSystemCPUs", str():
+                return re.sub(r"\s*,[\s,]*", ",", value).strip(", ")
+            case "featureGates", dict():
+                return {name: _typed("gate", on) for name, on in value.items()}
+            case "reservedMemory", list():
+                return [_typed("entry", entry) for entry in value]
+            case "entry", dict():
+                return {name: _typed(name, item) for name, item in value.items()}
+    return value
+
+
+def _at(node: Node, path: tuple[str | int, ...]) -> Node:
+    """Return the node at the path, or the last one on the way that exists."""
+    for step in path:
+        if isinstance(node, Section) and isinstance(step, str):
+            node = node.entries.get(step, node)
+        elif isinstance(node, Items) and isinstance(step, int):
+            node = node.items[step]
+    return node

@@ -5,17 +5,30 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from numaplace.engine.options import V1_38
 from numaplace.engine.pod_overrides import for_pod
 from numaplace.errors import ConfigError, ScenarioError
+from numaplace.kubelet.versions import minor_number
 from numaplace.reading.document import Section, kind_name, parse_documents, read_text
 from numaplace.reading.keys import Keys
-from numaplace.simulate.scenario.kubelet import read_kubelet
+from numaplace.reading.kinds import Kind
+from numaplace.simulate.scenario.kubelet import has_configuration, read_kubelet
 from numaplace.simulate.scenario.manifests import MAX_FILE_BYTES, objects_of
+from numaplace.simulate.scenario.no_effect import no_effect_notes
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.placement import read_shares, with_placement
-from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, Scenario
+from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, Running, Scenario
 from numaplace.simulate.scenario.running import read_running
 from numaplace.simulate.scenario.steps import read_steps
+
+
+def _parse_version(text: str) -> int:
+    if not (minor := minor_number(text)):
+        raise ValueError(f"not a version: {text!r}")
+    return minor
+
+
+_VERSION = Kind('a Kubernetes version, such as "1.38" or v1.38.0', _parse_version)
 
 
 def load_scenario(file: Path) -> Scenario:
@@ -49,14 +62,17 @@ def parse_scenario(text: str, *, source: str) -> Scenario:
 
 
 def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
-    machine, settings = Machine(()), KubeletSettings()
+    machine = Machine(())
     kind_notes: tuple[str, ...] = ()
     node = keys.mapping("node", required="a mapping that describes the hardware")
     if node is not None:
         machine, kind_notes = read_machine(node)
-    kubelet = keys.mapping("kubelet")
-    if kubelet is not None:
-        settings = read_kubelet(kubelet)
+    minor = keys.value("kubeletVersion", _VERSION, 0)
+    sections = [*filter(None, [keys.mapping("kubelet")]), *filter(has_configuration, manifests)]
+    manifests = tuple(manifest for manifest in manifests if not any(manifest is other for other in sections))
+    for second in sections[1:]:
+        second.problem(f"the kubelet's configuration is given twice, first at {sections[0].where}")
+    settings = read_kubelet(sections[0], minor=minor) if sections else KubeletSettings(minor=minor)
     scenario = Scenario(machine, settings)
     section = keys.mapping("placement")
     if section is not None:
@@ -65,6 +81,12 @@ def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
     shares = tuple(read_shares(keys, machine.ids))
     steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
     keys.refuse_rest()
+    pods = [entry.pod for entry in (*running, *steps) if isinstance(entry, Running | Create)]
+    if settings.pod_level_gate and (pod := next((pod for pod in pods if pod.pod_level), None)):
+        keys.problems.append(
+            f"{settings.places.get('featureGates', keys.where)}: kubelet.featureGates: "
+            f"{settings.pod_level_gate} is not modelled, and pod {pod.name} has pod-level resources"
+        )
     placement = scenario.placement
     ignored = dict.fromkeys(
         f"ignoring annotation {reason}"
@@ -72,7 +94,21 @@ def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
         if isinstance(step, Create)
         for reason in for_pod(placement.options, step.pod.annotations, placement.pod_overrides).ignored
     )
-    notes = (*filter(None, [settings.note]), *scenario.notes, *step_notes, *ignored)
+    notes = (
+        *_version_notes(minor),
+        *settings.notes,
+        *no_effect_notes(scenario),
+        *scenario.notes,
+        *step_notes,
+        *ignored,
+    )
     if placement.closeness.stated is None:  # Stated pairs need no kind.
         notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)
+
+
+def _version_notes(minor: int) -> tuple[str, ...]:
+    if minor in (0, V1_38 - 1, V1_38):
+        return ()
+    nearest = "1.38" if minor > V1_38 else "1.37"
+    return (f"kubeletVersion: the CPU and memory managers of 1.{minor} are simulated as those of {nearest}",)

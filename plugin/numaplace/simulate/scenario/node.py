@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -10,10 +11,11 @@ from numaplace.model.device import Device
 from numaplace.model.names import MEMORY, DeviceId, ResourceName, is_memory
 from numaplace.model.pairs import usual_kind
 from numaplace.model.pci import DeviceKind
-from numaplace.reading.document import Items, Node, Scalar
+from numaplace.reading.document import Items, Node, Scalar, Section
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL, TEXT, choice, integer
 from numaplace.reading.names import CPU_LIST, DEVICE_ID, NUMA_NODE, PCI_NAME, RESOURCE_NAME
+from numaplace.reading.quantities import SIZE
 from numaplace.reading.readers import Leaf, ListOf
 from numaplace.simulate.scenario.amounts import page_size, read_amounts
 from numaplace.simulate.scenario.records import CpuGroups, Machine, NumaNode
@@ -25,6 +27,16 @@ CPUS = replace(CPU_LIST, parse=lambda text: CPU_LIST.parse(",".join(text.replace
 """Also with blanks, as ``numactl --hardware`` prints them."""
 _KIND = choice(DeviceKind)
 NO_CPUS: frozenset[int] = frozenset()
+_BYTES = re.compile(r"([0-9.]+) *([kKMGT])i?B")
+
+
+def _parse_size(text: str) -> int:
+    """Also take ``4095 MB`` of ``numactl`` and ``4193280 kB`` of ``meminfo``; their units are binary."""
+    match = _BYTES.fullmatch(text)
+    return SIZE.parse(f"{match[1]}{match[2].upper()}i" if match else text)
+
+
+_SIZE = replace(SIZE, allowed="a size such as 32Gi, or 32768 MB as numactl prints it", parse=_parse_size)
 
 
 def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
@@ -64,8 +76,8 @@ def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
 
 def _read_numa_node(keys: Keys) -> NumaNode:
     id_ = keys.required("id", NUMA_NODE, 0)
-    cpus = keys.value("cpus", CPUS, NO_CPUS)
-    sizes = read_amounts(keys, also="memory, hugepages-<size>")
+    cpus = read_cpus(keys, "cpus", keys.take("cpus"))
+    sizes = read_amounts(keys, also="memory, hugepages-<size>", size=_SIZE)
     for name in [name for name in sizes if not is_memory(name)]:
         keys.problem("a NUMA node has memory and hugepages only; devices have a list of their own", name=name)
         del sizes[name]
@@ -80,12 +92,30 @@ def _read_numa_node(keys: Keys) -> NumaNode:
     return NumaNode(id_, cpus, sizes)
 
 
+def read_cpus(keys: Keys, name: str, node: Node | None) -> frozenset[int]:
+    """Return the CPUs of a text such as ``0-3,8``, or of a list of such texts and numbers."""
+    if isinstance(node, Items):
+        return NO_CPUS.union(*keys.read(ListOf(CPUS), node, name=name, default=(NO_CPUS,)))
+    return NO_CPUS if node is None else keys.read(Leaf(CPUS), node, name=name, default=NO_CPUS)
+
+
+def _split(node: Node, separator: str | None) -> Node:
+    """Return a pasted text as the list of its parts; any other node as it is."""
+    if not isinstance(node, Scalar):
+        return node
+    return Items(node.where, tuple(Scalar(node.where, part) for part in node.text.split(separator) if part))
+
+
+def _parts(node: Node) -> tuple[Node, ...]:
+    return node.items if isinstance(node, Items) else ()
+
+
 def _read_distances(keys: Keys, count: int) -> tuple[tuple[int, ...], ...]:
     node = keys.take("distances")
     if node is None:
         return ()
     allowed = f"{count} lists of {count} distances, one for each NUMA node in the order of their ids"
-    rows = node.items if isinstance(node, Items) else ()
+    rows = [_split(row, None) for row in _parts(_split(node, "\n"))]
     found = tuple(
         keys.read(ListOf(_DISTANCE), row, name=f"distances[{number}]", default=())
         for number, row in enumerate(rows)
@@ -100,7 +130,12 @@ def _read_cpu_groups(keys: Keys, nodes: tuple[NumaNode, ...]) -> CpuGroups:
     node_of = {cpu: node.id for node in nodes for cpu in node.cpus}
     sockets = _read_groups(keys, "sockets", node_of)
     uncore = _read_groups(keys, "uncoreCaches", node_of)
-    cores = keys.values("cores", CPUS)
+    listed = keys.take("cores")
+    if isinstance(listed, Section):
+        keys.problem("has to be a list of siblings for each core, such as [[0, 8], [1, 9]]", name="cores")
+    named = enumerate(() if listed is None else _parts(_split(listed, "\n")))
+    # sysfs has each list of siblings once per thread.
+    cores = tuple(dict.fromkeys(read_cpus(keys, f"cores[{number}]", node) for number, node in named))
     _check_once(keys, "cores", cores, node_of)
     if sockets:
         missing = sorted(node_of.keys() - frozenset().union(*sockets.values()))
@@ -124,7 +159,7 @@ def _read_groups(keys: Keys, name: str, node_of: Mapping[int, int]) -> dict[int,
         if not (id_.isascii() and id_.isdigit() and len(id_) < 6):
             opened.problem("the key has to be a whole number", name=id_)
             continue
-        groups[int(id_)] = opened.read(Leaf(CPUS), node, name=id_, default=NO_CPUS)
+        groups[int(id_)] = read_cpus(opened, id_, node)
     _check_once(keys, name, tuple(groups.values()), node_of)
     return groups
 

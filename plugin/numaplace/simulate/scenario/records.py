@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from numaplace.decision.settings import PlacementSettings
-from numaplace.engine.options import PolicyName
+from numaplace.engine.options import PolicyName, PolicyOptions, parse_options
 from numaplace.managers.admission import Scope
 from numaplace.managers.memory.reserved import MemoryReservation
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
@@ -61,7 +61,8 @@ class KubeletSettings:
     ``hard_eviction`` is ``memory.available``: bytes, or a part of the node's memory; None for the kubelet's
     default. ``states_reservation``: the file says what the node reserves; otherwise it is what
     ``reservedMemory`` and ``reservedSystemCPUs`` add up to. ``places`` is where each key was written,
-    ``note`` what was passed over and may surprise.
+    ``notes`` describe what was ignored. ``pod_level_gate`` is a gate whose effect on pods with pod-level
+    resources is not modelled. ``minor`` is the kubelet's minor version, 0 if the scenario names none.
     """
 
     topology_policy: PolicyName = PolicyName.NONE
@@ -80,7 +81,20 @@ class KubeletSettings:
     pods_per_core: int = 0
     gates: Mapping[str, bool] = field(default_factory=dict)
     places: Mapping[str, str] = field(default_factory=dict)
-    note: str = ""
+    notes: tuple[str, ...] = ()
+    pod_level_gate: str = ""
+    minor: int = 0
+
+    def policy_options(self) -> PolicyOptions:
+        """Return the Topology Manager's options, or raise ``OptionError``; policy ``none`` reads none."""
+        if self.topology_policy is PolicyName.NONE:
+            return PolicyOptions()
+        return parse_options(
+            self.topology_options,
+            alpha=self.gates.get("TopologyManagerPolicyAlphaOptions", False),
+            beta=self.gates.get("TopologyManagerPolicyBetaOptions", True),
+            minor=self.minor,
+        ).options
 
 
 class Enforcement(StrEnum):

@@ -12,11 +12,11 @@ from numaplace.managers.device_manager import PodUid
 from numaplace.model.names import DeviceId, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import MemoryBlock
 from numaplace.reading.keys import Keys
-from numaplace.reading.names import CPU_LIST, DEVICE_ID, RESOURCE_NAME
+from numaplace.reading.names import DEVICE_ID, RESOURCE_NAME
 from numaplace.reading.readers import ListOf
 from numaplace.simulate.scenario.amounts import read_amounts
 from numaplace.simulate.scenario.manifests import is_manifest, read_pod_manifest
-from numaplace.simulate.scenario.node import NO_CPUS, read_nodes
+from numaplace.simulate.scenario.node import read_cpus, read_nodes
 from numaplace.simulate.scenario.pods import NAME, read_short_pod
 from numaplace.simulate.scenario.records import Held, Machine, Running
 
@@ -75,7 +75,7 @@ class _Checks:
 
 def _read_held(keys: Keys, checks: _Checks) -> Held:
     container = keys.required("container", NAME, "")
-    cpus = keys.value("cpus", CPU_LIST, NO_CPUS)
+    cpus = read_cpus(keys, "cpus", keys.take("cpus"))
     checks.cpus(keys, cpus)
     memory = tuple(block for one in keys.mappings("memory") for block in _read_memory(one, checks))
     devices = _read_devices(keys, checks)

@@ -139,12 +139,15 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
     view = replace(view, policy=AlignmentPolicy(policy, scope), nri=simulator.managers.allocator is not None)
-    known = KnownNode.of(model_of(view, options), view, specs)
+    model = model_of(view, options)
+    if simulator.managers.allocator is None:
+        model = replace(model, cpu=simulator.managers.cpu, memory=simulator.managers.memory)
+    known = KnownNode.of(model, view, specs)
     cause = explain_pod(
         replace(known, allocatable=simulator.managers.fit.allocatable, hidden=False), create.pod
     )
     reason = created.reason if created.reason in MANAGER_REASONS else ""
-    if cause.prediction is not None and cause.prediction.reason != reason:
+    if cause.prediction is not None and cause.prediction.reason not in (reason, created.reason):
         cause = Cause(create.pod, shared=cause.shared)
     return Explanation(
         cause=cause,

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from numaplace.allocation.allocator import NO_MEMORY, Allocator, allocator_for
 from numaplace.engine.merge import ProvidersHints
-from numaplace.engine.options import PolicyName, PolicyOptions, parse_options
+from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import PolicyResult, policy_for
 from numaplace.errors import InputError, ScenarioError
 from numaplace.managers.admission import Merge
@@ -56,7 +56,7 @@ def managers_for(scenario: Scenario) -> Managers:
     if scenario.enforcement is Enforcement.NRI:
         return _pinning(scenario, topology)
     problems = _Problems(settings)
-    options = problems.attempt("topologyManagerPolicyOptions", lambda: _options(settings), PolicyOptions())
+    options = problems.attempt("topologyManagerPolicyOptions", settings.policy_options, PolicyOptions())
     if scenario.enforcement is Enforcement.KUBELET:
         if options.strategy is not Strategy.NONE:
             problems.found.append(
@@ -136,17 +136,6 @@ class _Problems:
             return default
 
 
-def _options(settings: KubeletSettings) -> PolicyOptions:
-    if settings.topology_policy is PolicyName.NONE:
-        return PolicyOptions()  # A kubelet does not read them, valid or not.
-    gates = settings.gates
-    return parse_options(
-        settings.topology_options,
-        alpha=gates.get("TopologyManagerPolicyAlphaOptions", False),
-        beta=gates.get("TopologyManagerPolicyBetaOptions", True),
-    ).options
-
-
 def _merge(settings: KubeletSettings, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
     policy = policy_for(settings.topology_policy.value, topology=topology, options=options)
     if policy.name is PolicyName.NONE:
@@ -171,6 +160,7 @@ def _cpu(settings: KubeletSettings, machine: Machine) -> CpuPolicy:
             topology_manager_policy=settings.topology_policy.value,
             alpha=settings.gates.get("CPUManagerPolicyAlphaOptions", False),
             beta=settings.gates.get("CPUManagerPolicyBetaOptions", True),
+            minor=settings.minor,
         ),
     )
 
@@ -182,4 +172,4 @@ def _memory(settings: KubeletSettings, machine: Machine) -> MemoryPolicy | None:
         reservation = reserved_memory_bytes(settings, machine)
         reserved = reserved_memory(settings.reserved_memory, nodes=machine.ids, reservation=reservation)
         _check_reserved(reserved, machine)
-    return MEMORY_POLICIES[settings.memory_policy](machine_memory(sizes, reserved))
+    return MEMORY_POLICIES[settings.memory_policy](machine_memory(sizes, reserved), settings.minor)

@@ -1,0 +1,41 @@
+"""Whether the kubelet starts with the state files of its CPU and memory managers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.doctor.facts import Facts
+from numaplace.doctor.findings import Finding, Level
+from numaplace.kubelet.config.start_up import HostMachine, state_problems
+from numaplace.kubelet.config.state_files import CPU_FILE, MEMORY_FILE
+
+
+def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterator[Finding]:
+    """Yield the findings. ``accepted``: the kubelet runs, and with this configuration as far as is known."""
+    files, kubelet = facts.state_files, facts.kubelet
+    if files is None:
+        return
+    if files.hidden:
+        unseen = f"{CPU_FILE} and {MEMORY_FILE} cannot be seen from here"
+        if accepted:
+            yield Finding(Level.OK, f"{unseen}; the running kubelet has accepted them", files.hidden)
+        else:
+            advice = "run doctor as root on the node: the Helm chart does not mount them"
+            yield Finding(
+                Level.UNKNOWN, f"{unseen}; they can keep the kubelet from starting", files.hidden, advice
+            )
+        return
+    problems = state_problems(kubelet.document, machine, files.contents, partial=kubelet.partial)
+    for name, problem in problems.items():
+        if not problem:
+            continue
+        runs = facts.kubelet_socket.listening
+        path = files.directory / name
+        yield Finding(
+            Level.WARNING if runs else Level.PROBLEM,
+            f"the kubelet {'will not start again' if runs else 'does not start'} with {name}: {problem}",
+            f"{path}, compared with this machine and {', '.join(kubelet.sources)}",
+            f"drain the node, stop the kubelet, delete {path}, and start the kubelet",
+        )
+    if problems and not any(problems.values()):
+        yield Finding(Level.OK, f"no conflict with this configuration in {' and '.join(problems)}")

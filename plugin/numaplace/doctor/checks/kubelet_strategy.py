@@ -1,0 +1,87 @@
+"""The kubelet's own strategy (KEP-6007, from 1.38), and the options that equal numaplace's settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.config.placement import placement_settings
+from numaplace.doctor.facts import Facts
+from numaplace.doctor.findings import Finding, Level
+from numaplace.engine.options import (
+    NUMA_ALLOCATION_STRATEGY,
+    NUMA_SCORE_WEIGHTS,
+    V1_38,
+    PolicyName,
+    PolicyOptions,
+)
+from numaplace.errors import OptionError
+from numaplace.kubelet.config.read import KubeletSettings
+from numaplace.model.names import CPU, MARKER, MEMORY, ResourceName, Strategy, is_extended_resource, is_memory
+
+
+def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
+    """Yield the findings; ``settings.minor`` is the kubelet's version as far as it is known."""
+    placement = placement_settings(facts.config)
+    strategies = {placement.strategy, *placement.strategies.values()} - {Strategy.NONE}
+    ours = placement.strategy if len(strategies) != 1 else next(iter(strategies))
+    try:
+        theirs = settings.policy_options()
+    except OptionError:
+        return  # Reported as a reason why the kubelet does not start.
+    if theirs.strategy is not Strategy.NONE:
+        yield _its_own(facts, settings, theirs, ours=ours)
+    elif ours is not Strategy.NONE:
+        missing = ["a Topology Manager policy other than none"] * (settings.policy == PolicyName.NONE)
+        missing += ["kubelet 1.38"] * (settings.minor < V1_38)
+        subject = f"with {' and '.join(missing)}, the kubelet" if missing else "this kubelet"
+        limit = (
+            "; it has no strategies per resource or pod"
+            if placement.strategies or placement.pod_overrides
+            else ""
+        )
+        yield Finding(Level.OK, f"{subject} can follow {ours} itself: {_equivalent(facts, ours)}{limit}")
+
+
+def _its_own(facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, ours: Strategy) -> Finding:
+    summary = f"the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY}: {theirs.strategy})"
+    if not settings.minor:
+        return Finding(
+            Level.WARNING,
+            f"{summary}, which needs kubelet 1.38",
+            "the kubelet's version is not known here; an older one does not start with the option",
+            "check kubelet --version",
+        )
+    unscored = [name for name in _resources(facts) if not theirs.weights.of(name)]
+    detail = f"weights {theirs.weights.text}" + (f"; not scored: {', '.join(unscored)}" if unscored else "")
+    weights = facts.config.weights
+    same = ours is theirs.strategy and all(
+        theirs.weights.of(name) == weights.of(name) for name in _resources(facts)
+    )
+    if same or ours is Strategy.NONE:
+        return Finding(Level.OK, summary, detail)
+    return Finding(
+        Level.WARNING,
+        f"{summary}; numaplace's strategy and weights differ, and do not choose the NUMA nodes",
+        detail,
+        f"for the same choice as numaplace's, set {_equivalent(facts, ours)}",
+        sets_kubelet=True,
+    )
+
+
+def _equivalent(facts: Facts, strategy: Strategy) -> str:
+    """Return the kubelet's settings. Each weight is spelled out: the kubelet leaves out unnamed resources."""
+    weights = facts.config.weights
+    named = {name for name, _ in weights.entries if is_memory(name) or is_extended_resource(name)}
+    text = ",".join(f"{name}={weights.of(name)}" for name in sorted({*_resources(facts), *named}))
+    options = f'{NUMA_ALLOCATION_STRATEGY}: {strategy}, {NUMA_SCORE_WEIGHTS}: "{text}"'
+    gates = "TopologyManagerPolicyAlphaOptions: true"
+    return f"topologyManagerPolicyOptions: {{{options}}}, featureGates: {{{gates}}}"
+
+
+def _resources(facts: Facts) -> list[ResourceName]:
+    """Return the resources that can have a score on this node."""
+    capacity = facts.pod_resources.capacity
+    names = {CPU, MEMORY, *(resource.name for resource in facts.config.resources)}
+    names.update(type_ for sizes in facts.memory.values() for type_, size in sizes.items() if size)
+    names.update(block.resource for block in (capacity.devices if capacity else ()) if block.nodes)
+    return sorted(names - {MARKER})

@@ -1,0 +1,54 @@
+"""The CPUs and memory that a kubelet's configuration keeps from pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from numaplace.kubelet.config.values import Document, mapping
+from numaplace.managers.memory.reserved import MemoryReservation, parse_threshold
+from numaplace.managers.pod import parse_amounts
+from numaplace.model.names import CPU, MEMORY, Amounts
+from numaplace.reading.names import parse_cpu_list
+
+
+@dataclass(frozen=True, slots=True)
+class Reservation:
+    """``reservedSystemCPUs``, ``reservedMemory``, ``systemReserved`` and ``kubeReserved``.
+
+    ``hard_eviction`` is ``memory.available``: bytes, a part of the node's memory, or None for the default.
+    """
+
+    cpus: frozenset[int]
+    numa_memory: tuple[MemoryReservation, ...]
+    system: Amounts
+    kube: Amounts
+    hard_eviction: int | float | None
+
+
+def reservation_of(document: Document) -> Reservation:
+    """Return the reservation of a document that ``validation.refusals`` accepts."""
+    system, kube = (
+        _amounts({name: text for name, text in mapping(document, key).items() if name in (CPU, MEMORY)})
+        for key in ("systemReserved", "kubeReserved")
+    )
+    cpus = parse_cpu_list(document.get("reservedSystemCPUs") or "", highest=65535)
+    return Reservation(cpus, tuple(_numa_memory(document)), system, kube, _hard_eviction(document))
+
+
+def _numa_memory(document: Document) -> Iterator[MemoryReservation]:
+    for entry in document.get("reservedMemory") or ():
+        yield MemoryReservation(entry.get("numaNode", 0), _amounts(mapping(entry, "limits")))
+
+
+def _hard_eviction(document: Document) -> int | float | None:
+    if document.get("evictionHard") is None:
+        return None
+    default = None if document.get("mergeDefaultEvictionSettings") else "0"
+    text = mapping(document, "evictionHard").get("memory.available", default)
+    return None if text is None else parse_threshold(text)
+
+
+def _amounts(quantities: Mapping[str, Any]) -> Amounts:
+    return parse_amounts((name, str(quantity)) for name, quantity in quantities.items())
