@@ -14,9 +14,9 @@ LIMIT_SECONDS = 60.0
 async def until(
     condition: Callable[[], Any], what: str = "the condition", *, limit_seconds: float = LIMIT_SECONDS
 ) -> Any:
-    """Poll the condition and return its first true value. Pauses grow, so that long waits cost little CPU."""
+    """Poll the condition, which may be async, and return its first true value. Pauses grow, to save CPU."""
     started = time.monotonic()
-    while not (value := condition()):
+    while not (value := await found if asyncio.iscoroutine(found := condition()) else found):
         waited = time.monotonic() - started
         assert waited < limit_seconds, f"timed out after {limit_seconds} s waiting for {what}"
         await asyncio.sleep(min(0.005 + waited / 10, 0.05))

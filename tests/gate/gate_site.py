@@ -16,15 +16,10 @@ from numaplace.gate.server import serve
 from numaplace.process.listener import listen_on
 from numaplace.process.logs import EventLog
 from prometheus_client.parser import text_string_to_metric_families
+from waiting import until
 
 VF, HOST, PODS = "intel.com/vf", "gate.numaplace.svc", "/api/v1/namespaces/default/pods"
 REJECT = {"verdict": "reject", "cause": "no NUMA node has 4 VFs"}
-
-
-async def until(condition):
-    async with asyncio.timeout(30):
-        while not (await found if asyncio.iscoroutine(found := condition()) else found):  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
 
 
 def review(name, node="n1", *, uid=None, **request):

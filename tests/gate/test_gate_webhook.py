@@ -6,10 +6,11 @@ from datetime import UTC, datetime, timedelta
 
 import aiohttp
 import pytest
-from gate.gate_site import PODS, REJECT, VF, gate_site, review, until
+from gate.gate_site import PODS, REJECT, VF, gate_site, review
 from numaplace.gate import daemons, denials, nomination, server
 from numaplace.gate.decide import MAX_WAITING_PER_NODE, PROBE_POD
 from numaplace.gate.server import MAX_CONNECTIONS, MAX_REVIEW_BYTES
+from waiting import until
 
 
 @pytest.fixture
