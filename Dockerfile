@@ -15,6 +15,9 @@ COPY requirements/run.lock requirements/build.lock requirements/
 RUN /opt/build/bin/pip --python /opt/numaplace/bin/python install \
         --no-cache-dir --no-compile --require-hashes -r requirements/run.lock \
     && /opt/build/bin/pip install --no-cache-dir --require-hashes -r requirements/build.lock
+# The kubernetes package imports its generated API classes and models on first use, and numaplace uses none: 120 MB.
+RUN cd /opt/numaplace/lib/python3*/site-packages/kubernetes \
+    && find client/api client/models aio/client/api aio/client/models -name '*.py' ! -name __init__.py -delete
 COPY pyproject.toml README.md LICENSE ./
 COPY plugin plugin
 # Bytecode by hash, not by time: the image is then the same whenever it is built. Without bytecode a start takes
@@ -22,7 +25,8 @@ COPY plugin plugin
 RUN /opt/build/bin/pip wheel --no-cache-dir --no-deps --no-build-isolation --wheel-dir /wheels . \
     && /opt/build/bin/pip --python /opt/numaplace/bin/python install \
         --no-cache-dir --no-compile --no-deps /wheels/*.whl \
-    && /opt/numaplace/bin/python -m compileall -q --invalidation-mode unchecked-hash /opt/numaplace/lib
+    && /opt/numaplace/bin/python -m compileall -q --invalidation-mode unchecked-hash /opt/numaplace/lib \
+    && /opt/numaplace/bin/python -c 'import numaplace.cluster.library, numaplace.gate.app'
 
 # What is in the image: the packages of Python as they are installed, and those of the base.
 COPY requirements/sbom.lock requirements/
