@@ -175,6 +175,18 @@ async def test_a_pod_waits_while_its_resource_is_not_registered(root):
         assert (await turn(served, spec("p")))["verdict"] == "unavailable"
 
 
+async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_next(root):
+    site = steering_site(root)
+    async with gated(site) as served:
+        await steered_turn(site, served)
+        drained = asyncio.ensure_future(served.node.steering.turns.drain())
+        response = await turn(served, spec("third"))
+        assert (response["verdict"], drained.done()) == ("unavailable", False)
+        assert homes(await site.kubelet.admit(spec("second"))) == [1]
+        await drained
+        assert served.count("numaplace_turns_total", end="admitted") == 2
+
+
 async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(root):
     site = steering_site(root)
     async with gated(site) as served:

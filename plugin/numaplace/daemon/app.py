@@ -138,6 +138,7 @@ class _Daemon:
                 former, serving = serving, following
                 await self._retire(former)
                 self._accepted(loaded)
+            await serving.node.steering.turns.drain()
         finally:
             await serving.context.aclose()
 

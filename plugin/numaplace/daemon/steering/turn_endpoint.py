@@ -57,11 +57,16 @@ class TurnEndpoint:
     async def _respond(self, pod: Pod, wait_seconds: float, *, check: bool, may_deny: bool) -> TurnResponse:
         registered, clock = self.resources(), asyncio.get_running_loop().time
         deadline = clock() + wait_seconds
+        draining = self.turns.draining
         missing = sorted(
-            name for name, n in pod.effective_limits.items() if n and not registered.get(name, True)
+            name
+            for name, known in registered.items()
+            if pod.effective_limits.get(name) and (draining or not known)
         )
         if missing:
             cause = f"numaplace has not registered {', '.join(missing)} with the kubelet yet"
+            if draining:
+                cause = f"the daemon that serves {', '.join(missing)} is restarting"
             response = TurnResponse(Verdict.UNAVAILABLE, reason=Verdict.UNAVAILABLE, cause=cause)
         else:
             try:

@@ -8,6 +8,7 @@ published, and the turn goes on unsteered, because the pod is still on its way.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
@@ -98,6 +99,8 @@ class Turns:
         self._following: asyncio.Task[None] | None = None
         self._progress = asyncio.Event()
         self._not_before = self._clock()
+        self._checked_at = -math.inf
+        self.draining = False
         self._coming_since: dict[PodUid, float] = {}
         self._admitted: OrderedDict[PodUid, None] = OrderedDict()
         self._blameless: OrderedDict[PodKey, None] = OrderedDict()
@@ -115,6 +118,8 @@ class Turns:
         settings = self._settings()
         steers = settings.on and self._suspension.off(settings) is None
         if check or not (steers or model.refuses or settings.choice.strict):
+            if not check:
+                self._checked_at = self._clock()
             return await self._check(pod, wait_seconds)
         deadline, since_seconds = asyncio.get_running_loop().time() + wait_seconds, self._clock()
         if self._active is not None and self._active.pod.uid == pod.uid and self._following is not None:
@@ -381,6 +386,14 @@ class Turns:
             if any(one.kind is ContainerKind.INIT and one.limits.get(MARKER) for one in pod.init_containers)
         )
         return self.report.use(tuple(sorted(marked)))
+
+    async def drain(self) -> None:
+        """Before the daemon exits, wait for the pods that were allowed: the kubelet would reject them."""
+        self.draining = True
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._times.admission_seconds), self._queue:
+                # A pod that needed no turn is not followed.
+                await asyncio.sleep(max(0.0, self._checked_at + self._times.arrival_seconds - self._clock()))
 
     async def stop(self) -> None:
         if self._following is not None:
