@@ -13,6 +13,7 @@ from bench.clustered import measure_clustered
 from bench.demo import measure_demo
 from bench.exclusive import measure_exclusive
 from bench.fleet import measure_fleet
+from bench.gate import measure_gate
 from bench.latency import SETTINGS, measure, measure_pods_api
 from bench.merge import measure_merge
 from bench.nri import measure_nri
@@ -43,6 +44,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             "relay",
             "nri",
             "exclusive",
+            "gate",
             "fleet",
             "demo",
         ),
@@ -78,6 +80,8 @@ def _rows(folder: Path, *, calls: int, only: str | None) -> Iterator[Row]:
         yield from measure_nri(folder / "nri", calls=calls)
     if only in (None, "exclusive"):
         yield from measure_exclusive(folder / "exclusive", calls=calls // 4)
+    if only in (None, "gate"):
+        yield from measure_gate(folder / "gate", calls=calls)
     if only in (None, "fleet"):
         yield from measure_fleet(folder / "fleet")
     if only in (None, "demo"):

@@ -250,6 +250,25 @@ async def hop(folder: Path, _: list[str]) -> None:
         await server.stop(None)
 
 
+async def webhook(folder: Path, _: list[str]) -> None:
+    """Allow every AdmissionReview, on the gate's HTTP library and with its certificate."""
+    import ssl
+
+    from aiohttp import web
+
+    async def allow(request: web.BaseRequest) -> web.Response:
+        response = {"uid": (await request.json())["request"]["uid"], "allowed": True}
+        return web.json_response({"kind": "AdmissionReview", "response": response})
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(folder / "tls.crt", folder / "tls.key")
+    loop = asyncio.get_running_loop()
+    server = await loop.create_server(web.Server(allow, access_log=None), "127.0.0.1", 0, ssl=tls)
+    say({"port": server.sockets[0].getsockname()[1]})
+    await ended()
+    server.close()
+
+
 async def ended() -> None:
     """Return when standard input is closed."""
     await asyncio.to_thread(sys.stdin.read)
@@ -260,7 +279,7 @@ def say(fact: dict[str, object]) -> None:
     print(json.dumps(fact), flush=True)
 
 
-ROLES = {"reference": reference, "kubelet": kubelet, "vendor": vendor, "hop": hop}
+ROLES = {"reference": reference, "kubelet": kubelet, "vendor": vendor, "hop": hop, "webhook": webhook}
 
 if __name__ == "__main__":
     asyncio.run(ROLES[sys.argv[1]](Path(sys.argv[2]), sys.argv[3:]))

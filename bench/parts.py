@@ -161,10 +161,10 @@ def channel(path: Path, options: Sequence[tuple[str, object]] = ()) -> Iterator[
         made.close()
 
 
-def rss_mib(pid: int) -> float:
-    """Return the resident memory of a process."""
+def rss_mib(pid: int, field: str = "VmRSS") -> float:
+    """Return the resident memory of a process; ``VmHWM`` is its peak."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
-        if line.startswith("VmRSS:"):
+        if line.startswith(f"{field}:"):
             return int(line.split()[1]) / 1024
     raise RuntimeError(f"process {pid} has ended")
 
