@@ -53,7 +53,7 @@ def _keep_logs(test: str) -> list[tuple[Path, str]]:
             stack.enter_context(keeper.watching(f"{log.relative_to(scratch).parts[0]}-{log.stem}", log))
         for log in scratch.glob("n*/log/pods/numaplace_*/*/*.log"):
             node = log.relative_to(scratch).parts[0]
-            stack.enter_context(keeper.watching(f"{node}-daemon-{log.stem}", log))
+            stack.enter_context(keeper.watching(f"{node}-{log.parent.name}-{log.stem}", log))
         return keeper.keep(test)
 
 
@@ -98,6 +98,23 @@ def site(pytestconfig: pytest.Config) -> Iterator[Any]:
         running = Site(cluster, helm=_path("HELM"), kubectl=_path("KUBECTL"), folder=_path("SCRATCH"))
         running.configure("most-allocated")
         yield running
+
+
+@pytest.fixture(scope="session")
+def gated_session() -> Iterator[Any]:
+    from cluster.gated import gated_cluster
+
+    with gated_cluster(_path("SCRATCH")) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def gated(gated_session: Any) -> Iterator[Any]:
+    """The cluster of the binding gate's tests. It cannot run beside ``site``."""
+    if not gated_session.replicas:
+        gated_session.start_gate(nomination=False)
+    yield gated_session
+    gated_session.clear()
 
 
 @pytest.fixture(autouse=True)

@@ -19,6 +19,9 @@ SERVICE_ADDRESS = "10.96.0.1"
 SERVER = f"https://{SERVICE_ADDRESS}:443"
 _ETCD = "http://127.0.0.1:2379"
 
+WEBHOOK_FLAGS = {"enable_aggregator_routing": "true"}
+"""There is no kube-proxy: with these flags the API server picks an endpoint of a webhook's Service itself."""
+
 _API_SERVER = "kube-apiserver"
 _USERS = {
     "admin": ("admin", "system:masters"),

@@ -7,6 +7,7 @@ stand in for them at the API server, since they find and authenticate each other
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import re
@@ -14,11 +15,12 @@ import signal
 import subprocess
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import yaml
 from cluster.api import Json
-from cluster.controlplane import ControlPlane, control_plane
+from cluster.controlplane import WEBHOOK_FLAGS, ControlPlane, control_plane
 from cluster.helm import CHART
 from cluster.kubelet import POD_RESOURCES, Kubelet
 from cluster.nodes import NodeSpec, Space, space
@@ -26,7 +28,7 @@ from cluster.trees import simulated_hardware
 from harness import podresources
 from harness.cri import StubRuntime
 from harness.daemon import COMMAND, Daemon
-from harness.hardware import SOURCES, VF
+from harness.hardware import NVIDIA, SOURCES, VF
 from harness.kubelet import KubeletOptions
 from harness.pages import get_page, samples_of
 from harness.pods import Pod
@@ -39,15 +41,27 @@ NAMESPACE = "numaplace"
 PODS = "/api/v1/namespaces/default/pods"
 LIMIT_SECONDS = 90.0
 
+
+def setting(name: str, default: str) -> str:
+    return os.environ.get(f"NUMAPLACE_E2E_GATE_{name}", default)
+
+
+POLICY, STRATEGY = setting("POLICY", "single-numa-node"), setting("STRATEGY", "least-allocated")
+
 _OWN_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 _POD_ADDRESS = "192.0.2.1"
 """The stub runtime reports it for every pod. It is added to the cluster's bridge."""
 
-_REPLICAS = ("10.88.0.21", "10.88.0.22")
+REPLICAS = ("10.88.0.21", "10.88.0.22")
 
 
 def _program(name: str) -> Path:
     return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
+
+
+def denial_of(pod: Json) -> str:
+    messages = (one.get("message", "") for one in pod["status"].get("conditions", ()))
+    return next((one for one in messages if "numaplace gate: " in one), "")
 
 
 def _run(*command: object, text: str = "") -> str:
@@ -72,12 +86,12 @@ class Worker:
         return {pod: boxes["main"] for pod, boxes in listed.items() if not pod.startswith("daemon-")}
 
     def numa_nodes(self) -> dict[str, list[int]]:
-        """Return the NUMA nodes of each pod's CPUs, memory and VFs together."""
+        """Return the NUMA nodes of each pod's CPUs, memory and devices together."""
         return {
             pod: sorted(
                 {cpu // CPUS_EACH for cpu in held.cpus}
                 | held.memory.get("memory", frozenset())
-                | {self._numa_of[one] for one in held.devices.get(VF, ())}
+                | {self._numa_of[one] for name in (VF, NVIDIA) for one in held.devices.get(name, ())}
             )
             for pod, held in self.held().items()
         }
@@ -89,6 +103,26 @@ class Worker:
         vfs = Counter(self._numa_of[vf] for one in held for vf in one.devices.get(VF, ()))
         return [(CPUS_EACH - cpus[n], VFS_EACH - vfs[n]) for n in range(NUMA_NODES)]
 
+    def has_true_topology(self) -> bool:
+        """Return whether the kubelet has each VF with its NUMA node, and each marker without one."""
+        shown = podresources.shown_devices(self._where.outside(POD_RESOURCES))
+        vfs, markers = shown.get(VF, {}), shown.get(MARKER, {})
+        true = sum(nodes == {self._numa_of[vf]} for vf, nodes in vfs.items())
+        return true == NUMA_NODES * VFS_EACH and bool(markers) and not any(markers.values())
+
+    def metric(self, name: str) -> Counter[str]:
+        """Return the daemon's samples by their label values."""
+        samples = samples_of(self.daemon.metrics(), f"numaplace_{name}")
+        return +Counter({" ".join(labels.values()).strip(): int(value) for labels, value in samples})
+
+    def reload(self, **changes: object) -> None:
+        before = self.metric("reloads_total")["accepted"]
+        self.daemon.configure(yaml.safe_load(self.daemon.config_file.read_text()) | changes)
+        self.daemon.reload()
+        until(
+            lambda: self.metric("reloads_total")["accepted"] > before, "the reload", detail=self.daemon.tail
+        )
+
     def arrivals(self) -> list[str]:
         """Return the test pods in the order in which the kubelet received them."""
         log = (self._where.folder / "kubelet/kubelet.log").read_text(errors="replace")
@@ -97,7 +131,7 @@ class Worker:
 
 
 class GatedCluster:
-    """``workers`` have 4 NUMA nodes of 16 CPUs, 8 GiB and 8 VFs."""
+    """``workers`` have 4 NUMA nodes of 16 CPUs, 8 GiB, 8 VFs and 4 GPUs."""
 
     def __init__(self, plane: ControlPlane) -> None:
         self.plane = plane
@@ -148,19 +182,23 @@ class GatedCluster:
         """Start both replicas anew, and wait until the API server reaches them and they reach the daemons."""
         self.stop_gate()
         self.install(nomination=nomination)
+        self.replicas = [self.start_replica(number) for number in range(len(REPLICAS))]
+        self.wait_for_gate()
+
+    def start_replica(self, number: int) -> Process:
         arguments = self.rendered("Deployment")["spec"]["template"]["spec"]["containers"][0]["args"]
-        env = {**os.environ, "KUBECONFIG": self.kubeconfig("Deployment")}
-        for number, address in enumerate(_REPLICAS):
-            command = [
-                str(COMMAND),
-                *arguments,
-                f"--listen={address}:10250",
-                f"--metrics-listen={address}:9402",
-            ]
-            self.replicas.append(Process(command, self.plane.folder / f"gate{number}.log", env=env))
-        count = len(_REPLICAS) * len(self.workers)
+        listen = (f"--listen={REPLICAS[number]}:10250", f"--metrics-listen={REPLICAS[number]}:9402")
+        env = {**os.environ, "KUBECONFIG": self._gate_kubeconfig}
+        return Process([str(COMMAND), *arguments, *listen], self.plane.folder / f"gate{number}.log", env=env)
+
+    @functools.cached_property
+    def _gate_kubeconfig(self) -> str:
+        return self.kubeconfig("Deployment")
+
+    def wait_for_gate(self) -> None:
+        count = len(REPLICAS) * len(self.workers)
         self.wait(lambda: self.metric("daemons").total() == count, "the gate to find the daemons")
-        for address in _REPLICAS:
+        for address in REPLICAS:
             url = f"http://{address}:9402/readyz"
             self.wait(lambda url=url: get_page(url, limit_seconds=5)[0] == 200, "the gate to be ready")
         self.wait(lambda: "reaches the binding gate" in self.doctor(), "the probe", detail=self.doctor)
@@ -180,6 +218,31 @@ class GatedCluster:
             for one in self.replicas:
                 one.signal(signal.SIGCONT)
 
+    @contextlib.contextmanager
+    def without_webhook(self) -> Iterator[None]:
+        def match(operation: str) -> None:
+            patch = [{"op": "replace", "path": "/webhooks/0/rules/0/operations", "value": [operation]}]
+            name = self.rendered("ValidatingWebhookConfiguration")["metadata"]["name"]
+            self.kubectl(
+                "patch", "validatingwebhookconfiguration", name, "--type=json", "-p", json.dumps(patch)
+            )
+
+        match("DELETE")
+        try:
+            yield
+        finally:
+            match("CREATE")
+
+    @contextlib.contextmanager
+    def dropping(self, *match: str) -> Iterator[None]:
+        """Drop the TCP packets of an iptables match, in the cluster's own network namespace."""
+        rule = ("INPUT", "--protocol", "tcp", *match, "--jump", "DROP")
+        _run("iptables", "--insert", *rule)
+        try:
+            yield
+        finally:
+            _run("iptables", "--delete", *rule)
+
     def doctor(self) -> str:
         """Return the standard error of ``kubectl numaplace doctor``. Its exec fails in a stub runtime."""
         env = {"KUBECTL": str(_program("KUBECTL")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
@@ -191,7 +254,7 @@ class GatedCluster:
     def metric(self, name: str) -> Counter[str]:
         """Return the sum of the replicas by label value."""
         found: Counter[str] = Counter()
-        for address in _REPLICAS:
+        for address in REPLICAS:
             page = get_page(f"http://{address}:9402/metrics", limit_seconds=5)[1]
             for labels, value in samples_of(page, f"numaplace_gate_{name}"):
                 found["".join(labels.values())] += int(value)
@@ -204,6 +267,10 @@ class GatedCluster:
         pod = Pod.of(name, limits).manifest()
         pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node} if node else {}
         self.api.create(PODS, pod)
+
+    def burst(self, pods: Mapping[str, Mapping[str, str | int]], *, node: str = "") -> None:
+        with ThreadPoolExecutor(min(len(pods), 16)) as pool:
+            list(pool.map(lambda one: self.create(*one, node=node), pods.items()))
 
     def deploy(self, name: str, limits: Mapping[str, str | int], *, replicas: int, **spec: object) -> None:
         labels = {"app": name}
@@ -239,10 +306,10 @@ class GatedCluster:
 
 
 @contextlib.contextmanager
-def gated_cluster(scratch: Path, *, nodes: int, policy: str, strategy: str) -> Iterator[GatedCluster]:
+def gated_cluster(scratch: Path) -> Iterator[GatedCluster]:
     """Run the cluster until the block ends. The gate is not started yet."""
-    names = [f"n{number}" for number in range(1, nodes + 1)]
-    for address in (_POD_ADDRESS, *_REPLICAS):
+    names = [f"n{number}" for number in range(1, int(setting("NODES", "2")) + 1)]
+    for address in (_POD_ADDRESS, *REPLICAS):
         _run("ip", "address", "add", f"{address}/32", "dev", "nodes")
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(
@@ -251,8 +318,7 @@ def gated_cluster(scratch: Path, *, nodes: int, policy: str, strategy: str) -> I
                 _program("ETCD"),
                 scratch / "plane",
                 nodes=names,
-                # There is no kube-proxy: the API server picks an endpoint of the webhook's Service itself.
-                server_flags={"enable_aggregator_routing": "true"},
+                server_flags=WEBHOOK_FLAGS,
             )
         )
         cluster = GatedCluster(plane)
@@ -263,11 +329,11 @@ def gated_cluster(scratch: Path, *, nodes: int, policy: str, strategy: str) -> I
         for number, name in enumerate(names, 1):
             spec = NodeSpec(name, number, NUMA_NODES, CPUS_EACH, _program("KUBELET"))
             where = stack.enter_context(space(spec, scratch))
-            cluster.workers.append(_worker(stack, cluster, where, policy=policy, strategy=strategy))
+            cluster.workers.append(_worker(stack, cluster, where))
 
         def registered() -> bool:
             allocatable = [one["status"]["allocatable"] for one in plane.api.items("/api/v1/nodes")]
-            return all(one.get(name, "0") != "0" for one in allocatable for name in (VF, MARKER))
+            return all(one.get(name, "0") != "0" for one in allocatable for name in (VF, NVIDIA, MARKER))
 
         cluster.wait(registered, "the nodes to have their devices", detail=cluster.workers[0].daemon.tail)
         yield cluster
@@ -283,19 +349,17 @@ def _announce_gate(cluster: GatedCluster) -> None:
             "metadata": {"name": "replicas", "labels": {"kubernetes.io/service-name": service["name"]}},
             "addressType": "IPv4",
             "ports": [{"name": "webhook", "port": 10250}],
-            "endpoints": [{"addresses": [one], "conditions": {"ready": True}} for one in _REPLICAS],
+            "endpoints": [{"addresses": [one], "conditions": {"ready": True}} for one in REPLICAS],
         },
     )
 
 
-def _worker(
-    stack: contextlib.ExitStack, cluster: GatedCluster, where: Space, *, policy: str, strategy: str
-) -> Worker:
+def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) -> Worker:
     name, host = where.spec.name, where.folder / "host"
     runtime = StubRuntime(where.folder / "cri.sock")
     stack.callback(runtime.stop)
     options = KubeletOptions(
-        policy, static_cpu_manager=True, static_memory_manager=True, extra={"maxPods": 250}
+        POLICY, static_cpu_manager=True, static_memory_manager=True, extra={"maxPods": 250}
     )
     kubelet = Kubelet(
         where, plane=cluster.plane, runtime_socket=runtime.socket, settings=options.configuration()
@@ -304,9 +368,9 @@ def _worker(
     kubelet.start()
     (rendered,) = cluster.rendered("ConfigMap")["data"].values()
     configuration = {
-        "strategy": strategy,
+        "strategy": STRATEGY,
         "gate": yaml.safe_load(rendered)["gate"],
-        "resources": [{"name": VF, **SOURCES[VF]}],
+        "resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)],
         "kubelet": kubelet.paths,
         "host": {f"{tree}fs": str(host / tree) for tree in ("sys", "proc", "dev")}
         | {"deviceInfoDirectory": str(host / "devinfo")},

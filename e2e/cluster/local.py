@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.anycluster import Cluster, Node
-from cluster.controlplane import ControlPlane, control_plane
+from cluster.controlplane import WEBHOOK_FLAGS, ControlPlane, control_plane
 from cluster.kubelet import DEVICE_PLUGINS, POD_RESOURCES, kubelet
 from cluster.nodes import NodeSpec, Space, space
 from cluster.runtime import containerd, write_sandbox_image
@@ -45,6 +45,7 @@ def local_cluster(binaries: Binaries, scratch: Path) -> Iterator[Cluster]:
                 binaries.etcd,
                 scratch / "plane",
                 nodes=[spec.name for spec in specs],
+                server_flags=WEBHOOK_FLAGS,
             )
         )
         spaces = [stack.enter_context(space(spec, scratch)) for spec in specs]

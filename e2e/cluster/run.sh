@@ -18,12 +18,16 @@ die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 . ../debian.sh
 # What each test file needs: names of build.sh, "image" and "shellcheck". A file without a row uses the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
+gated="kubelet etcd controlplane helm"
 declare -A needs=(
     [test_cause.py]="kubelet etcd controlplane"
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
     [test_twin.py]="kubelet pause etcd containerd controlplane"
     [test_crio.py]="kubelet pause crio pinns"
-    [test_gate.py]="kubelet etcd controlplane helm"
+    [test_gate.py]=$gated
+    [test_gate_burst.py]=$gated
+    [test_gate_faults.py]=$gated
+    [test_gate_kep.py]=$gated
     [test_offline.py]="kind helm shellcheck"
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"

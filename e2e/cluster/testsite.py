@@ -65,7 +65,10 @@ class NodeSite(ClusterNodes):
         return {pod["metadata"]["ownerReferences"][0]["name"] for pod in self._daemon_pods()}
 
     def _daemon_pods(self) -> list[Json]:
-        return self.api.items(f"{DAEMON_PODS}?fieldSelector=spec.nodeName%3D{self.name}")
+        selectors = (
+            f"fieldSelector=spec.nodeName%3D{self.name}&labelSelector=app.kubernetes.io/name%3Dnumaplace"
+        )
+        return self.api.items(f"{DAEMON_PODS}?{selectors}")
 
     def daemon_pod(self) -> str:
         """The name of the node's one daemon pod."""

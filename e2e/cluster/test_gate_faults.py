@@ -1,0 +1,108 @@
+"""The binding gate when packets are dropped, and when gate, daemon or kubelet fail while pods keep coming."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import signal
+import time
+from collections import Counter
+from collections.abc import Iterator
+
+import pytest
+from cluster.gated import MARKER, REPLICAS, GatedCluster, setting
+from harness.hardware import VF
+from harness.pods import unique
+
+ROUNDS, SEED = int(setting("CHAOS", "1")), int(setting("SEED", "1"))
+BURST = 8
+OUTAGE_SECONDS = (0.2, 1.0, 4.0)
+"""The longest exceeds the webhook's timeout."""
+
+KILLED, TERMINATED, FROZEN = signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP
+
+pytestmark = pytest.mark.timeout(600 * ROUNDS)
+
+
+def _burst(cluster: GatedCluster) -> set[str]:
+    small = {"cpu": 1, "memory": "128Mi"}
+    pods = {unique("pod"): small | {VF if number % 3 else MARKER: 1} for number in range(BURST)}
+    cluster.burst(pods, node="n1")
+    return set(pods)
+
+
+def _assert_recovered(cluster: GatedCluster) -> None:
+    worker = cluster.workers[0]
+    cluster.wait(worker.has_true_topology, "true topology")
+    cluster.wait_for_gate()
+
+    def steers() -> bool:
+        cluster.clear()
+        before = cluster.metric("bindings_total")["steered"]
+        cluster.burst({unique("pod"): {VF: 1} for _ in range(2)}, node="n1")
+        cluster.wait_running(2)
+        return cluster.metric("bindings_total")["steered"] > before
+
+    cluster.wait(steers, "a pod to be steered again", detail=worker.daemon.tail)
+    cluster.clear()
+
+
+@pytest.mark.parametrize("target", ["one replica", "both replicas", "the daemon"])
+def test_dropped_packets(gated: GatedCluster, target: str) -> None:
+    match, finding = {
+        "one replica": (("--destination", REPLICAS[0]), "did not reach the binding gate"),
+        "both replicas": (("--destination", ",".join(REPLICAS)), "did not reach the binding gate"),
+        "the daemon": (("--dport", str(gated.workers[0].daemon.port)), "cannot use the daemon of node n1"),
+    }[target]
+    with gated.dropping(*match):
+        _burst(gated)
+        gated.wait_running(BURST)
+        gated.wait(gated.workers[0].has_true_topology, "true topology")
+        gated.wait(lambda: finding in gated.doctor(), "doctor to report it", detail=gated.doctor)
+    _assert_recovered(gated)
+
+
+@contextlib.contextmanager
+def _fault(cluster: GatedCluster, party: str, how: signal.Signals) -> Iterator[None]:
+    worker = cluster.workers[0]
+    program = {"daemon": worker.daemon, "kubelet": worker.kubelet}.get(party)
+    processes = [program.process] if program else cluster.replicas[: 1 if party == "replica" else None]
+    for one in processes:
+        one.signal(how)
+    yield
+    for number, one in enumerate(processes):
+        if how is FROZEN:
+            one.signal(signal.SIGCONT)
+            continue
+        cluster.wait(lambda one=one: one.exit_code is not None, f"the {party} to exit")
+        if program:
+            program.start()
+        else:
+            cluster.replicas[number] = cluster.start_replica(number)
+
+
+@pytest.mark.parametrize("how", [KILLED, TERMINATED, FROZEN], ids=lambda one: one.name)
+@pytest.mark.parametrize("party", ["daemon", "replica", "gate", "kubelet"])
+def test_a_fault_in_a_burst(gated: GatedCluster, party: str, how: signal.Signals) -> None:
+    """No pod fails, except one that was on its way when the daemon was killed or the kubelet exited.
+
+    A kubelet that starts rejects each bound pod with devices that does not run yet, with any device plugin.
+    """
+    chance, worker = random.Random(f"{SEED} {party} {how}"), gated.workers[0]
+    counts: Counter[str] = Counter()
+    for _ in range(ROUNDS):
+        early, admitted = _burst(gated), chance.randint(1, BURST // 2)
+        gated.wait(lambda admitted=admitted: len(worker.held()) >= admitted, "the burst to begin")
+        with _fault(gated, party, how):
+            _burst(gated)
+            time.sleep(chance.choice(OUTAGE_SECONDS))
+        gated.wait(lambda: not gated.phases()["Pending"], "each pod to run or fail", detail=gated.phases)
+        statuses = {name: one["status"] for name, one in gated.pods().items()}
+        failed = {name: one.get("message") for name, one in statuses.items() if one["phase"] == "Failed"}
+        counts += gated.phases()
+        if party == "kubelet" and how is not FROZEN:
+            assert failed.keys() <= early, failed
+        else:
+            assert len(failed) <= ((party, how) == ("daemon", KILLED)), failed
+        _assert_recovered(gated)
+    print(dict(counts))
