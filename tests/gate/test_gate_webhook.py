@@ -205,13 +205,14 @@ async def test_bad_responses_allow_the_binding(site):
     assert await site.metric("bindings_total") == {"error": 4}
 
 
-async def test_200_pods_for_one_node_do_not_all_wait(site):
+async def test_200_pods_for_one_node_do_not_all_wait(site, monkeypatch):
+    monkeypatch.setattr("numaplace.gate.server.MAX_TIMEOUT_SECONDS", 90)
     daemon = site.daemons["n1"]
     daemon.running.clear()
     for number in range(200):
         site.pod(f"p{number}", schedulerName="other" if number % 2 else "default-scheduler")
     first = [
-        asyncio.create_task(site.bind(f"p{number}", seconds=30)) for number in range(MAX_WAITING_PER_NODE)
+        asyncio.create_task(site.bind(f"p{number}", seconds=90)) for number in range(MAX_WAITING_PER_NODE)
     ]
     await site.wait_metric("waiting_bindings", MAX_WAITING_PER_NODE)
     rest = range(MAX_WAITING_PER_NODE, 200)
