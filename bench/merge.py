@@ -3,11 +3,15 @@
 Every provider offers every NUMA node set of at least some width, those of that width preferred: the worst
 case. The kubelet's time grows with the product of the providers' hints, so what is too large for it
 is compared with the largest merge that it can do in seconds.
+
+With ``NUMAPLACE_E2E_MANAGERS=1.38`` the reference is that kubelet, which tries preferred hints first. It
+handles every setting itself, and no limits apply.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -76,13 +80,15 @@ class Answer:
 
 SMALL, LARGE = Machine(8, (1,) * 2), Machine(8, (1,) * 3)
 SPLIT = Machine(8, (1, 2, 1))
-SETTINGS = (
+SETTINGS: tuple[Setting, ...] = (
     Setting(SMALL, SMALL),
     Setting(LARGE, LARGE, max_ratio=1 / 100),
     Setting(SPLIT, SPLIT, max_ratio=1 / 100),
     Setting(Machine(8, (1,) * 6), LARGE, max_ratio=1 / 50),
     Setting(Machine(16, (1,) * 4), LARGE, max_ratio=1.0),
 )
+if os.environ.get("NUMAPLACE_E2E_MANAGERS") == "1.38":
+    SETTINGS = tuple(Setting(setting.machine, setting.machine) for setting in SETTINGS)
 STRATEGIES = (Strategy.NONE, Strategy.LEAST_ALLOCATED)
 
 

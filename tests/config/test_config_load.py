@@ -298,6 +298,7 @@ def test_what_is_for_exclusive_cpus_has_no_effect_without_them(tmp_path):
     [
         ("strategy:\u00a0none\ndeadline: 1s", "line 1 has a no-break space (U+00A0)"),
         ("host:\n\tsysfs: /sys", "line 2 has a tab (U+0009)"),
+        ("```yaml\nstrategy: none\n```", "line 1 is a Markdown fence"),
         ("# a\u00a0comment\nstrategy: a: b", None),
     ],
 )

@@ -203,6 +203,12 @@ def test_managers_that_are_off() -> None:
     assert isinstance(node.memory, NoneMemoryPolicy)
 
 
+@pytest.mark.parametrize(("version", "newer"), [("", False), ("v1.37.2", False), ("v1.38.0", True)])
+def test_the_managers_follow_the_kubelets_version(version: str, newer: bool) -> None:
+    node = node_of(KnownKubelet(ALIGNED, version=version))
+    assert node.cpu.options.since_1_38 == node.memory.since_1_38 == newer
+
+
 def test_the_strategy_of_the_kep_is_seen() -> None:
     options = {"numa-allocation-strategy": "most-allocated"}
     gates = {"TopologyManagerPolicyAlphaOptions": True}

@@ -13,6 +13,7 @@ from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock,
 from numaplace.model.topology import NumaTopology
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import first_state, scenario_of
+from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.state.view import NodeView
 
 A = ResourceName("example.com/a")
@@ -112,3 +113,9 @@ def test_device_ids_that_no_scenario_may_contain_are_replaced():
     found = scenario_of(replace(NODE, view=view(Allocatable(devices=(block(*ids, nodes=(0,)),)), held)))
     first, _ = first_state(found.document)
     assert (first.allocatable[A], first.allocated[A]) == (3, 2)
+
+
+def test_the_kubelets_version_is_taken_from_the_node():
+    assert "kubeletVersion" not in scenario_of(NODE).document
+    found = scenario_of(replace(NODE, kubelet=replace(NODE.kubelet, version="v1.38.1+k3s1")))
+    assert parse_scenario(found.text("node"), source="s").kubelet.minor == 38

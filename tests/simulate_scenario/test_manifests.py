@@ -105,6 +105,7 @@ def test_kubectl_get_all_counts_each_live_or_rejected_pod_once():
     [
         (SERVICE, 'unsupported kind "Service": expected Pod, Deployment'),
         ([item("Pod"), item("deployment")], 'did you mean "Deployment"'),
+        ([item("Pod"), item("Job ")], 'did you mean "Job"'),
         ({"kind": "List", "items": []}, "f: has no pod"),
         ("text", "expected a Kubernetes object"),
         (item("Deployment", template=None), '"template" is missing'),

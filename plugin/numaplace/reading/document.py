@@ -217,12 +217,14 @@ def _syntax_problem(error: yaml.MarkedYAMLError, text: str, *, source: str) -> s
 def _reason_of(error: yaml.MarkedYAMLError, text: str) -> tuple[str, yaml.Mark | None]:
     reason = "; ".join(part for part in (error.context, error.problem) if part)
     mark = error.problem_mark or error.context_mark
-    return reason + (_invisible_cause(text, mark.line) if mark else ""), mark
+    return reason + (_pasted_cause(text, mark.line) if mark else ""), mark
 
 
-def _invisible_cause(text: str, line: int) -> str:
-    """Name a character that looks like a space in the line of a syntax error, or just before it; else ""."""
+def _pasted_cause(text: str, line: int) -> str:
+    """Name what was pasted with the text, in the line of a syntax error or just before it; else ""."""
     lines = text.split("\n", line + 1)[: line + 1]
+    if lines[-1].lstrip().startswith("```"):
+        return f"; line {len(lines)} is a Markdown fence: remove it"
     for number in range(len(lines), max(len(lines) - 2, 0), -1):
         if found := _INVISIBLE.search(lines[number - 1].partition("#")[0]):
             character = found[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -121,7 +122,7 @@ def read_manifests(objects: Sequence[Keys], *, namespace: str = DEFAULT_NAMESPAC
         name = _text(keys.section, "metadata", "name")
         own_namespace = _text(keys.section, "metadata", "namespace") or namespace
         if kind not in KINDS:
-            if not any_workload or kind.casefold() in map(str.casefold, KINDS):
+            if not any_workload or _is_misspelt(kind):
                 keys.problem(
                     f'unsupported kind "{kind}": {_EXPECTED}{did_you_mean(kind, KINDS)}', name="kind"
                 )
@@ -190,6 +191,11 @@ def _replicas(kind: str, spec: Keys) -> int:
         parallelism = spec.value("parallelism", _COUNT, 1)
         return min(parallelism, spec.value("completions", _COUNT, parallelism))
     return spec.value("replicas", _COUNT, 1) if kind in _REPLICATED else 1
+
+
+def _is_misspelt(kind: str) -> bool:
+    letters = "".join(filter(str.isalpha, unicodedata.normalize("NFKC", kind)))
+    return letters.casefold() in map(str.casefold, KINDS)
 
 
 def _owners(item: Section, namespace: str) -> Iterator[_ObjectKey]:
