@@ -39,8 +39,9 @@ chart: $(STAMP)
 	set -- $$(tests/chart/tool.sh helm promtool promql) && [ $$# = 3 ] && \
 	NUMAPLACE_HELM=$$1 NUMAPLACE_PROMTOOL=$$2 NUMAPLACE_PROMQL=$$3 $(PYTEST) tests/chart
 
+# Two simulated nodes at a time: the tests spend much of their time waiting for a kubelet.
 e2e: $(STAMP)
-	e2e/run.sh
+	e2e/run.sh -n 2 --dist loadfile --no-loadscope-reorder
 	e2e/cluster/run.sh --chaos
 	e2e/cluster/run.sh --gate
 

@@ -45,6 +45,16 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]):
     return report
 
 
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """In a worker of pytest-xdist, pass the report's lines to the process that prints the summary."""
+    if hasattr(session.config, "workeroutput"):
+        session.config.workeroutput["report"] = session.config.stash[_REPORT].lines
+
+
+def pytest_testnodedown(node) -> None:
+    node.config.stash[_REPORT].lines += getattr(node, "workeroutput", {}).get("report", [])
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     if lines := config.stash[_REPORT].lines:
         terminalreporter.section("NUMA nodes of each pod's devices, pod after pod")
