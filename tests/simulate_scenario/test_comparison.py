@@ -77,3 +77,60 @@ def test_options_that_do_not_fit(more: list[str]):
     err = io.StringIO()
     assert main(["simulate", *more], Console(out=io.StringIO(), err=err, env={})) == 2
     assert "--from-node" in err.getvalue()
+
+
+def settings(file: Path) -> tuple[dict[str, Any], Any]:
+    """Return the settings by title, and the measures of the running pods."""
+    out = io.StringIO()
+    assert main(["simulate", str(file), "--compare", "--runs=1", "-ojson"], Console(out=out, env={})) == 0
+    found = json.loads(out.getvalue())
+    titles = (
+        f"{one['enforcement']}{' always' * one['always']} {one['strategy']}" for one in found["settings"]
+    )
+    return dict(zip(titles, found["settings"], strict=True)), found["now"]
+
+
+TELCO = """
+node:
+  numaNodes: [{id: 0, cpus: 0-16, memory: 32Gi}, {id: 1, cpus: 17-33, memory: 32Gi}]
+  devices: [{resource: intel.com/vf, numa: 0, count: 4}, {resource: intel.com/vf, numa: 1, count: 4}]
+kubelet: {topologyManagerPolicy: single-numa-node, cpuManagerPolicy: static, reservedSystemCPUs: "0,17"}
+"""
+
+
+def test_balance_is_measured_and_steering_says_why_it_does_not_act(tmp_path: Path):
+    file = tmp_path / "s.yaml"
+    file.write_text(
+        TELCO
+        + """
+placement:
+  enforcement: steering
+  strategy: least-allocated
+  steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 2}, {intel.com/vf: 2, cpu: 6}]}
+steps:
+  - create: {name: a, containers: [{name: c, cpu: 2, memory: 1Gi, intel.com/vf: 1}]}
+  - create: {name: b, containers: [{name: c, cpu: 2, memory: 1Gi, intel.com/vf: 1}]}
+"""
+    )
+    found, now = settings(file)
+    imbalance = {title: one["measures"]["imbalancePercent"]["intel.com/vf"] for title, one in found.items()}
+    assert now is None
+    assert imbalance["off none"] == imbalance["steering least-allocated"] == 50
+    assert imbalance["steering always least-allocated"] == imbalance["gate least-allocated"] == 0
+    assert "several-sizes" in found["steering least-allocated"]["notSteered"]
+
+
+def test_running_pods_are_replayed_if_no_step_creates_a_pod(tmp_path: Path):
+    """The pods have no memory request, as ``--from-node`` writes them without their specs."""
+    file = tmp_path / "s.yaml"
+    file.write_text(
+        TELCO
+        + """
+running:
+  - {name: a, containers: [{name: c, cpu: 4}], holds: [{container: c, cpus: 1-4}]}
+  - {name: b, containers: [{name: c, cpu: 4}], holds: [{container: c, cpus: 5-8}]}
+"""
+    )
+    found, now = settings(file)
+    assert now["imbalancePercent"] == found["off none"]["measures"]["imbalancePercent"] == {"cpu": 50}
+    assert found["gate least-allocated"]["measures"]["imbalancePercent"] == {"cpu": 0}

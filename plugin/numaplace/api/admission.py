@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from numaplace.api.codec import Record
 from numaplace.engine.options import PolicyOptions
-from numaplace.managers.admission import Scope
 from numaplace.model.names import ResourceName
 from numaplace.prediction.cause import KnownNode
 from numaplace.prediction.model import KubeletModel, model_of
@@ -19,8 +18,6 @@ class Admission(Record, frozen=True):
     ``distances`` are present under ``prefer-closest-numa-nodes``. A request is (namespace, name, amounts).
     """
 
-    scope: Scope = Scope.CONTAINER
-    nri: bool = False
     problem: str = ""
     distances: dict[int, dict[int, int]] | None = None
     hidden: bool = False
@@ -32,8 +29,6 @@ class Admission(Record, frozen=True):
         model = known.model
         distances = {node: dict(row) for node, row in model.topology.distances.items()}
         return cls(
-            model.scope,
-            known.view.nri,
             model.problem,
             distances if model.options.prefer_closest else None,
             known.hidden,
@@ -43,12 +38,10 @@ class Admission(Record, frozen=True):
 
     def known_node(self, view: NodeView) -> KnownNode:
         """Join this record with the view of the same response."""
-        view = replace(view, nri=self.nri)
         if self.problem:
             return KnownNode(KubeletModel(view.topology, None, problem=self.problem), view)
         model = replace(
             model_of(view, PolicyOptions(prefer_closest=self.distances is not None)),
-            scope=self.scope,
             topology=replace(view.topology, distances=self.distances or {}),
         )
         requests = {(namespace, name): amounts for namespace, name, amounts in self.requests}

@@ -18,6 +18,7 @@ from numaplace.api.admission import Admission
 from numaplace.api.codec import Endpoint, Record
 from numaplace.devices.host import parse_cpulist
 from numaplace.engine.options import PolicyName
+from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
 from numaplace.managers.cpu.static import StaticCpuPolicy
@@ -128,6 +129,15 @@ class Pod(Record, frozen=True):
     memory: tuple[Memory, ...] = ()
 
 
+class UnpinnedPod(Record, frozen=True):
+    """A Guaranteed pod; ``cpus`` are the whole CPUs of its containers that have no exclusive CPUs."""
+
+    namespace: str
+    name: str
+    created_seconds: int = 0
+    cpus: dict[str, _Count] = {}  # noqa: RUF012 - msgspec copies it
+
+
 class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
@@ -146,6 +156,9 @@ class State(Endpoint, frozen=True):
     machine_memory: tuple[Memory, ...] = ()
     devices: tuple[DeviceGroup, ...] = ()
     pods: tuple[Pod, ...] = ()
+    unpinned: tuple[UnpinnedPod, ...] = ()
+    scope: Scope = Scope.CONTAINER
+    nri: bool = False
     admission: Admission | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
@@ -155,6 +168,8 @@ class State(Endpoint, frozen=True):
         return msgspec.structs.replace(
             self,
             policy=view.policy.name if view.policy else None,
+            scope=view.policy.scope if view.policy else Scope.CONTAINER,
+            nri=view.nri,
             cpus=_write_cpus(view),
             memory=_write_memory(view.allocatable.memory),
             machine_memory=tuple(
@@ -189,7 +204,8 @@ class State(Endpoint, frozen=True):
             machine[node][block.type] = block.size_bytes
         return replace(
             view,
-            policy=AlignmentPolicy(self.policy) if self.policy else None,
+            policy=AlignmentPolicy(self.policy, self.scope) if self.policy else None,
+            nri=self.nri,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus),
             machine_memory=dict(machine),
         )

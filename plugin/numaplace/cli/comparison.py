@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from numaplace.cli.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.outcome import percent
 from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, paint, render_table
+from numaplace.doctor.text import counted
 from numaplace.managers.pod import Container
 from numaplace.model.names import CPU
 from numaplace.model.ranges import ranges
@@ -14,24 +16,41 @@ from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.comparison import Compared
 from numaplace.simulate.simulator.document import spread_document
+from numaplace.state.measures import Measures
 
 MOST_OUTCOMES = 3
-REFUSED = "refused"
+REFUSED = "rejected"
+REPLAYED = "No step creates a pod, so the running pods are replayed on the empty node. This is an estimate."
 
 
-def comparison_tables(scenario: Scenario, found: Sequence[Compared], *, colour: bool = False) -> str:
+def comparison_tables(
+    scenario: Scenario, found: Sequence[Compared], *, now: Measures | None, colour: bool
+) -> str:
+    """Return the tables. ``now`` describes the running pods if the steps replay them."""
     shown = [one for one in found if not one.problems]
-    parts = []
+    parts = [] if now is None else [REPLAYED]
     if any(isinstance(step, Create) for step in scenario.steps):
-        parts.append(paint("NUMA nodes of each pod, by setting", BOLD, colour=colour))
-        parts[-1] += f"\n{_pods_table(scenario, shown, colour=colour)}"
-        parts.append(_summary(shown, colour=colour))
+        rows = ({} if now is None else {"now": now}) | {one.setting.title: one.measures for one in shown}
+        parts += [
+            f"{paint('NUMA nodes of each pod, by setting', BOLD, colour=colour)}\n"
+            f"{_pods_table(scenario, shown, colour=colour)}",
+            _summary(shown, colour=colour),
+            f"{paint('The node after the last step', BOLD, colour=colour)}\n"
+            f"{measures_table(rows, colour=colour)}",
+            LEGEND,
+            *(_not_steered(one) for one in shown if one.not_steered),
+        ]
     else:
-        parts.append("The scenario creates no pods: there is nothing to compare.")
+        parts.append("The scenario has no pods: there is nothing to compare.")
     parts += [
         f"{one.setting.title}: not possible here: {'; '.join(one.problems)}" for one in found if one.problems
     ]
     return "\n\n".join(parts)
+
+
+def _not_steered(compared: Compared) -> str:
+    reasons = ", ".join(f"{reason} ({counted(pods, 'pod')})" for reason, pods in compared.not_steered.items())
+    return f"{compared.setting.title}: not steered: {reasons}; see docs/steering.md"
 
 
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
@@ -98,9 +117,9 @@ def _summary(found: Sequence[Compared], *, colour: bool) -> str:
     return render_table(headings, rows, right=headings[1:], colour=colour)
 
 
-def comparison_document(found: Sequence[Compared], *, seed: int) -> Mapping[str, Any]:
-    """Return ``{"settings": [...]}``; the keys are described in ``docs/simulate.md``."""
-    return {"settings": [dict(_setting(one, seed)) for one in found]}
+def comparison_document(found: Sequence[Compared], *, seed: int, now: Measures | None) -> Mapping[str, Any]:
+    """Return the document; its keys are described in ``docs/simulate.md``."""
+    return {"settings": [dict(_setting(one, seed)) for one in found], "now": now and measures_document(now)}
 
 
 def _setting(one: Compared, seed: int) -> Iterator[tuple[str, Any]]:
@@ -110,3 +129,6 @@ def _setting(one: Compared, seed: int) -> Iterator[tuple[str, Any]]:
     yield "seed", seed if one.setting.by_chance else None
     yield "problems", list(one.problems)
     yield "containers", list(map(spread_document, one.spreads))
+    yield "always", one.setting.always
+    yield "measures", None if one.problems else measures_document(one.measures)
+    yield "notSteered", {str(reason): pods for reason, pods in one.not_steered.items()}

@@ -47,6 +47,7 @@ COMMANDS = {
     "nodes": Command("numaplace.cli.nodes", "show nodes at a glance: what is free, and what is off"),
     "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or what is in its way"),
     "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
+    "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
     "state": Command("numaplace.cli.state", "print what the daemon knows of its node, as one line of JSON"),
     "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
     "doctor": Command("numaplace.cli.doctor", "check this node: what is wrong, and what to do"),

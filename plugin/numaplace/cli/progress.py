@@ -18,6 +18,7 @@ class Progress:
     def __init__(self, console: Console, total: int, *, clock: Callable[[], float] = time.monotonic) -> None:
         self._err = console.err
         self._total = total
+        self._done = 0
         self._clock = clock
         self._wanted = total >= FEWEST_STEPS and console.err.isatty()
         self._started = self._drawn = clock()
@@ -31,6 +32,10 @@ class Progress:
         bar = "#" * filled + "." * (_WIDTH - filled)
         self._err.write(f"\r[{bar}] {done}/{self._total} steps, {left:.0f} s left \x1b[K")
         self._err.flush()
+
+    def advance(self) -> None:
+        self._done += 1
+        self(self._done)
 
     def finish(self) -> None:
         if self._wanted:

@@ -15,10 +15,11 @@ from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_tab
 from numaplace.cli.progress import Progress
 from numaplace.errors import InputError
 from numaplace.simulate.scenario.load import load_scenario
-from numaplace.simulate.scenario.records import Scenario
+from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.chance import random_picks, spreads
 from numaplace.simulate.simulator.comparison import compare, settings_for
 from numaplace.simulate.simulator.document import run_document, spreads_document
+from numaplace.simulate.simulator.replay import replayed
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import simulate
 
@@ -40,8 +41,8 @@ def parser() -> ArgumentParser:
     made.add_argument(
         "--compare",
         action="store_true",
-        help="run it under several settings (the kubelet alone, each strategy, steering, NRI) and show where "
-        "each pod lands, side by side",
+        help="run it under several settings (the kubelet alone, each strategy, steering, the gate, NRI) and "
+        "compare the placements; if no step creates a pod, replay the running pods",
     )
     made.add_argument(
         "--runs",
@@ -122,16 +123,19 @@ def _from_node(arguments: Namespace, console: Console) -> int:
 
 def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     runs, seed = arguments.runs or COMPARED_RUNS, arguments.seed or 0
+    now = None
+    if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
+        now, scenario = simulate(scenario).measures, replayed(scenario)
     settings = settings_for(scenario)
     progress = Progress(console, sum(runs if one.by_chance else 1 for one in settings))
     try:
-        found = tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress))
+        found = tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress.advance))
     finally:
         progress.finish()
     if arguments.output != "table":
-        console.say_result(comparison_document(found, seed=seed), arguments.output)
+        console.say_result(comparison_document(found, seed=seed, now=now), arguments.output)
     else:
-        console.say(comparison_tables(scenario, found, colour=console.colour))
+        console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
     return 0
 
 
@@ -139,7 +143,7 @@ def _many(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     runs, seed = arguments.runs, arguments.seed or 0
     progress = Progress(console, runs)
     try:
-        found = spreads(scenario, runs=runs, seed=seed, progress=progress)
+        found = spreads(scenario, runs=runs, seed=seed, finished=lambda _: progress.advance())
     finally:
         progress.finish()
     if arguments.output != "table":

@@ -17,7 +17,7 @@ from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.rejections import Rejections
 from numaplace.api.relay import RelayStatus
-from numaplace.api.state import DRA, InactiveFeature, State, numa_nodes_of
+from numaplace.api.state import DRA, InactiveFeature, State, UnpinnedPod, numa_nodes_of
 from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
@@ -34,6 +34,7 @@ from numaplace.model.podresources import PodUse
 from numaplace.process.listener import listen_on
 from numaplace.process.logs import EventLog
 from numaplace.state.attribution import Specs
+from numaplace.state.measures import unpinned_containers
 from numaplace.state.view import NodeView
 from numaplace.steering.decision import NOTHING_TO_DO, Reason
 from numaplace.steering.text import refusal_text
@@ -162,7 +163,12 @@ class NodePages:
             memory = read_memory(config.host.sysfs, view.topology.nodes)
             created = {key: pod.created_seconds for key, pod in specs.pods.items()}
             admission = (known := moment()) and Admission.of(known)
-            return msgspec.structs.replace(state, admission=admission).with_view(
+            running = (specs.pods[pod.key] for pod in view.pods if pod.key in specs.pods)
+            unpinned = tuple(
+                UnpinnedPod(*key, created[key], cpus)
+                for key, cpus in unpinned_containers(view.snapshot, running).items()
+            )
+            return msgspec.structs.replace(state, admission=admission, unpinned=unpinned).with_view(
                 replace(view, machine_memory=memory), created_seconds=created
             )
 

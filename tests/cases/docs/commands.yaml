@@ -74,6 +74,7 @@
 - {command: kubectl -n numaplace rollout status ds/numaplace, cluster: literally}
 - {command: kubectl plugin list, cluster: literally}
 - {command: kubectl numaplace --help, cluster: literally}
+- {command: kubectl numaplace assess, cluster: literally}
 - {command: kubectl numaplace nodes, cluster: literally}
 - {command: kubectl numaplace doctor --all-nodes, cluster: literally}
 - {command: kubectl numaplace doctor --node worker-1, cluster: literally}

@@ -21,6 +21,7 @@ from numaplace.simulate.live.kubelet import kubelet_sections
 from numaplace.simulate.live.placement import placement_section
 from numaplace.simulate.live.pods import running_section
 from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.scenario.records import Scenario
 from numaplace.simulate.simulator.results import NodeUse
 from numaplace.simulate.simulator.run import Simulator
 from numaplace.state.snapshot import Snapshot
@@ -48,6 +49,9 @@ class NodeScenario:
             comments = "".join(map(_comment, self.notes.get(key, ())))
             parts.append(f"{comments}{yaml_text({key: value})}")
         return "\n".join((*parts, _steps(self.document)))
+
+    def parsed(self) -> Scenario:
+        return _parsed(self.document)
 
 
 def scenario_of(node: LiveNode) -> NodeScenario:
@@ -93,7 +97,11 @@ def _document(
 
 def first_state(document: dict[str, Any]) -> tuple[NodeUse, ...]:
     """Return what is in use before the first step."""
-    return Simulator(parse_scenario(yaml_text(document), source="the node's scenario")).node.use()
+    return Simulator(_parsed(document)).node.use()
+
+
+def _parsed(document: dict[str, Any]) -> Scenario:
+    return parse_scenario(yaml_text(document), source="the node's scenario")
 
 
 def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:

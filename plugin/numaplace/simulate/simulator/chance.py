@@ -17,7 +17,7 @@ from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import DeviceId
 from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.results import Created
-from numaplace.simulate.simulator.run import simulate
+from numaplace.simulate.simulator.run import Run, simulate
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +57,9 @@ def spreads(
     *,
     runs: int,
     seed: int,
-    progress: Callable[[int], None] | None = None,
+    finished: Callable[[Run], None],
 ) -> tuple[Spread, ...]:
-    """Run a scenario with the seeds ``seed`` to ``seed + runs - 1``.
+    """Run a scenario with the seeds ``seed`` to ``seed + runs - 1``; ``finished`` gets each run.
 
     Raises ``ScenarioError``.
     """
@@ -75,6 +75,5 @@ def spreads(
             if isinstance(step, Created) and step.admitted:
                 for one in step.containers:
                     found[step.step, step.pod, one.name][one.numa_nodes] += 1
-        if progress is not None:
-            progress(number + 1)
+        finished(run)
     return tuple(Spread(step, pod, container, counts) for (step, pod, container), counts in found.items())

@@ -6,28 +6,39 @@ what is in use from the start.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.errors import ScenarioError
-from numaplace.model.names import CPU, Strategy, is_memory
+from numaplace.model.names import CPU, MARKER, Strategy, is_memory
 from numaplace.simulate.scenario.records import (
+    Create,
     Enforcement,
     KubeletSettings,
     Scenario,
     Share,
+    Step,
 )
 from numaplace.simulate.simulator.chance import Spread, spreads
+from numaplace.simulate.simulator.results import Created
+from numaplace.simulate.simulator.run import Run
+from numaplace.state.measures import Measures, combined
+from numaplace.steering.decision import NOTHING_TO_DO, Reason
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One way to run the steps. ``by_chance``: a kubelet picks devices at random, so it is run many times."""
+    """One way to run the steps. ``by_chance``: a kubelet picks devices at random, so it is run many times.
+
+    ``always`` sets ``steering.mode: always``.
+    """
 
     enforcement: Enforcement
     strategy: Strategy = Strategy.NONE
+    always: bool = False
 
     @property
     def by_chance(self) -> bool:
@@ -41,17 +52,22 @@ class Setting:
             return str(self.strategy)
         if self.enforcement is Enforcement.KUBELET:
             return f"KEP-6007, {self.strategy}"
-        return f"{self.enforcement}, {self.strategy}"
+        return f"{self.enforcement}{' always' if self.always else ''}, {self.strategy}"
 
 
 @dataclass(frozen=True, slots=True)
 class Compared:
-    """What came of a setting; ``problems`` say why it cannot be had on this node."""
+    """The result of a setting. ``problems`` say why the node does not allow it.
+
+    ``measures`` are means of the runs. ``not_steered`` counts pods by the reason why steering did not act.
+    """
 
     setting: Setting
     runs: int = 1
     spreads: tuple[Spread, ...] = ()
     problems: tuple[str, ...] = ()
+    measures: Measures = field(default_factory=Measures)
+    not_steered: Mapping[Reason, int] = field(default_factory=dict)
 
 
 def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
@@ -67,7 +83,8 @@ def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
         settings.append(Setting(Enforcement.KUBELET, wanted))
     if scenario.kubelet.topology_policy is not PolicyName.NONE:
         settings.append(Setting(Enforcement.STEERING, wanted))
-    if scenario.enforcement is Enforcement.GATE:
+        if not scenario.placement.always:
+            settings.append(Setting(Enforcement.STEERING, wanted, always=True))
         settings.append(Setting(Enforcement.GATE, wanted))
     return (*settings, Setting(Enforcement.NRI, wanted))
 
@@ -78,28 +95,37 @@ def compare(
     *,
     runs: int,
     seed: int,
-    progress: Callable[[int], None] = lambda _: None,
+    progress: Callable[[], None] = lambda: None,
 ) -> Iterator[Compared]:
     """Yield what comes of each setting. ``runs`` and ``seed`` are for those that depend on chance.
 
-    ``progress`` gets the number of finished runs, of all settings together.
+    ``progress`` is called after each run.
     """
-    done = 0
     for setting in settings:
-        here = runs if setting.by_chance else 1
-        before = done
-        try:
-            found = spreads(
-                with_setting(scenario, setting),
-                runs=here,
-                seed=seed,
-                progress=lambda number: progress(before + number),  # noqa: B023 - called in this turn only
-            )
-            yield Compared(setting, here, found)
-        except ScenarioError as error:
-            yield Compared(setting, here, problems=error.problems)
-        done += here
-        progress(done)
+        yield _compared(
+            scenario, setting, runs=runs if setting.by_chance else 1, seed=seed, progress=progress
+        )
+
+
+def _compared(
+    scenario: Scenario, setting: Setting, *, runs: int, seed: int, progress: Callable[[], None]
+) -> Compared:
+    measures: list[Measures] = []
+    not_steered = Counter[Reason]()
+
+    def finished(run: Run) -> None:
+        measures.append(run.measures)
+        for step in run.steps:
+            if isinstance(step, Created):
+                reasons = {refusal.reason for one in step.steering for refusal in one.decision.refusals}
+                not_steered.update(sorted(reasons - NOTHING_TO_DO))
+        progress()
+
+    try:
+        found = spreads(with_setting(scenario, setting), runs=runs, seed=seed, finished=finished)
+    except ScenarioError as error:
+        return Compared(setting, runs, problems=error.problems)
+    return Compared(setting, runs, found, measures=combined(measures, runs=runs), not_steered=not_steered)
 
 
 def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
@@ -108,6 +134,10 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     if setting.enforcement is Enforcement.PREFERRED:
         # These columns compare strategies, so each has one for all resources.
         placement = replace(placement, strategies={})
+    if setting.always:
+        placement = replace(placement, always=True)
+    if setting.enforcement is Enforcement.GATE and scenario.enforcement is not Enforcement.GATE:
+        scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
     kubelet = scenario.kubelet
     pins = setting.enforcement is Enforcement.NRI
     if pins and scenario.enforcement is not Enforcement.NRI:
@@ -126,6 +156,17 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     return replace(
         scenario, kubelet=kubelet, placement=placement, enforcement=setting.enforcement, allocated=shares
     )
+
+
+def _with_marker(step: Step) -> Step:
+    """Return the step with the marker in each app container, so that the gate also steers CPU-only pods."""
+    if not isinstance(step, Create):
+        return step
+    containers = tuple(
+        replace(one, requests={**one.requests, MARKER: 1}, limits={**one.limits, MARKER: 1})
+        for one in step.pod.containers
+    )
+    return Create(replace(step.pod, containers=containers))
 
 
 def _with_policies_of(kubelet: KubeletSettings, placement: PlacementSettings) -> PlacementSettings:

@@ -31,6 +31,7 @@ from numaplace.simulate.simulator.results import (
 )
 from numaplace.simulate.simulator.shares import occupy
 from numaplace.simulate.simulator.steering import Steering, Turns
+from numaplace.state.measures import Measures, measure
 from numaplace.steering.published_topology import with_marker
 
 Observer = Callable[[tuple[NodeUse, ...]], None]
@@ -42,7 +43,8 @@ class Run:
 
     steps: tuple[StepResult, ...]
     node: tuple[NodeUse, ...]
-    reserved_in_use: frozenset[int] = frozenset()
+    reserved_in_use: frozenset[int]
+    measures: Measures
 
 
 class Simulator:
@@ -266,4 +268,7 @@ def simulate(
         results.append(simulator.play(step, number=number))
         if progress is not None:
             progress(number + 1)
-    return Run(tuple(results), simulator.node.use(), simulator.node.reserved_in_use)
+    node = simulator.node
+    rejected = sum(isinstance(result, Created) and not result.admitted for result in results)
+    measures = measure(node.view().snapshot, node.kubelet.pods.values(), rejected=rejected)
+    return Run(tuple(results), node.use(), node.reserved_in_use, measures)

@@ -1,0 +1,222 @@
+"""``numaplace assess``: how the running pods are placed, what numaplace would change, and how."""
+
+from __future__ import annotations
+
+import textwrap
+import zlib
+from argparse import ArgumentParser
+from bisect import insort
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from numaplace.api.state import State
+from numaplace.cli.console import Console, command_parser
+from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.measures import LEGEND, measures_document, measures_table
+from numaplace.cli.table import BOLD, paint
+from numaplace.doctor.text import counted
+from numaplace.errors import InputError, ScenarioError
+from numaplace.model.names import MARKER, Strategy
+from numaplace.reading.document import yaml_text
+from numaplace.simulate.assessment import STRATEGIES, NodeKind, ObservedNode, recommended, replay, totals
+from numaplace.simulate.scenario.records import Enforcement
+from numaplace.simulate.simulator.comparison import Setting
+from numaplace.state.measures import Measures, combined, measure
+from numaplace.state.view import NodeView
+
+WIDTH = 110
+SAMPLE = 10
+ESTIMATE = (
+    "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
+    "gaps that terminated pods leave. It does not model a vendor plugin's own preference, such as NVLink."
+)
+POLICY_UNKNOWN = (
+    "The Topology Manager policy is unknown, and is assumed to be none. Set config.kubelet.configFile, and "
+    "run this command again."
+)
+NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
+NEXT_STEP = {
+    Enforcement.PREFERRED: "Then redirect the vendors' device plugins to numaplace: docs/relay.md.",
+    Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed: docs/gate.md.",
+    Enforcement.NRI: "The container runtime must have NRI enabled: docs/nri.md.",
+}
+
+
+@dataclass(slots=True)
+class Group:
+    """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable."""
+
+    kind: NodeKind
+    names: list[str] = field(default_factory=list)
+    now: list[Measures] = field(default_factory=list)
+    containers: int = 0
+    sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Assessed:
+    """A group's replay; ``before`` is the real state of the ``replayed`` nodes."""
+
+    group: Group
+    replayed: tuple[str, ...]
+    before: Measures
+    results: Mapping[Setting, Measures]
+    advice: Setting | None
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "assess",
+        "Shows how many containers are split over NUMA nodes and how unevenly the NUMA nodes are used.\n"
+        "Then replays the running pods under each setting that the nodes allow, and prints the chart\n"
+        "values to use. It changes nothing, and works with daemons that only observe.",
+        epilog="example: numaplace assess --strategy least-allocated",
+    )
+    add_fleet_options(made)
+    made.add_argument(
+        "--strategy",
+        choices=[str(strategy) for strategy in STRATEGIES],
+        help="print the values for this strategy (default: the one with the best replay)",
+    )
+    made.add_argument(
+        "--sample",
+        metavar="N",
+        type=int,
+        default=SAMPLE,
+        help=f"replay at most N nodes of each kind (default: {SAMPLE})",
+    )
+    return made
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    if arguments.sample < 1:
+        raise InputError(f'invalid --sample "{arguments.sample}": must be at least 1')
+    groups: dict[NodeKind, Group] = {}
+    skipped: list[FleetNode] = []
+    for node in read_fleet(arguments, console):
+        if node.state is None or node.view is None:
+            skipped.append(
+                FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
+            )
+        elif len(node.view.topology.nodes) < 2:
+            skipped.append(FleetNode(node.name, problem="one NUMA node: there is nothing to choose"))
+        else:
+            kind = NodeKind.of(node.view)
+            _add(groups.setdefault(kind, Group(kind)), node.name, _observed(node.state, node.view))
+            del groups[kind].sample[arguments.sample :]
+    strategies = (Strategy(arguments.strategy),) if arguments.strategy else STRATEGIES
+    assessed = [_assess(groups[kind], strategies, skipped) for kind in sorted(groups)]
+    if arguments.output != "table":
+        problems = [{"node": node.name, "problem": node.problem} for node in skipped]
+        console.say_result({"groups": list(map(_document, assessed)), "problems": problems}, arguments.output)
+    else:
+        parts = [part for one in assessed for part in _text(one, colour=console.colour)]
+        if any(one.results for one in assessed):
+            parts += [LEGEND, textwrap.fill(ESTIMATE, WIDTH)]
+        console.say("\n\n".join(filter(None, (*parts, problems_text(skipped)))))
+    return 0
+
+
+def _observed(state: State, view: NodeView) -> ObservedNode:
+    created = {(pod.namespace, pod.name): pod.created_seconds for pod in state.pods}
+    created |= {(pod.namespace, pod.name): pod.created_seconds for pod in state.unpinned}
+    return ObservedNode(view, {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}, created)
+
+
+def _add(group: Group, name: str, node: ObservedNode) -> None:
+    now = measure(node.view.snapshot, node.specs())
+    containers = {
+        (pod.key, one.name) for pod in node.view.pods for one in pod.containers if one.devices or one.cpus
+    }
+    containers.update((key, container) for key, cpus in node.unpinned.items() for container in cpus)
+    group.names.append(name)
+    group.now.append(now)
+    group.containers += len(containers)
+    if containers:
+        insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
+
+
+def _assess(group: Group, strategies: Sequence[Strategy], skipped: list[FleetNode]) -> Assessed:
+    replays, before = {}, []
+    for _, name, node, now in group.sample:
+        try:
+            replays[name] = replay(node, group.kind)
+            before.append(now)
+        except ScenarioError as error:
+            skipped.append(FleetNode(name, problem=f"not replayed: {'; '.join(error.problems)}"))
+    results = totals(list(replays.values()))
+    advice = recommended(group.kind, results, strategies=strategies)
+    return Assessed(group, tuple(sorted(replays)), combined(before), results, advice)
+
+
+def _values(kind: NodeKind, setting: Setting) -> dict[str, Any]:
+    config: dict[str, Any] = {"strategy": str(setting.strategy)}
+    if setting.enforcement is Enforcement.GATE:
+        return {"gate": {"enabled": True, "marker": True}, "config": config}
+    if setting.enforcement is Enforcement.NRI:
+        config["nri"] = {"mode": "exclusive"}
+    else:
+        config["relay"] = {"accept": list(map(str, kind.resources))}
+    return {"config": config}
+
+
+def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
+    group, kind = assessed.group, assessed.group.kind
+    title = (
+        f"{counted(len(group.names), 'node')} such as {group.names[0]}"
+        if len(group.names) > 1
+        else f"Node {group.names[0]}"
+    )
+    facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
+    facts += ["static CPU manager"] if kind.static_cpus else []
+    now, containers = combined(group.now), counted(group.containers, "container")
+    lines = [
+        paint(f"{title}: {', '.join((*facts, *kind.resources))}", BOLD, colour=colour),
+        f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
+    ]
+    if now.imbalance:
+        lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
+    if not kind.policy:
+        lines.append(textwrap.fill(POLICY_UNKNOWN, WIDTH))
+    yield "\n".join(lines)
+    if assessed.results:
+        rows = {"now": assessed.before} | {_title(one): found for one, found in assessed.results.items()}
+        heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
+        yield f"{heading}\n{measures_table(rows, colour=colour)}"
+    if assessed.advice is None:
+        yield NO_SETTING
+        return
+    values = textwrap.indent(yaml_text(_values(kind, assessed.advice)), "  ")
+    step = NEXT_STEP[assessed.advice.enforcement]
+    yield f'For "{_title(assessed.advice)}", add these chart values:\n{values}{step}'
+    if assessed.advice.enforcement is not Enforcement.NRI and now.unpinned and not kind.aligns:
+        yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+
+
+def _title(setting: Setting) -> str:
+    return f"relay, {setting.strategy}" if setting.enforcement is Enforcement.PREFERRED else setting.title
+
+
+def _setting_document(setting: Setting) -> dict[str, str]:
+    return {"enforcement": str(setting.enforcement), "strategy": str(setting.strategy)}
+
+
+def _document(assessed: Assessed) -> dict[str, Any]:
+    group, advice = assessed.group, assessed.advice
+    return {
+        "nodes": group.names,
+        "topologyManagerPolicy": group.kind.policy or None,
+        "staticCpuManager": group.kind.static_cpus,
+        "resources": list(group.kind.resources),
+        "containers": group.containers,
+        "now": measures_document(combined(group.now)),
+        "replayedNodes": list(assessed.replayed),
+        "replayedNodesNow": measures_document(assessed.before),
+        "estimates": [
+            _setting_document(setting) | measures_document(found)
+            for setting, found in assessed.results.items()
+        ],
+        "recommended": advice and _setting_document(advice) | {"values": _values(group.kind, advice)},
+    }

@@ -1,0 +1,150 @@
+"""Estimates what numaplace would change on running nodes, by replaying their pods under each setting.
+
+The replay starts from an empty node and lacks the pods that have terminated, so it underestimates
+fragmentation. The kubelet alone is replayed too, as the baseline with the same bias.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from numaplace.engine.options import PolicyName
+from numaplace.errors import ScenarioError
+from numaplace.managers.cpu.options import CPU_OPTIONS
+from numaplace.managers.device_manager import PodUid
+from numaplace.managers.pod import Container, Pod
+from numaplace.model.names import CPU, PodKey, ResourceName, Strategy
+from numaplace.model.pairs import usual_kind
+from numaplace.model.pci import DeviceKind
+from numaplace.model.podresources import PodUse
+from numaplace.simulate.live.facts import KubeletFacts, LiveNode
+from numaplace.simulate.live.write import scenario_of
+from numaplace.simulate.scenario.records import Enforcement, Scenario
+from numaplace.simulate.simulator.comparison import Setting, compare
+from numaplace.simulate.simulator.replay import as_guaranteed, replayed
+from numaplace.state.measures import Measures, combined
+from numaplace.state.view import NodeView
+
+RUNS = 5
+"""Replays of each node with the kubelet alone, which picks devices at random."""
+STRATEGIES = (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class NodeKind:
+    """Nodes of one kind allow the same settings.
+
+    ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
+    device plugins with NUMA topology.
+    """
+
+    policy: str
+    static_cpus: bool
+    resources: tuple[ResourceName, ...]
+
+    @classmethod
+    def of(cls, view: NodeView) -> NodeKind:
+        snapshot = view.snapshot
+        resources = tuple(
+            name
+            for name in sorted(snapshot.device_states)
+            if any(device.mask for device in snapshot.devices(name).values())
+        )
+        if view.nri:
+            return cls(str(PolicyName.NONE), static_cpus=False, resources=resources)
+        return cls(str(view.policy.name) if view.policy else "", bool(view.allocatable.cpus), resources)
+
+    @property
+    def aligns(self) -> bool:
+        return self.policy not in ("", PolicyName.NONE)
+
+    @property
+    def settings(self) -> tuple[Setting, ...]:
+        """The kubelet alone, then the settings that need no change of it, the least invasive first."""
+        if self.aligns:
+            ways = [Enforcement.GATE] if self.resources or self.static_cpus else []
+        else:
+            ways = [Enforcement.PREFERRED] if self.resources else []
+            ways += [] if self.static_cpus else [Enforcement.NRI]
+        return Setting(Enforcement.OFF), *(Setting(way, strategy) for way in ways for strategy in STRATEGIES)
+
+
+@dataclass(frozen=True, slots=True)
+class ObservedNode:
+    """``unpinned`` is as in ``unpinned_containers``; ``created_seconds`` gives the order of the replay."""
+
+    view: NodeView
+    unpinned: Mapping[PodKey, Mapping[str, int]]
+    created_seconds: Mapping[PodKey, int]
+
+    def specs(self) -> Iterator[Pod]:
+        """Yield Guaranteed specs for the pods with unpinned containers. The others request what they hold."""
+        snapshot = self.view.snapshot
+        held = {pod.key: pod.containers for pod in snapshot.pods}
+        for key, cpus in self.unpinned.items():
+            amounts = {name: Counter({CPU: 1000 * count}) for name, count in cpus.items()}
+            for container in held.get(key, ()):
+                sums = amounts.setdefault(container.name, Counter())
+                for resource, _, amount in snapshot.held(container):
+                    sums[resource] += 1000 * amount if resource == CPU else amount
+            containers = (as_guaranteed(Container(name, sums)) for name, sums in amounts.items())
+            yield Pod(PodUid("/".join(key)), *key, tuple(containers))
+
+
+def replay(node: ObservedNode, kind: NodeKind) -> dict[Setting, Measures]:
+    """Return the measures under each of the kind's settings. Raises ``ScenarioError``."""
+    results = {}
+    for compared in compare(replayed(_scenario(node, kind)), kind.settings, runs=RUNS, seed=0):
+        if compared.problems:
+            raise ScenarioError(compared.problems)
+        results[compared.setting] = compared.measures
+    return results
+
+
+def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
+    view = node.view
+    specs = {pod.key: pod for pod in node.specs()}
+    pods = {key: PodUse(*key, ()) for key in specs} | {pod.key: pod for pod in view.pods}
+    live = LiveNode(
+        view=replace(view, snapshot=replace(view.snapshot, pods=tuple(pods.values()))),
+        cpu_topology=view.cpu_policy.topology if view.cpu_policy else None,
+        specs=specs,
+        kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),
+    )
+    scenario = scenario_of(live).parsed()
+    options = {}
+    if kind.static_cpus and view.cpu_policy:
+        enabled = view.cpu_policy.options
+        options = {name: "true" for name, option in CPU_OPTIONS.items() if getattr(enabled, option.field)}
+    return replace(
+        scenario,
+        kubelet=replace(scenario.kubelet, cpu_options=options),
+        running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
+    )
+
+
+def totals(replays: Sequence[Mapping[Setting, Measures]]) -> dict[Setting, Measures]:
+    """Return the measures of several nodes of one kind together."""
+    return {setting: combined([one[setting] for one in replays]) for setting in replays[0]} if replays else {}
+
+
+def recommended(
+    kind: NodeKind, results: Mapping[Setting, Measures], *, strategies: Iterable[Strategy] = STRATEGIES
+) -> Setting | None:
+    """Return the least invasive setting with the fewest rejected pods, then the fewest split containers.
+
+    On a tie, GPUs are packed and everything else is spread, as docs/fragmentation.md concludes.
+    """
+    settings = [setting for setting in kind.settings if setting.strategy in strategies]
+    if not settings:
+        return None
+    packs = any(usual_kind(name) is DeviceKind.GPU for name in kind.resources)
+    usual = Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED
+
+    def rank(setting: Setting) -> tuple[float, float, bool]:
+        measures = results.get(setting, Measures())
+        return measures.rejected, measures.split, setting.strategy is not usual
+
+    return min((one for one in settings if one.enforcement is settings[0].enforcement), key=rank)
