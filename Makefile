@@ -8,7 +8,7 @@ RUNS   := $(VENV)/.runs
 STAMP  := $(VENV)/.installed
 PIP    := $(BIN)/pip --quiet --disable-pip-version-check
 
-.PHONY: demo test chart e2e e2e-cluster e2e-guest e2e-kind e2e-operators e2e-vendors check fix bench study proto schema lock clean
+.PHONY: demo test chart e2e e2e-cluster e2e-guest e2e-kind e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
 
 # What numaplace needs to run, and no more: `make demo` is quick on a machine that has nothing yet.
 $(RUNS): requirements/run.lock requirements/build.lock pyproject.toml
@@ -110,6 +110,13 @@ lock: $(UV)
 	echo 'setuptools>=77' | $(COMPILE) - -o requirements/build.lock
 	echo 'cyclonedx-bom>=7.5' | $(COMPILE) --no-strip-extras - -o requirements/sbom.lock
 	$(COMPILE) pyproject.toml --extra dev -c requirements/run.lock -o requirements/dev.lock
+
+lowest: $(UV)
+	requirements/lowest.sh $(UV) $(PYTHON)
+
+# For a release: later versions are tested against this record.
+record: $(STAMP)
+	PYTHONPATH=tests:tests/daemon:tests/cluster $(BIN)/python tests/record_release.py
 
 clean:
 	rm -rf $(VENV) $(VENV)-lock .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache

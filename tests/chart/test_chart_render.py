@@ -27,6 +27,7 @@ from chart_tools import (
     render,
     template,
 )
+from numaplace import __version__
 from numaplace.cli import run
 from numaplace.cluster.node_resource_topology import Content
 from numaplace.config.load import load_config
@@ -337,10 +338,10 @@ def test_a_changed_configuration_restarts_the_daemon_and_nothing_else_does(tmp_p
 
 
 def test_image_by_tag_and_digest() -> None:
-    assert rendered("minimal").container()["image"] == "registry.example.com/numaplace:0.1.0"
+    assert rendered("minimal").container()["image"] == f"registry.example.com/numaplace:{__version__}"
     assert rendered("network").container()["image"] == "registry.example.com/numaplace:0.1.0-1"
     pinned = rendered("everything").container()["image"]
-    assert pinned == f"registry.example.com/nodes/numaplace:0.1.0@sha256:{'a' * 64}"
+    assert pinned == f"registry.example.com/nodes/numaplace:{__version__}@sha256:{'a' * 64}"
 
 
 def test_values_of_every_chart_do_what_they_say() -> None:

@@ -385,7 +385,7 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
         case("--tail needs a value", "logs", "--tail", code=2),
         case("there is no node nowhere; these have a daemon", "nodes", "nowhere"),
         case("there is no pod with app.kubernetes.io/name=numaplace in any", "nodes", "-A", pods=()),
-        case("no daemon is ready", "nodes", pods=(pod("worker-1", "np-1", ready="false"),)),
+        case("no daemon is ready", "report", pods=(pod("worker-1", "np-1", ready="false"),)),
     ],
 )  # fmt: skip
 def test_what_is_wrong_is_said(
@@ -409,6 +409,26 @@ def test_no_kubectl(plugin: Plugin) -> None:
     plugin.env["KUBECTL"] = "kubectl-of-nowhere"
     done = plugin("inspect")
     assert (done.code, done.err) == (1, "kubectl numaplace: there is no kubectl-of-nowhere on the PATH\n")
+
+
+@pytest.mark.parametrize(
+    "site",
+    [
+        {"pods": ONE, "said": {"np-1": ("", "invalid choice: 'nodes'\n", 2)}},
+        {"pods": ONE, "said": {"np-1": ("", "Forbidden\n", 1)}, "refused": ["exec"]},
+        {"pods": (pod("worker-1", "np-1", ready="false"),)},
+    ],
+    ids=["an old daemon", "no permission", "not ready"],
+)
+def test_nodes_lists_the_pods_if_no_daemon_can_be_read(plugin, site):
+    plugin.site(**site)
+    done = plugin("nodes")
+    assert (done.code, done.out.split()[:7]) == (
+        0,
+        ["NODE", "POD", "PHASE", "READY", "worker-1", "np-1", "Running"],
+    )
+    assert "could not be read" in done.err
+    assert plugin("nodes", "-o", "json").code != 0
 
 
 def test_one_daemon_is_asked_about_all_nodes(plugin: Plugin) -> None:
