@@ -96,7 +96,7 @@ class PodLives:
             if life.sandbox is None:
                 is_over = unlisted or now - life.since_seconds > KEPT_SECONDS
             elif life.stopped:
-                is_over = unlisted or known_spec(life.sandbox, specs()) is None
+                is_over = (unlisted and is_complete) or known_spec(life.sandbox, specs()) is None
             else:
                 is_over = unlisted and is_complete
             if is_over or life.superseded:
