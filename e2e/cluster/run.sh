@@ -24,6 +24,7 @@ declare -A needs=(
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
     [test_twin.py]="kubelet pause etcd containerd controlplane"
     [test_crio.py]="kubelet pause crio pinns"
+    [test_dra.py]=$gated
     [test_gate.py]=$gated
     [test_gate_burst.py]=$gated
     [test_gate_faults.py]=$gated

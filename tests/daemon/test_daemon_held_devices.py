@@ -160,7 +160,14 @@ class Claiming:
     async def run(self, name, gpus, *, vfs=0):
         self.api.put(claim(name, {"gpu": gpus}))
         self.announce(name, {"main": ""}, limits={VF: vfs} if vfs else {})
-        return (await self.start(name, vfs=vfs))["main"]
+        container = (await self.start(name, vfs=vfs))["main"]
+        await self.located(name)
+        return container
+
+    async def located(self, name):
+        """Wait for the pod's claim: without NRI and without a VF, its start does not."""
+        await until(lambda: self.served.knows(name))
+        await self.served.shows(0, UNLOCATED)
 
     async def command(self, *argv, output="json"):
         env = {"NUMAPLACE_CONFIG": str(self.node.site.root / "config.yaml")}
@@ -299,6 +306,19 @@ async def test_commands_show_claimed_devices(dra):
 
         dra.api.delete("default", "split")
         await served.shows(1, "numaplace_allocated", resource=GPU)
+
+
+async def test_fit_knows_which_containers_share_a_device(dra):
+    """``/state`` has no device ids. Evicting a pod frees only devices that no other pod holds."""
+    async with dra.serving("off"):
+        for name, gpus in {"a": "gpu-0 gpu-4", "b": "gpu-0 gpu-4", "c": "gpu-1 gpu-5"}.items():
+            dra.api.put(claim(name, {"gpu": gpus}))
+            dra.announce(name, {"x": "", "y": ""})
+            await dra.start(name, "xy")
+            await dra.located(name)
+        answers = [(await dra.command("fit", f"{DRIVER}={count}"))["nodes"][0] for count in (3, 4)]
+    leaving = [{found["name"]: found["holds"][DRIVER] for found in answer["leaving"]} for answer in answers]
+    assert leaving == [{"c": 2}, {"a": 2, "b": 2, "c": 2}]
 
 
 async def test_a_device_plugins_resource_is_not_mixed_with_a_class_of_its_name(dra):

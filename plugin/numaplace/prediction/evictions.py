@@ -11,6 +11,7 @@ from math import comb
 from numaplace.model.mask import is_subset, mask_of, width
 from numaplace.model.names import Amounts, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, PodUse
+from numaplace.prediction.shared_devices import merged_sharers, without_repeats
 from numaplace.state.snapshot import Snapshot
 
 MAX_MASKS = 64
@@ -34,7 +35,7 @@ def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amoun
     found: dict[PodKey, Counter[ResourceName]] = {key: Counter() for key in pods}
     for pod in snapshot.pods:
         if pod.key in found:
-            for container in pod.containers:
+            for container in without_repeats(pod.containers):
                 for name, _, number in snapshot.held(container):
                     found[pod.key][name] += number
     return found
@@ -46,12 +47,17 @@ Places = Mapping[ResourceName, int]
 
 def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
     """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
-    weights = {pod.key: _weight(now, pod) for pod in now.pods}
+    now, members = merged_sharers(now)
+    # Pods that have to leave together weigh more than any single pod.
+    weights = {
+        pod.key: _weight(now, pod) + (len(members[pod.key]) - 1) * len(now.tallies) for pod in now.pods
+    }
     found = {}
     for places in _places(now, total, spread=spread):
         leaving = _leaving(now, total, places, weights)
         if leaving:
-            found[tuple(sorted(leaving))] = sum(weights[key] for key in leaving)
+            pods = sorted(member for key in leaving for member in members[key])
+            found[tuple(pods)] = sum(weights[key] for key in leaving)
     return sorted(found, key=lambda keys: (len(keys), found[keys], keys))
 
 
