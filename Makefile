@@ -44,6 +44,8 @@ e2e: $(STAMP)
 	e2e/run.sh -n 2 --dist loadfile --no-loadscope-reorder
 	e2e/cluster/run.sh --chaos
 	e2e/cluster/run.sh --gate
+	e2e/cluster/run.sh --twin -k generated
+	e2e/cluster/run.sh --cause -k each_rejection
 
 # In emulated machines with real NUMA nodes and real VFs (e2e/guest/README.md).
 e2e-guest: $(STAMP)
@@ -52,6 +54,7 @@ e2e-guest: $(STAMP)
 # The chart and the image on a real cluster (e2e/cluster/README.md).
 e2e-cluster: $(STAMP)
 	e2e/cluster/run.sh
+	for suite in cause dra gate_faults gate_kep twin; do e2e/cluster/run.sh --$$suite || exit; done
 	NUMAPLACE_KUBELET=$$(e2e/cluster/build.sh older_kubelet | cut -d= -f2) \
 		e2e/run.sh test_topology_manager.py test_strategies.py test_containers.py test_followed_cpus.py test_known_memory.py
 

@@ -22,7 +22,7 @@ GPU, VF = "nvidia.com/gpu", "intel.com/vf"
 STATIC = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,16"}
 
 
-def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2):
+def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2, claimed=()):
     """Return ``/state`` of a node with 16 CPUs and 4 devices per NUMA node. Pods are listed oldest first."""
     nodes = range(numa_nodes)
     document = {
@@ -42,7 +42,7 @@ def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), nu
         machine_memory={n: {"memory": 64 << 30} for n in nodes},
     )
     created = {("default", pod["name"]): 1000 + age for age, pod in enumerate(running)}
-    empty = State("0", numa_nodes_of(view.topology), unpinned=tuple(unpinned))
+    empty = State("0", numa_nodes_of(view.topology), unpinned=tuple(unpinned), claimed=claimed)
     return msgspec.json.encode(empty.with_view(view, created_seconds=created)).decode()
 
 
@@ -156,6 +156,14 @@ def test_a_static_cpu_manager_without_devices_or_alignment_allows_no_setting(ass
     node = state([pod("db", cpus=range(1, 3))], resource=None, kubelet=STATIC)
     (group,) = assess({"db": node}, "-o", "json")["groups"]
     assert group["recommended"] is None
+
+
+def test_claimed_devices_are_counted_but_neither_replayed_nor_relayed(assess):
+    found = assess({"dra": state(SCATTERED, claimed=(GPU,))}, "-o", "json")
+    (group,) = found["groups"]
+    assert (group["now"]["splitContainers"], group["estimates"], group["resources"]) == (1, [], [])
+    assert group["recommended"]["enforcement"] == "nri"
+    assert [problem["node"] for problem in found["problems"]] == ["dra"]
 
 
 def test_an_invalid_sample(assess):

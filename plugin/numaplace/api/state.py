@@ -142,6 +142,7 @@ class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
     ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
+    ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -157,6 +158,7 @@ class State(Endpoint, frozen=True):
     devices: tuple[DeviceGroup, ...] = ()
     pods: tuple[Pod, ...] = ()
     unpinned: tuple[UnpinnedPod, ...] = ()
+    claimed: tuple[ResourceName, ...] = ()
     scope: Scope = Scope.CONTAINER
     nri: bool = False
     admission: Admission | None = None

@@ -103,9 +103,14 @@ def main(argv: Sequence[str], console: Console) -> int:
         elif len(node.view.topology.nodes) < 2:
             skipped.append(FleetNode(node.name, problem="one NUMA node: there is nothing to choose"))
         else:
-            kind = NodeKind.of(node.view)
-            _add(groups.setdefault(kind, Group(kind)), node.name, _observed(node.state, node.view))
-            del groups[kind].sample[arguments.sample :]
+            kind, claims = NodeKind.of(node.view, claimed=node.state.claimed), bool(node.state.claimed)
+            group = groups.setdefault(kind, Group(kind))
+            _add(group, node.name, _observed(node.state, node.view), sampled=not claims)
+            if claims:
+                skipped.append(
+                    FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
+                )
+            del group.sample[arguments.sample :]
     strategies = (Strategy(arguments.strategy),) if arguments.strategy else STRATEGIES
     assessed = [_assess(groups[kind], strategies, skipped) for kind in sorted(groups)]
     if arguments.output != "table":
@@ -125,7 +130,7 @@ def _observed(state: State, view: NodeView) -> ObservedNode:
     return ObservedNode(view, {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}, created)
 
 
-def _add(group: Group, name: str, node: ObservedNode) -> None:
+def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
     now = measure(node.view.snapshot, node.specs())
     containers = {
         (pod.key, one.name) for pod in node.view.pods for one in pod.containers if one.devices or one.cpus
@@ -134,7 +139,7 @@ def _add(group: Group, name: str, node: ObservedNode) -> None:
     group.names.append(name)
     group.now.append(now)
     group.containers += len(containers)
-    if containers:
+    if containers and sampled:
         insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
 
 

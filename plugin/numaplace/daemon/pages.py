@@ -152,6 +152,7 @@ class NodePages:
                 for resource in sorted(config.resources, key=lambda resource: resource.name)
             },
             off=tuple(self._inactive_features()),
+            claimed=tuple(sorted(self.node_state.now.claims.devices)),
         )
 
         moment = self.moment()

@@ -7,7 +7,7 @@ fragmentation. The kubelet alone is replayed too, as the baseline with the same 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from numaplace.engine.options import PolicyName
@@ -45,12 +45,12 @@ class NodeKind:
     resources: tuple[ResourceName, ...]
 
     @classmethod
-    def of(cls, view: NodeView) -> NodeKind:
+    def of(cls, view: NodeView, *, claimed: Collection[ResourceName]) -> NodeKind:
         snapshot = view.snapshot
         resources = tuple(
             name
             for name in sorted(snapshot.device_states)
-            if any(device.mask for device in snapshot.devices(name).values())
+            if name not in claimed and any(device.mask for device in snapshot.devices(name).values())
         )
         if view.nri:
             return cls(str(PolicyName.NONE), static_cpus=False, resources=resources)
