@@ -127,6 +127,29 @@ async def test_a_crashed_container_keeps_its_cpus(node, meanwhile):
     assert cpus(node, other).isdisjoint(range(7))
 
 
+async def test_a_crashed_container_keeps_its_cpus_while_it_is_debugged(node):
+    node.site.pods_api = True
+    spec = guaranteed("crashes", 6)
+    sandbox = await admit(node, spec)
+    async with node.serving("exclusive", **PACKED):
+        first = await node.start(sandbox, "main", size(6))
+        await node.runtime.stop_container(first.id)
+        debug = await node.start(sandbox, "debug", Resources(cpu_shares=2))
+        assert cpus(node, debug) == ALL - cpus(node, first)
+        assert cpus(node, await run(node, "other", 4)).isdisjoint(cpus(node, first))
+
+
+async def test_a_pod_that_is_deleted_before_its_container_is_created_is_released(node):
+    node.site.pods_api = True
+    spec = guaranteed("deleted", 12)
+    sandbox = await admit(node, spec)
+    await node.site.kubelet.remove(spec)
+    async with node.serving("exclusive"):
+        await node.start(sandbox, "main", size(12))
+        await node.runtime.stop_pod(sandbox.id)
+        assert len(cpus(node, await run(node, "next", 12))) == 12
+
+
 async def test_the_list_of_a_starting_kubelet_releases_nothing(node):
     async with node.serving("exclusive", **PACKED):
         await node.run("plain")

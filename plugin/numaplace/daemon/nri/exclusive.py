@@ -233,9 +233,10 @@ class ExclusiveCpus(Plugin):
         holdings.release_ended()
         if (holding := self.ledger.holdings.get(running.key)) is not None and holding.foreign:
             holdings.ledger = self.ledger.without([running.key])
-        holdings.next_container(
-            spec, running.name, spec_is_known=known_spec(pod, self._pods.specs) is not None
-        )
+        known = known_spec(pod, self._pods.specs)
+        # An ephemeral container is not in the spec, and says nothing about the pod's other containers.
+        if known is None or any(other.name == running.name for other in known.in_order):
+            holdings.next_container(spec, running.name, spec_is_known=known is not None)
         self.holdings.fit(running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required)
         holding = self.ledger.holdings.get(running.key) or Holding()
         beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0

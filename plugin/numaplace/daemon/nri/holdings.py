@@ -273,6 +273,7 @@ class Holdings:
 
     def _assign(self, pod: Pod, spec: requested.Pod, name: str, *, until_seconds: float) -> Sequence[str]:
         """Give a container what it is entitled to, and reserve for the next ones; return what it lacks."""
+        self.lives.holds(pod)
         devices, held = self._devices.for_plan(spec)
         spec = with_devices(spec, held)
         try:

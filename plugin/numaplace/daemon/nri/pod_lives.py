@@ -63,6 +63,11 @@ class PodLives:
         known = self._lives.get(uid)
         self._lives[uid] = _Life(key, known.since_seconds if known else self._clock(), sandbox)
 
+    def holds(self, sandbox: Pod) -> None:
+        """Track a pod that gets a holding. It may have ended while its container was being created."""
+        if (uid := PodUid(sandbox.uid)) not in self._lives:
+            self._lives[uid] = _Life((sandbox.namespace, sandbox.name), self._clock(), sandbox)
+
     def _supersede(self, uid: PodUid, key: PodKey) -> None:
         """Note the present UID of a name. A static pod is planned under its mirror pod's UID."""
         if (former := self._latest.get(key, uid)) != uid:
