@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+from unittest.mock import Mock
 
 import pytest
 from daemon_site import usual_host
@@ -10,6 +12,7 @@ from dra_objects import DRIVER, NUMA, PCI, device_class, entry, resource_slice
 from numaplace.cluster.dra import DEVICE_CLASS, MAX_STORED, SLICE, ObjectStore, current_devices
 from numaplace.cluster.objects import Change
 from numaplace.daemon.cluster.cards import cards_of
+from numaplace.daemon.cluster.claims import ClaimTracker
 
 ON_0, ON_1 = "0000:50:00.0", "0000:60:00.0"
 
@@ -110,3 +113,15 @@ def test_the_store_is_bounded():
     store.apply(Change(item=first, deleted=True))
     store.apply(Change(item=second))
     assert list(store.items) == ["2"]
+
+
+async def test_a_sysfs_that_hangs_does_not_block_the_event_loop(monkeypatch):
+    """With too many hanging threads, ``in_thread`` fails without suspending its caller."""
+    in_thread = Mock(side_effect=[TimeoutError(), AssertionError("retried without a pause")])
+    monkeypatch.setattr("numaplace.daemon.cluster.claims.in_thread", in_thread)
+    tracker = ClaimTracker(Mock(), Mock(), roots=Mock(), metrics=Mock(), log=Mock(), clock=lambda: 0.0)
+    [gpus] = read(SLICE, resource_slice([entry("a", {})]))
+    tracker._slices.apply(Change(item=gpus))
+    locating = asyncio.create_task(tracker.tasks["dra-devices"]())
+    await asyncio.sleep(0)
+    assert (in_thread.call_count, locating.cancel()) == (1, True)

@@ -252,6 +252,8 @@ class ClaimTracker:
             except TimeoutError:
                 self._failures.happened("sysfs", reason=f"sysfs did not respond in {SYSFS_SECONDS:.0f} s")
                 self._cards_due.set()
+                # With too many hanging threads the call fails at once: a retry without a pause never yields.
+                await asyncio.sleep(SYSFS_SECONDS)
                 continue
             finally:
                 self._locating = False
