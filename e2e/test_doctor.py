@@ -198,4 +198,4 @@ def test_pages_of_the_daemon_that_cannot_be_reached(
     site: EquippedNode, daemon: Daemon, tmp_path: Path
 ) -> None:
     report = examine(site, somewhere_else(site, tmp_path))
-    assert report.of("daemon") == ["unknown: the daemon runs, but its pages cannot be reached from here"]
+    assert report.of("daemon") == ["unknown: the daemon runs, but its endpoints cannot be reached from here"]

@@ -159,7 +159,7 @@ CASES = (
     Case(floods, Trouble.FLOOD.value, Trouble.FLOOD.value),
     Case(sends_20_mib, Trouble.LIST_REFUSED.value, "the kubelet takes 4194304"),
     Case(repeats_ids, Trouble.LIST_REPAIRED.value, "ids given twice"),
-    Case(hangs, Trouble.HANGS.value, "does not answer"),
+    Case(hangs, Trouble.HANGS.value, "does not respond"),
     Case(never_answers_allocate, Trouble.SLOW.value, Trouble.SLOW.value),
     Case(takes_another_ones_name, "is parked", "once that has gone"),
     Case(changes_its_options, Trouble.OPTIONS.value, "other options"),

@@ -66,10 +66,10 @@ def test_without_a_kubelet_the_command_says_what_to_do(patient: Patient) -> None
     argv = ["doctor", "--config", str(file), "--kubelet-config", str(patient.site.root / "kubelet.yaml")]
     assert main(argv, out) == 1
     shown = " ".join(out.out.getvalue().split())
-    assert "problem the kubelet's device-plugin folder does not exist" in shown
-    assert "do: start the kubelet, which makes the folder" in shown
+    assert "problem the kubelet's device-plugin path does not exist" in shown
+    assert "do: start the kubelet, which creates the directory" in shown
     assert "problem the PodResources API cannot be reached" in shown
-    assert "unknown the kubelet's configuration cannot be seen" in shown
+    assert "unknown the kubelet's configuration cannot be read" in shown
     assert "unknown whether steering can work is not known" in shown
     assert shown.endswith("there is something to fix")
 

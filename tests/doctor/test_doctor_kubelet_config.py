@@ -206,7 +206,7 @@ async def test_what_a_kubelet_starts_with(patient: Patient, keys: dict[str, Any]
 async def test_a_switched_off_api(running: Patient) -> None:
     running.kubelet_file(featureGates={"KubeletPodResourcesGetAllocatable": False})
     report = await running.examine()
-    assert "remove these gates" in report.problem("kubelet-config", "switched off").advice
+    assert "remove these gates" in report.problem("kubelet-config", "API is disabled").advice
 
 
 async def test_a_file_that_the_running_kubelet_does_not_have(running: Patient) -> None:

@@ -39,7 +39,7 @@ async def test_a_runtime_that_refuses_us(running: Patient) -> None:
     report = await examined(running, page, nri_socket=PathKind.SOCKET)
     assert "has closed" in report.problem("nri", "is not connected").detail
     report = await examined(running, None, nri_socket=PathKind.SOCKET)
-    report.one("nri", Level.UNKNOWN, "the daemon does not answer")
+    report.one("nri", Level.UNKNOWN, "the daemon does not respond")
     (await examined(running, page, nri_socket=PathKind.DENIED)).problem("nri", "permission")
 
 
@@ -71,7 +71,7 @@ async def test_exclusive_cpus_beside_a_kubelet_with_a_policy(running: Patient) -
     page = NriStatus(
         "exclusive", connected=True, reason="the kubelet's Topology Manager policy is restricted"
     )
-    assert "restricted" in (await examined(running, page)).warning("nri", "the kubelet's work").detail
+    assert "restricted" in (await examined(running, page)).warning("nri", "managers are enabled").detail
 
 
 async def test_the_socket_is_looked_at_and_not_connected_to(running: Patient) -> None:

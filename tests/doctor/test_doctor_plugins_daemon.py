@@ -122,13 +122,13 @@ async def test_the_daemon_does_not_run(running: Patient) -> None:
 async def test_a_daemon_whose_pages_are_elsewhere(running: Patient) -> None:
     async with running.site.serving():
         report = await running.examine(http=http_anywhere())
-    found = report.one("daemon", Level.UNKNOWN, "pages cannot be reached", NVIDIA)
+    found = report.one("daemon", Level.UNKNOWN, "endpoints cannot be reached", NVIDIA)
     assert "in the daemon's pod" in found.advice
 
 
 async def test_pages_that_are_off(running: Patient) -> None:
     report = await running.examine()
-    assert "http.address" in report.one("daemon", Level.UNKNOWN, "switched off").advice
+    assert "http.address" in report.one("daemon", Level.UNKNOWN, "are disabled").advice
 
 
 async def test_a_daemon_that_is_not_ready(patient: Patient) -> None:
@@ -149,7 +149,7 @@ async def test_a_daemon_that_fell_back(running: Patient) -> None:
         running.kubelet.faults = Faults()
         report = await running.examine(http=http)
     found = report.warning("daemon", "without a decision or without live state", VF)
-    assert "PodResources was slow or silent" in found.advice
+    assert "PodResources was slow or unavailable" in found.advice
 
 
 class Teapot(BaseHTTPRequestHandler):
@@ -174,7 +174,7 @@ def teapot() -> Iterator[str]:
 async def test_something_else_at_the_address(running: Patient) -> None:
     with teapot() as address:
         report = await running.examine(http={"address": address})
-    assert "another port" in report.problem("daemon", "something other than numaplace", "418").advice
+    assert "another port" in report.problem("daemon", "a program other than numaplace", "418").advice
 
 
 async def test_no_http_at_the_address(running: Patient) -> None:
@@ -247,7 +247,7 @@ async def test_the_api_server(
 @pytest.mark.parametrize(
     ("page", "level", "summary"),
     [
-        (None, Level.WARNING, "not told"),
+        (None, Level.WARNING, "not published"),
         ('{"problem": ""}', Level.OK, "up to date"),
         ('{"problem": "403", "advice": "allow it"}', Level.WARNING, "do not know"),
         ('{"problem": "nfd writes it, too", "otherProducer": "nfd"}', Level.WARNING, "another producer"),

@@ -29,8 +29,8 @@ async def examined(patient: Patient, page: RelayStatus | None) -> Report:
     ("state", "level", "words"),
     [
         ("serving", Level.OK, "the NVIDIA device plugin supplies 8 devices, 7 healthy"),
-        ("away", Level.PROBLEM, "the NVIDIA device plugin has gone"),
-        ("hanging", Level.PROBLEM, "the NVIDIA device plugin does not answer"),
+        ("away", Level.PROBLEM, "the NVIDIA device plugin is unavailable"),
+        ("hanging", Level.PROBLEM, "the NVIDIA device plugin does not respond"),
     ],
 )
 async def test_who_supplies_a_resource(running: Patient, state: str, level: Level, words: str) -> None:

@@ -30,14 +30,14 @@ async def test_no_folder(patient: Patient) -> None:
 async def test_a_folder_without_kubelet_socket(patient: Patient) -> None:
     patient.kubelet.device_plugins_dir.mkdir()
     report = await patient.examine()
-    assert "has to be the kubelet's own" in report.problem("registration", "no kubelet.sock").advice
+    assert "must be the kubelet's directory" in report.problem("registration", "no kubelet.sock").advice
 
 
 async def test_the_socket_of_a_kubelet_that_died(patient: Patient) -> None:
     leave_socket(patient.kubelet.device_plugins_dir / "kubelet.sock")
     leave_socket(patient.kubelet.pod_resources_socket)
     report = await patient.examine()
-    assert "mount the folder" in report.problem("registration", "nothing listens", "refused").advice
+    assert "mount the directory" in report.problem("registration", "nothing listens", "refused").advice
     assert "goes stale" in report.problem("pod-resources", "cannot be reached", "refused").advice
 
 
@@ -45,8 +45,8 @@ async def test_a_folder_in_place_of_the_socket(patient: Patient) -> None:
     (patient.kubelet.device_plugins_dir / "kubelet.sock").mkdir(parents=True)
     patient.kubelet.pod_resources_socket.mkdir(parents=True)
     report = await patient.examine()
-    assert "mount the folder instead" in report.problem("registration", "kubelet.sock is not a socket").advice
-    assert "not the socket file" in report.problem("pod-resources", "is a folder").advice
+    assert "the parent directory" in report.problem("registration", "kubelet.sock is not a socket").advice
+    assert "not the socket file" in report.problem("pod-resources", "is a directory").advice
 
 
 async def test_a_read_only_mount(running: Patient) -> None:
@@ -92,13 +92,13 @@ async def test_a_slow_list(running: Patient) -> None:
     report = await running.examine(deadline="50ms")
     assert "raise deadline" in report.warning("pod-resources", "half of the deadline is 25 ms").advice
     unhurried = await running.examine(deadline="5s")
-    unhurried.one("pod-resources", Level.OK, "PodResources answers")
+    unhurried.one("pod-resources", Level.OK, "PodResources responds")
 
 
 async def test_a_silent_kubelet(running: Patient) -> None:
     running.kubelet.faults = Faults(delays_seconds={"List": 5.0})
     report = await running.examine(reach={"timeout_seconds": 0.2})
-    assert "kubelet's log" in report.problem("pod-resources", "List", "does not answer").advice
+    assert "kubelet's log" in report.problem("pod-resources", "List", "does not respond").advice
 
 
 async def test_a_used_up_rate_limit(running: Patient) -> None:
@@ -131,7 +131,7 @@ async def test_get_switched_off(running: Patient) -> None:
 async def test_a_kubelet_that_says_what_its_pods_request(running: Patient) -> None:
     running.site.pods_api = True
     await running.site.kubelet.admit(pod("p"))
-    (await running.examine()).one("pods-api", Level.OK, "says what its pods request", "1 pod in")
+    (await running.examine()).one("pods-api", Level.OK, "the requests of its pods", "1 pod in")
 
 
 async def test_a_kubelet_without_the_pods_api_is_a_normal_one(running: Patient) -> None:
@@ -144,7 +144,7 @@ async def test_a_kubelet_without_the_pods_api_is_a_normal_one(running: Patient) 
     (await running.examine()).warning("pods-api", "INTERNAL")
     await running.kubelet.stop()
     report = await running.examine(cluster={"enabled": "false"})
-    report.one("pods-api", Level.OK, "learnt from other pods", "by default from 1.37")
+    report.one("pods-api", Level.OK, "inferred from other pods", "by default from 1.37")
 
 
 async def test_a_pods_api_that_is_slower_than_a_decision_can_wait(running: Patient) -> None:

@@ -285,7 +285,7 @@ def test_requests_that_the_whole_node_cannot_hold(request_: dict[Any, int], said
     memory = tuple(MemoryBlock(ResourceName("memory"), 2 << 30, (node,)) for node in (0, 1))
     gpus = (DeviceBlock(GPU, (DeviceId("a"),), (0,)), DeviceBlock(GPU, (DeviceId("b"),), (1,)))
     findings = list(too_large([{GPU: 1}, request_], Allocatable(gpus, frozenset(range(4)), memory)))
-    assert [one.summary.partition("has: ")[2].split(", ") for one in findings] == ([said] if said else [])
+    assert [one.summary.partition("node: ")[2].split(", ") for one in findings] == ([said] if said else [])
     assert all("steering.requests[1]" in one.summary for one in findings)
 
 

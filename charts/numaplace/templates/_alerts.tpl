@@ -9,8 +9,8 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 5m
   labels: {severity: critical}
   annotations:
-    summary: numaplace on {{ "{{ $labels.node }}" }} does not answer
-    description: While no daemon runs there, pods that ask for its resources are refused by the kubelet or stay pending.
+    summary: numaplace on {{ "{{ $labels.node }}" }} does not respond
+    description: While no daemon runs there, pods that request its resources are rejected by the kubelet or stay pending.
 - alert: NumaplaceAbsent
   expr: absent(up{job={{ . | quote }}})
   for: 15m
@@ -25,7 +25,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: critical}
   annotations:
     summary: The kubelet of {{ "{{ $labels.node }}" }} does not know {{ "{{ $labels.resource }}" }}
-    description: Pods that ask for it stay pending. /readyz and the log of the numaplace pod say what is missing.
+    description: Pods that request it stay pending. /readyz and the log of the numaplace pod give the reason.
 - alert: NumaplaceFallingBack
   expr: sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason!~"error|invalid-answer"}[10m])) > 0
   for: 10m
@@ -59,21 +59,21 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: warning}
   annotations:
     summary: The allocation state on {{ "{{ $labels.node }}" }} is {{ "{{ $value | humanizeDuration }}" }} old
-    description: The kubelet's PodResources API does not answer. Decisions use what was known before.
+    description: The kubelet's PodResources API does not respond. Decisions use the last known state.
 - alert: NumaplaceNoSnapshot
   expr: group by (node) (numaplace_build_info) unless on (node) group by (node) (numaplace_snapshot_age_seconds)
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: The allocation state on {{ "{{ $labels.node }}" }} has never been read
-    description: The kubelet's PodResources API has not answered since the daemon started. Decisions use structure alone.
+    description: The kubelet's PodResources API has not responded since the daemon started. Decisions use structure alone.
 - alert: NumaplaceDevicesUnhealthy
   expr: max by (node, resource) (numaplace_devices{health="unhealthy"}) > 0
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: '{{ "{{ $value }}" }} devices of {{ "{{ $labels.resource }}" }} on {{ "{{ $labels.node }}" }} are unhealthy'
-    description: The log of the numaplace pod says which ones, and why.
+    description: The log of the numaplace pod names the devices and the reasons.
 - alert: NumaplaceNoDevices
   expr: max by (node, resource) (numaplace_selectors_unmatched) == 1
   for: 10m
@@ -87,7 +87,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: warning}
   annotations:
     summary: numaplace cannot scan for devices of {{ "{{ $labels.resource }}" }} on {{ "{{ $labels.node }}" }}
-    description: What was found before is still offered. The log of the numaplace pod says why.
+    description: The devices of the last successful scan are still offered. The log of the numaplace pod says why.
 - alert: NumaplaceClusterWatchDown
   expr: max by (node) (numaplace_cluster_watch_connected) == 0
   for: 15m
@@ -115,25 +115,25 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: info}
   annotations:
     summary: Events of numaplace on {{ "{{ $labels.node }}" }} do not arrive ({{ "{{ $labels.result }}" }})
-    description: Placement is not affected. The log of the numaplace pod says what the API server answered.
+    description: Placement is not affected. The log of the numaplace pod has the API server's response.
 - alert: NumaplaceRestarting
   expr: sum by (node, task) (increase(numaplace_task_restarts_total[30m])) >= 3
   labels: {severity: warning}
   annotations:
-    summary: A part of numaplace on {{ "{{ $labels.node }}" }} keeps ending ({{ "{{ $labels.task }}" }})
-    description: It is started again each time. The log of the numaplace pod says why it ends.
+    summary: A task of numaplace on {{ "{{ $labels.node }}" }} keeps exiting ({{ "{{ $labels.task }}" }})
+    description: The task is restarted each time. The log of the numaplace pod says why it exits.
 - alert: NumaplaceReloadRefused
   expr: sum by (node) (increase(numaplace_reloads_total{result="refused"}[15m])) > 0
   labels: {severity: warning}
   annotations:
-    summary: numaplace on {{ "{{ $labels.node }}" }} refused its new configuration
-    description: It keeps the old one. The log has every problem with its file and line.
+    summary: numaplace on {{ "{{ $labels.node }}" }} rejected its new configuration
+    description: It keeps the previous configuration. The log has every problem with its file and line.
 - alert: NumaplaceSteeringRefused
   expr: sum by (node) (increase(numaplace_steering_breaker_trips_total[1h])) >= 3
   labels: {severity: warning}
   annotations:
-    summary: Pods are refused repeatedly on {{ "{{ $labels.node }}" }} while steering withholds topology
-    description: Each time all topology was published for config.steering.backoff. The log of the numaplace pod says which pod was refused and what was withheld.
+    summary: Pods are rejected repeatedly on {{ "{{ $labels.node }}" }} while steering withholds topology
+    description: Each time all topology was published for config.steering.backoff. The log of the numaplace pod names the rejected pod and the withheld topology.
 - alert: NumaplaceSteeringFailing
   expr: sum by (node, reason) (increase(numaplace_steering_failures_total[10m])) > 0
   for: 15m
@@ -148,7 +148,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 5m
   labels: {severity: warning}
   annotations:
-    summary: No replica of the numaplace gate answers
+    summary: No replica of the numaplace gate responds
     description: Pods are still scheduled, but they are neither steered nor checked.
 {{- end }}
 - alert: NumaplaceGateProblem
@@ -184,6 +184,6 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: info, size: {{ .size | quote }}}
   annotations:
     summary: {{ .size }} devices of {{ .resource }} are free on {{ "{{ $labels.node }}" }}, but on no single NUMA node
-    description: Pods that ask for {{ .size }} are split there, or refused by the Topology Manager.
+    description: Pods that request {{ .size }} are split there, or rejected by the Topology Manager.
 {{- end }}
 {{- end -}}

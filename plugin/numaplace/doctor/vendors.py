@@ -40,8 +40,8 @@ _CHANGES: Mapping[str, tuple[str, str]] = {
     ),
     "the SR-IOV network device plugin": (
         "sriov",
-        _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or drop that "
-        "one: the kubelet would find the plugin there. The SR-IOV operator undoes this",
+        _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or remove "
+        "that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
     ),
     "the ROCm device plugin, or another one built like it": (
         "amd",

@@ -5,7 +5,7 @@
   quiet: 8m
   fires: 11m
   labels: {node: n1, severity: critical}
-  summary: numaplace on n1 does not answer
+  summary: numaplace on n1 does not respond
 - alert: NumaplaceAbsent
   series: {'up{job="other"}': "1x60"}
   quiet: 14m
@@ -126,7 +126,7 @@
   quiet: 40m
   fires: 43m
   labels: {node: n1, task: poller, severity: warning}
-  summary: A part of numaplace on n1 keeps ending (poller)
+  summary: A task of numaplace on n1 keeps exiting (poller)
 - alert: NumaplaceReloadRefused
   series:
     'numaplace_reloads_total{node="n1",result="refused"}': "0x10 1x20"
@@ -134,13 +134,13 @@
   quiet: 10m
   fires: 13m
   labels: {node: n1, severity: warning}
-  summary: numaplace on n1 refused its new configuration
+  summary: numaplace on n1 rejected its new configuration
 - alert: NumaplaceSteeringRefused
   series: {'numaplace_steering_breaker_trips_total{node="n1"}': "0x60 1x9 2x9 3x9"}
   quiet: 80m
   fires: 83m
   labels: {node: n1, severity: warning}
-  summary: Pods are refused repeatedly on n1 while steering withholds topology
+  summary: Pods are rejected repeatedly on n1 while steering withholds topology
 - alert: NumaplaceSteeringFailing
   series: {'numaplace_steering_failures_total{node="n1",reason="no-list"}': "0x5 1x29 1+1x40"}
   quiet: 50m
@@ -165,7 +165,7 @@
   quiet: 14m
   fires: 16m
   labels: {severity: warning}
-  summary: No replica of the numaplace gate answers
+  summary: No replica of the numaplace gate responds
 - alert: NumaplaceGateProblem
   series: {'numaplace_gate_problem{kind="certificate",pod="a"}': "0x4 1x20"}
   quiet: 14m

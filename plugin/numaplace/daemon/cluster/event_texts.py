@@ -112,7 +112,7 @@ def override_note(spec: Pod, allowed: Collection[PodOverride]) -> Note | None:
         uid=spec.uid,
         container="",
         reason=IGNORED,
-        message=f"The node's settings count instead of these annotations: {text}",
+        message=f"These annotations are ignored, and the node's settings apply: {text}",
         identity=text,
         warning=True,
     )

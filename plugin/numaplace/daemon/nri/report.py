@@ -172,8 +172,8 @@ def _names(pod: Pod, container: str) -> dict[str, str]:
 
 
 def _sentence(one: PinnedContainer) -> str:
-    alone = " alone" if one.exclusive else ""
-    text = f"Container {one.name} runs{alone} on CPUs {ranges(one.cpus)} ({numa_text(one.mask)}), {one.why}"
+    cpus = "exclusive CPUs" if one.exclusive else "CPUs"
+    text = f"Container {one.name} runs on {cpus} {ranges(one.cpus)} ({numa_text(one.mask)}), {one.why}"
     if one.memory_nodes:
         text += f"; its memory comes from {numa_text(mask_of(one.memory_nodes))}"
     return f"{text}."

@@ -14,14 +14,14 @@ from numaplace.doctor.findings import Finding, Level
 
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
-_LOST = "decisions use PodResources alone: what a pod will request next is not known"
+_LOST = "decisions use PodResources alone: the next requests of a pod are not known"
 _ADVICE = {
     "401": "the token is not accepted: mount the service account's token (automountServiceAccountToken)",
     "403": "allow list and watch of pods for the daemon's service account (the chart's RBAC)",
     "CREDENTIALS": "mount the service account's token and ca.crt, or correct the kubeconfig",
     "UNAVAILABLE": "let the daemon reach the API server: NetworkPolicy, proxy, KUBERNETES_SERVICE_HOST",
 }
-_LOOK = "the daemon's log says what the API server answered; cluster.enabled: false does without it"
+_LOOK = "see the API server's response in the daemon's log, or set cluster.enabled: false"
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:
@@ -39,8 +39,8 @@ def _published(page: PublisherStatus | None) -> Finding:
     if page is None:
         return Finding(
             Level.WARNING,
-            "schedulers are not told what is free here, although cluster.nodeResourceTopology is true",
-            "the daemon has no page /node-resource-topology",
+            "free resources are not published to schedulers, although cluster.nodeResourceTopology is true",
+            "the daemon has no endpoint /node-resource-topology",
             "it needs the API server; restart it if the setting is newer than the daemon",
         )
     if page.other_producer:
@@ -51,7 +51,7 @@ def _published(page: PublisherStatus | None) -> Finding:
             page.advice,
         )
     if page.problem:
-        what = "schedulers do not know what is free on which NUMA node"
+        what = "schedulers do not know the free resources of each NUMA node"
         return Finding(Level.WARNING, what, page.problem, page.advice)
     return Finding(Level.OK, "the node's NodeResourceTopology object is up to date")
 
@@ -67,7 +67,7 @@ def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
             f"the API server is not used, although cluster.enabled is true; {_LOST}",
             detail,
             "the daemon needs NODE_NAME (the node's name, by fieldRef spec.nodeName) and a service account's "
-            "token, or KUBECONFIG; its log says what is missing",
+            "token, or KUBECONFIG; its log names the missing setting",
         )
     if all(one.value for one in connected):
         return Finding(Level.OK, "the daemon watches this node's pods at the API server")

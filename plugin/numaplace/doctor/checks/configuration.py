@@ -31,5 +31,5 @@ def configuration(facts: Facts) -> Iterator[Finding]:
                 Level.WARNING,
                 warning,
                 "a check of the configuration, as at the daemon's start",
-                "change or remove the key; numaplace config check FILE shows what is in effect",
+                "change or remove the key; numaplace config check FILE shows the effective settings",
             )

@@ -18,7 +18,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
     if seen is None:
         yield Finding(
             Level.UNKNOWN,
-            "the daemon's health is not known: its pages are switched off",
+            "the daemon's health is not known: its HTTP endpoints are disabled",
             "http.address is off",
             "set http.address, for example 127.0.0.1:9477, or read the daemon's log",
         )
@@ -27,7 +27,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
     elif not seen.values("numaplace_build_info"):
         yield Finding(
             Level.PROBLEM,
-            "something other than numaplace answers at http.address",
+            "a program other than numaplace responds at http.address",
             f"{seen.url}/readyz: status {seen.status}; /metrics has no numaplace_build_info",
             "give numaplace another port (http.address), or name the configuration that the daemon runs with",
         )
@@ -45,7 +45,7 @@ def _silent(facts: Facts, seen: DaemonFact) -> Finding:
     if serving:
         return Finding(
             Level.UNKNOWN,
-            "the daemon runs, but its pages cannot be reached from here",
+            "the daemon runs, but its endpoints cannot be reached from here",
             f"it listens for {', '.join(serving)}; {seen.url}: {seen.text}",
             "run doctor in the daemon's pod, or name the configuration that the daemon runs with",
         )
@@ -63,8 +63,8 @@ def _ready(seen: DaemonFact) -> Finding:
             Level.PROBLEM,
             f"the daemon is not ready: {seen.text}",
             f"{seen.url}/readyz: status {seen.status}",
-            "fix what the checks registration and other-plugins report; the daemon's log says why a "
-            "registration failed",
+            "fix the problems that the checks registration and other-plugins report; the daemon's log says "
+            "why a registration failed",
         )
     versions = {sample.labels.get("version", "") for sample in seen.values("numaplace_build_info")}
     other = (
@@ -90,18 +90,18 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
             if age is None
             else f"its state is {age:.0f} s old",
             "numaplace_snapshot_age_seconds",
-            "PodResources does not answer the daemon: see the check pod-resources, and whether the "
-            "folder of the socket is mounted in its pod",
+            "PodResources does not respond to the daemon: see the check pod-resources, and whether the "
+            "socket's directory is mounted in its pod",
         )
     fallbacks = [one for one in seen.values("numaplace_fallbacks_total") if one.value]
     if fallbacks:
         shown = (f"{one.labels['resource']} {one.labels['reason']}: {one.value:.0f}" for one in fallbacks)
         yield Finding(
             Level.WARNING,
-            "some answers were given without a decision or without live state; all were valid",
+            "some responses were sent without a decision or without live state; all were valid",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
-            "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or "
-            "silent, deadline: the node was too busy (raise deadline), error and invalid-answer: "
+            "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or unavailable, "
+            "deadline: the node was too busy (raise deadline), error and invalid-answer: "
             "please report",
         )
     throttled = sum(
@@ -112,7 +112,7 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
     if throttled:
         yield Finding(
             Level.WARNING,
-            "the kubelet has refused PodResources calls of the daemon: its rate limit is shared by the "
+            "the kubelet has rejected PodResources calls of the daemon: its rate limit is shared by the "
             "whole node",
             f"{throttled:.0f} calls with RESOURCE_EXHAUSTED since the daemon's start",
             "find the client that calls too often (topology exporters, monitoring agents, CNI plugins)",

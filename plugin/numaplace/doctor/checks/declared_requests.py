@@ -26,10 +26,10 @@ def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocata
         if lacking:
             yield Finding(
                 Level.WARNING,
-                f"steering.requests[{number}] asks for more than this node has: {', '.join(lacking)}",
+                f"steering.requests[{number}] exceeds the capacity of this node: {', '.join(lacking)}",
                 "GetAllocatableResources of PodResources",
-                "correct it, or give nodes like this one a configuration of their own: a request that cannot "
-                "come may keep steering off",
+                "correct it, or use a separate configuration for such nodes: an impossible request may keep "
+                "steering off",
             )
 
 

@@ -30,8 +30,7 @@ _ADVICE = (
     ),
     (
         r"bound to vfio-pci without an IOMMU group.*",
-        "switch the IOMMU on: in the firmware (VT-d, AMD-Vi), and "
-        "intel_iommu=on on the kernel's command line",
+        "enable the IOMMU: in the firmware (VT-d, AMD-Vi), and intel_iommu=on on the kernel's command line",
     ),
     (
         r"bound to (\S+) without a userspace I/O device",
@@ -46,7 +45,7 @@ _ADVICE = (
     (r"excluded in the driver.*", "if it is not excluded on purpose, remove it from NVreg_ExcludedGpus"),
     (
         r"in MIG mode.*",
-        "switch MIG off (nvidia-smi -mig 0), or leave this node's GPUs to the vendor's plugin",
+        "disable MIG (nvidia-smi -mig 0), or leave this node's GPUs to the vendor's plugin",
     ),
     (
         r"its driver shows no DRM node yet",
@@ -61,7 +60,7 @@ _ADVICE = (
         "in the resource's sriov selectors set wholeCards: true if pods may get these cards, or "
         "wholeCards: false if they should get only VFs",
     ),
-    (r"rdma: it has no RDMA device", "load the RDMA driver (irdma, mlx5_ib), or leave rdma: true out"),
+    (r"rdma: it has no RDMA device", "load the RDMA driver (irdma, mlx5_ib), or remove rdma: true"),
 )
 """Reasons of the sources that hint at a fault, and what to do; other reasons are the selectors' choice."""
 
@@ -73,8 +72,8 @@ def devices(facts: Facts) -> Iterator[Finding]:
                 Level.PROBLEM,
                 f"{resource}: its devices cannot be scanned",
                 "; ".join(fact.scan.warnings),
-                "in a container mount the host's /sys and set host.sysfs; a file of declared devices "
-                "has to be valid",
+                "in a container mount the host's /sys and set host.sysfs; a file of declared devices must be "
+                "valid",
             )
             continue
         yield from _found(facts, resource, fact)
@@ -102,7 +101,7 @@ def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Fin
             Level.WARNING,
             f"{resource}: {warning}",
             "scanned the host as the daemon does",
-            "correct the configuration or the host; the message names what was not found",
+            "correct the configuration or the host; the message names the missing item",
         )
     if scan.devices:
         yield Finding(Level.OK, f"{resource}: {counted(len(scan.devices), 'device')} found")
@@ -111,10 +110,10 @@ def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Fin
     shown = "; ".join(f"{len(ids)} x {reason}" for reason, ids in reasons.items())
     yield Finding(
         Level.PROBLEM,
-        f"{resource}: no device matches, so pods that ask for it stay pending",
+        f"{resource}: no device matches, so pods that request it stay pending",
         f"left out: {shown}" if shown else "the host has no card of that kind, or no VFs",
-        "change the selectors to what the host has; for VFs: echo 8 > "
-        "/sys/class/net/<PF>/device/sriov_numvfs. In a container, host.sysfs has to be the host's /sys",
+        "change the selectors to match the host's devices; for VFs: echo 8 > "
+        "/sys/class/net/<PF>/device/sriov_numvfs. In a container, host.sysfs must be the host's /sys",
     )
 
 
@@ -152,7 +151,7 @@ def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator
             Level.WARNING,
             f"{resource}: {counted(len(ill), 'unhealthy device')}",
             listed(ill),
-            "the file that declares them says so: repair the device, then set it healthy there",
+            "the file that declares them marks them unhealthy: repair the device, then update the file",
         )
     known = allocatable_ids(facts, resource)
     missing = [device.id for device in fact.scan.devices if device.healthy and device.id not in known]
@@ -225,7 +224,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         if not ids or resource.endswith("monitoring"):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(places), 'device')} cannot be located on the PCI bus"
-        detail = f"ids that lead to no PCI function: {listed(ids)}"
+        detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
         if partners and served & {resource, *partners}:
             yield Finding(

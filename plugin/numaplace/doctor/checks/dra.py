@@ -48,7 +48,7 @@ def _drivers(facts: Facts, status: ClaimsStatus) -> Finding:
     if CPU_DRIVER in status.drivers:
         if pins:
             what = f"the DRA driver {CPU_DRIVER} sets the CPUs of all containers, so numaplace pins none"
-            return Finding(Level.WARNING, what, detail, "choose one: nri.mode: off, or remove that driver")
+            return Finding(Level.WARNING, what, detail, "set nri.mode: off, or remove that driver")
     elif located and len(facts.topology.nodes) > 1 and capacity and (capacity.cpus or capacity.memory):
         return Finding(
             Level.WARNING,

@@ -35,7 +35,7 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             f"{facts.kubelet.changed} was changed after the kubelet's start: the running kubelet has read "
-            "something else",
+            "another version",
             "the file is newer than the kubelet's socket, or was replaced under the mount that shows it here",
             "restart the kubelet, and then the pod that the file is mounted in; until then steering "
             "ignores the file",
@@ -62,9 +62,9 @@ def _version(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             untested,
-            "what numaplace knows of the kubelet's managers may not hold for it",
-            "use a numaplace that was tested with this kubelet, or see on one node first that pods start and "
-            "where they run",
+            "numaplace's model of the kubelet's managers may not match this version",
+            "use a numaplace release that was tested with this kubelet, or first check on one node that pods "
+            "start and where they run",
         )
     elif version:
         yield Finding(Level.OK, f"kubelet {version}: its minor version was tested")
@@ -85,7 +85,7 @@ def _unseen(facts: Facts) -> Finding:
         )
     return Finding(
         Level.UNKNOWN,
-        "the kubelet's configuration cannot be seen, so who chooses the NUMA nodes is not known",
+        "the kubelet's configuration cannot be read, so its Topology Manager policy is not known",
         kubelet.problem,
         "name the file with --kubelet-config or kubelet.configFile (ps -C kubelet -o args shows its "
         "--config); in a container also mount it, as the Helm chart does for kubelet.configFile, or run "
@@ -148,7 +148,7 @@ def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> I
         elif not runs and not machine.openshift:
             yield Finding(
                 Level.WARNING,
-                f"the kubelet may not start with this: {refusal.key}: {refusal.text}",
+                f"the kubelet may not start with this setting: {refusal.key}: {refusal.text}",
                 "the kubelet's version is not known here",
                 "check kubelet --version; if the gate is locked there, remove it",
                 sets_kubelet=True,
@@ -157,7 +157,7 @@ def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> I
     if off:
         yield Finding(
             Level.PROBLEM,
-            f"the kubelet's PodResources API is switched off: {', '.join(off)}",
+            f"the kubelet's PodResources API is disabled: {', '.join(off)}",
             "featureGates of the kubelet's configuration",
             "remove these gates, which are on by default, and restart the kubelet",
             sets_kubelet=True,
@@ -170,15 +170,15 @@ def _not_started(refusal: Refusal, *, runs: bool) -> Finding:
     if runs:
         return Finding(
             Level.WARNING,
-            f"this is not what the running kubelet has, or it will not start again: {why}",
-            f"{refusal.source} refuses it, and the kubelet listens",
-            f"name the file that it runs with (--kubelet-config); if this is it: {advice}",
+            f"the running kubelet has another configuration, or will not start again: {why}",
+            f"{refusal.source} rejects it, and the kubelet listens",
+            f"name the file that it runs with (--kubelet-config); if this is that file: {advice}",
             sets_kubelet=True,
         )
     return Finding(
         Level.PROBLEM,
-        f"the kubelet does not start with this: {why}",
-        f"{refusal.source} refuses it, and nothing listens on the kubelet's socket",
+        f"the kubelet does not start with this setting: {why}",
+        f"{refusal.source} rejects it, and nothing listens on the kubelet's socket",
         advice,
         sets_kubelet=True,
     )

@@ -39,7 +39,7 @@ def limits(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             "the inotify limits are low for a node where many agents watch files",
-            f"{shown}; usual are at least {LEAST_INSTANCES} and {LEAST_WATCHES}",
+            f"{shown}; expected at least {LEAST_INSTANCES} and {LEAST_WATCHES}",
             _SYSCTL,
         )
     else:

@@ -28,7 +28,7 @@ REMEDIES = {
 SWITCH_ON = (
     "containerd 2 has it on unless it was disabled; in containerd 1.7 set disable = false under "
     '[plugins."io.containerd.nri.v1.nri"], in CRI-O enable_nri = true under [crio.nri], and restart the '
-    "runtime. In a container, mount the socket's folder, as the Helm chart does"
+    "runtime. In a container, mount the socket's directory, as the Helm chart does"
 )
 
 
@@ -67,7 +67,7 @@ def _degraded(page: NriStatus | None) -> Iterator[Finding]:
             Level.WARNING,
             f"containers lack the CPUs or memory that their spec entitles them to ({reason}): {len(found)}",
             "; ".join(found[:MOST_NAMED]),
-            REMEDIES.get(reason, "recreate the pod once enough is free on one NUMA node"),
+            REMEDIES.get(reason, "recreate the pod once one NUMA node has enough free resources"),
         )
 
 
@@ -152,14 +152,14 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
     if page is None:
         return Finding(
             Level.UNKNOWN,
-            "whether the container runtime accepts numaplace is not known: the daemon does not answer",
+            "whether the container runtime accepts numaplace is not known: the daemon does not respond",
             f"{socket} exists",
         )
     return Finding(
         Level.PROBLEM,
         "the container runtime is not connected, so no container is pinned",
         f"{socket}: {page.reason}",
-        "the daemon's log says since when; the runtime's log says why it refuses a plugin",
+        "the daemon's log says since when; the runtime's log says why it rejects a plugin",
     )
 
 
@@ -167,9 +167,9 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
     if page is not None and page.connected and page.reason:
         yield Finding(
             Level.WARNING,
-            "numaplace pins no container: that is the kubelet's work here",
+            "numaplace pins no container: the kubelet's managers are enabled",
             page.reason,
-            "choose one of the two: nri.mode: off, or the kubelet's policies none; see docs/nri.md",
+            "set nri.mode: off, or set the kubelet's policies to none; see docs/nri.md",
         )
         return
     capacity = facts.pod_resources.capacity
@@ -178,7 +178,7 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
             Level.WARNING,
             "the kubelet's CPU manager sets the CPUs of all containers, so numaplace pins none",
             "PodResources shows exclusive CPUs, as under cpuManagerPolicy static",
-            "choose one of the two: nri.mode: off, or cpuManagerPolicy: none; see docs/nri.md",
+            "set either nri.mode: off or cpuManagerPolicy: none; see docs/nri.md",
         )
         return
     samples = facts.daemon.values("numaplace_nri_containers_total") if facts.daemon else ()
@@ -186,8 +186,8 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
     if count:
         yield Finding(
             Level.WARNING,
-            f"somebody else sets the CPUs of containers with devices: {count:.0f} times since the start",
-            "they had a cpuset already when numaplace was asked",
+            f"another component sets the CPUs of containers with devices: {count:.0f} times since the start",
+            "they had a cpuset already when numaplace was called",
             "most likely another NRI plugin, such as dra-driver-cpu or nri-plugins (the container runtime's "
-            "log names them): choose one of the two",
+            "log names them): remove it, or set nri.mode: off",
         )

@@ -39,8 +39,8 @@ def _nodes(facts: Facts) -> Finding:
             Level.WARNING,
             f"{shown}: there is nothing to choose between",
             f"read from {sysfs}/devices/system/node",
-            "if the machine has several sockets or dies, switch node interleaving off, or sub-NUMA "
-            "clustering (NPS, SNC) on, in the firmware",
+            "if the machine has several sockets or dies, disable node interleaving, or enable sub-NUMA "
+            "clustering (NPS, SNC), in the firmware",
         )
     bare = [node for node in topology.nodes if not topology.cpus.get(node)]
     return Finding(
@@ -106,7 +106,7 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
                 f"name one of {known} in the file",
             )
         elif text == "-1":
-            detail = "numa_node in sysfs is -1: the firmware does not say"
+            detail = "numa_node in sysfs is -1: the firmware reports no NUMA node"
             advice = (
                 "update the firmware (ACPI _PXM of the PCI root); where the slot is known, root may "
                 "write its node: echo 1 > /sys/bus/pci/devices/<address>/numa_node. In a cloud's virtual "
@@ -115,8 +115,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
         else:
             detail = f"numa_node in sysfs is {text}; this machine has {known}"
             advice = (
-                "check for a NUMA node that is offline or numa=off; in a container, host.sysfs has to "
-                "be the host's /sys"
+                "check for a NUMA node that is offline or numa=off; in a container, host.sysfs must be the "
+                "host's /sys"
             )
         yield Finding(
             Level.WARNING,
@@ -138,8 +138,8 @@ def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -
             Level.WARNING,
             f"{resource}: all devices are on NUMA node {bearing[0]}: a strategy has nothing to choose",
             shown,
-            "if more cards are in the machine, see the selectors and the check devices; make "
-            "VFs on the PFs of the other NUMA nodes",
+            "if more cards are in the machine, see the selectors and the check devices; create VFs on the "
+            "PFs of the other NUMA nodes",
         )
     empty = [node for node, count in counts.items() if not count]
     without = f"; none on NUMA {numbers(empty)}" if empty else ""

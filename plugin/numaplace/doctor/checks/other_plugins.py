@@ -21,9 +21,9 @@ from numaplace.model.podresources import ids_by_resource
 
 _OURS = "numaplace-"
 _ADVICE = (
-    "stop the other plugin on this node (remove its DaemonSet from it, or switch the operator's device "
-    "plugin off), or give numaplace another resource name; the kubelet calls only one of the "
-    "two, and which one may change. A numaplace that starts second waits until the other one has gone"
+    "stop the other plugin on this node (remove its DaemonSet from it, or disable the operator's device "
+    "plugin), or give numaplace another resource name; the kubelet calls only one of the "
+    "two, and its choice may change. If numaplace starts second, it waits until the other plugin exits"
 )
 
 
@@ -43,7 +43,7 @@ def _twice(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Findi
             Level.WARNING,
             f"{resource}: {len(ours)} sockets of numaplace have a listener: it may run twice on this node",
             ", ".join(one.path.name for one in ours),
-            "stop one of them: a service and a DaemonSet, or two releases of the chart. For a moment "
+            "stop one of the daemons: a service and a DaemonSet, or two releases of the chart. For a moment "
             "after a registration two sockets are normal: run doctor again",
         )
 
@@ -97,7 +97,7 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
             Level.WARNING,
             f"{resource}: pods hold devices that are not found any more",
             listed(sorted(unseen)),
-            "numaplace keeps a device published while a pod has it; find out what removed it (VFs that "
+            "numaplace keeps a device published while a pod has it; find out why it disappeared (VFs that "
             "were created again, a card that fell off the bus)",
         )
 

@@ -20,12 +20,12 @@ _ANSWERS = {
     "UNIMPLEMENTED": (
         Level.PROBLEM,
         "this kubelet does not have the call",
-        "use kubelet 1.23 or newer, and do not switch its KubeletPodResources feature gates off",
+        "use kubelet 1.23 or newer, and do not disable its KubeletPodResources feature gates",
     ),
     "DEADLINE_EXCEEDED": (
         Level.PROBLEM,
-        "the kubelet accepts the connection and does not answer",
-        "check the kubelet's log and load; until it answers, decisions use the last known state, or none",
+        "the kubelet accepts the connection and does not respond",
+        "check the kubelet's log and load; until it responds, decisions use the last known state, or none",
     ),
 }
 _OTHER = (
@@ -57,16 +57,16 @@ def _no_socket(facts: Facts) -> Finding:
     socket = facts.pod_resources.socket
     kinds = {
         PathKind.MISSING: f"{socket.path} does not exist",
-        PathKind.DIRECTORY: f"{socket.path} is a folder: a mount of the socket file before the kubelet's "
-        "start leaves one",
+        PathKind.DIRECTORY: f"{socket.path} is a directory, left by a mount of the socket file "
+        "before the kubelet's start",
     }
     root = facts.distribution.root if facts.distribution else USUAL_ROOT
     elsewhere = "" if root == USUAL_ROOT else f": the kubelet's --root-dir is {root} here"
     return Finding(
         Level.PROBLEM,
-        "the PodResources API cannot be reached: placement would not know what is in use",
+        "the PodResources API cannot be reached: the allocation state is not known",
         kinds.get(socket.kind, f"connecting to {socket.path}: {socket.error or 'it is not a socket'}"),
-        f"start the kubelet; in a container mount the folder {root}/pod-resources (not the socket file, "
+        f"start the kubelet; in a container mount the directory {root}/pod-resources (not the socket file, "
         f"which goes stale), or set kubelet.podResourcesSocket{elsewhere}",
     )
 
@@ -85,9 +85,9 @@ def _speed(facts: Facts, call: CallFact) -> Finding:
             Level.WARNING,
             "List takes longer than a decision can wait for it: decisions rest on the last poll",
             f"{seen}; half of the deadline is {share_seconds * 1000:.0f} ms",
-            "raise deadline to more than twice that time, or find out what keeps the kubelet busy",
+            "raise deadline to more than twice that time, or find out why the kubelet is slow",
         )
-    return Finding(Level.OK, "PodResources answers", seen)
+    return Finding(Level.OK, "PodResources responds", seen)
 
 
 def _get(call: CallFact, *, got: bool) -> Finding:

@@ -32,9 +32,9 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
     elif not call.good:
         yield Finding(
             Level.WARNING,
-            "the kubelet's Pods API fails: decisions use what else is known of pods",
+            "the kubelet's Pods API fails: decisions use other sources of pod requests",
             f"{call.code}: {call.text}",
-            "see the kubelet's log: journalctl -u kubelet; numaplace tries again by itself",
+            "see the kubelet's log: journalctl -u kubelet; numaplace retries automatically",
         )
     else:
         share_seconds = facts.config.deadline_seconds * LIVE_SHARE
@@ -44,13 +44,13 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
                 Level.WARNING,
                 "the kubelet's Pods API takes longer than a decision can wait for it",
                 f"{detail}; half of the deadline is {share_seconds * 1000:.0f} ms",
-                "raise deadline to more than twice that time, or find out what keeps the kubelet busy",
+                "raise deadline to more than twice that time, or find out why the kubelet is slow",
             )
         else:
-            yield Finding(Level.OK, "the kubelet says what its pods request (Pods API)", detail)
+            yield Finding(Level.OK, "the kubelet reports the requests of its pods (Pods API)", detail)
 
 
 def _not_used(facts: Facts, why: str) -> Finding:
     without = facts.config.cluster.enabled is ClusterMode.OFF
-    instead = "is learnt from other pods" if without else "is read from the API server"
-    return Finding(Level.OK, f"the kubelet's Pods API is not used: what a pod requests {instead}", why)
+    instead = "inferred from other pods" if without else "read from the API server"
+    return Finding(Level.OK, f"the kubelet's Pods API is not used: pod requests are {instead}", why)

@@ -8,7 +8,7 @@ from numaplace.doctor.facts import Facts, FolderFact, PathKind
 from numaplace.doctor.findings import Finding, Level
 
 _FOLDER_ADVICE = (
-    "start the kubelet, which makes the folder; in a container mount the hostPath "
+    "start the kubelet, which creates the directory; in a container mount the hostPath "
     "/var/lib/kubelet/device-plugins (the kubelet's --root-dir does not move it), or set "
     "kubelet.devicePluginDirectory"
 )
@@ -20,10 +20,10 @@ def registration(facts: Facts) -> Iterator[Finding]:
         yield denied(facts, f"{folder.path} cannot be read")
         return
     if folder.kind is not PathKind.DIRECTORY:
-        what = "does not exist" if folder.kind is PathKind.MISSING else "is not a folder"
+        what = "does not exist" if folder.kind is PathKind.MISSING else "is not a directory"
         yield Finding(
             Level.PROBLEM,
-            f"the kubelet's device-plugin folder {what}",
+            f"the kubelet's device-plugin path {what}",
             f"examined {folder.path}",
             _FOLDER_ADVICE,
         )
@@ -36,7 +36,7 @@ def _writable(facts: Facts, folder: FolderFact) -> Iterator[Finding]:
     if folder.read_only:
         yield Finding(
             Level.PROBLEM,
-            "the device-plugin folder is mounted read-only: no socket can be created in it",
+            "the device-plugin directory is mounted read-only: no socket can be created in it",
             f"the file system at {folder.path} is read-only",
             "mount it read-write (readOnly: false of that volumeMount)",
         )
@@ -51,26 +51,27 @@ def _socket(facts: Facts) -> Finding:
     if socket.kind is PathKind.MISSING:
         return Finding(
             Level.PROBLEM,
-            "there is no kubelet.sock: no kubelet uses this device-plugin folder",
+            "there is no kubelet.sock: no kubelet uses this device-plugin directory",
             f"examined {socket.path}",
-            "start the kubelet (systemctl status kubelet); if it runs, another folder is mounted or "
-            "configured: kubelet.devicePluginDirectory has to be the kubelet's own",
+            "start the kubelet (systemctl status kubelet); if it runs, another directory is mounted or "
+            "configured: kubelet.devicePluginDirectory must be the kubelet's directory",
         )
     if socket.kind is not PathKind.SOCKET:
         return Finding(
             Level.PROBLEM,
             "kubelet.sock is not a socket",
             f"{socket.path} is a {socket.kind.value if socket.kind is PathKind.DIRECTORY else 'file'}",
-            "a mount of the socket file made before the kubelet's start leaves an empty folder: stop "
-            "what mounts it, remove it, mount the folder instead, and restart the kubelet",
+            "a mount of the socket file made before the kubelet's start leaves an empty directory: stop the "
+            "container that mounts it, remove it, mount the parent directory instead, and restart the "
+            "kubelet",
         )
     if not socket.listening:
         return Finding(
             Level.PROBLEM,
             "nothing listens on kubelet.sock: the kubelet is not running, or this is the socket of a "
-            "previous one",
+            "previous kubelet",
             f"connecting to {socket.path}: {socket.error}",
-            "start the kubelet; in a container mount the folder, not the socket file, which goes stale "
+            "start the kubelet; in a container mount the directory, not the socket file, which goes stale "
             "when the kubelet restarts",
         )
     who = f" ({socket.process})" if socket.process else ""

@@ -18,7 +18,7 @@ MAX_SHOWN = 10
 
 def relay(facts: Facts) -> Iterator[Finding]:
     if not facts.config.relays:
-        yield Finding(Level.OK, "no device plugin of a vendor is to register with numaplace")
+        yield Finding(Level.OK, "no vendor plugin is configured to register with numaplace")
         return
     if facts.daemon is None or not facts.daemon.status:
         return
@@ -34,9 +34,9 @@ def relay(facts: Facts) -> Iterator[Finding]:
     if not page.listening:
         yield Finding(
             Level.PROBLEM,
-            "device plugins of vendors cannot register with numaplace",
-            f"nobody listens in {page.directory}",
-            "the daemon's log says why: the folder has to be writable, and there may be a second daemon",
+            "vendor plugins cannot register with numaplace",
+            f"no process listens in {page.directory}",
+            "the daemon's log says why: the directory must be writable, and there may be a second daemon",
         )
     for one in page.resources:
         # What has registered and cannot be used is among the troubles.
@@ -51,7 +51,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
             "see the plugin's own log, and docs/relay.md, Troubles",
         )
     if len(page.troubles) > MAX_SHOWN:
-        yield Finding(Level.WARNING, f"{len(page.troubles) - MAX_SHOWN} more troubles of device plugins")
+        yield Finding(Level.WARNING, f"{len(page.troubles) - MAX_SHOWN} more warnings about device plugins")
     for parked in page.parked[:MAX_SHOWN]:
         yield Finding(
             Level.WARNING,
@@ -89,9 +89,10 @@ def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
         case _:
             return Finding(
                 Level.PROBLEM,
-                f"{one.resource}: {owner} {'does not answer' if one.state == 'hanging' else 'has gone'}",
+                f"{one.resource}: {owner} "
+                + ("does not respond" if one.state == "hanging" else "is unavailable"),
                 f"{one.endpoint}, for {one.for_seconds:.0f} s: {one.reason}",
-                "its own log says why; pods that ask for the resource are refused until it is back",
+                "see the plugin's log; pods that request the resource are rejected until it recovers",
             )
 
 

@@ -34,13 +34,13 @@ LASTING = {
     Reason.POLICY_UNKNOWN: "set kubelet.configFile to the file that the kubelet runs with; in a container "
     "also mount it, and restart the pod after the kubelet if it was changed. Or grant the daemon get on "
     "nodes/proxy",
-    Reason.KUBELET_UNTESTED: "use a numaplace that was tested with this kubelet; or allow steering on it: "
-    "add its minor version, in quotes, to steering.kubeletVersions, on one node first",
+    Reason.KUBELET_UNTESTED: "use a numaplace release that was tested with this kubelet; or allow steering "
+    "on it: add its minor version, in quotes, to steering.kubeletVersions, on one node first",
     Reason.STATE_UNKNOWN: "see the checks pod-resources and kubelet-config; if it persists, the daemon's log "
     "says when it began",
-    Reason.NOTHING_STEERABLE: "name in steering.requests what this node's pods request of numaplace's "
+    Reason.NOTHING_STEERABLE: "add to steering.requests the requests of this node's pods for numaplace's "
     "resources",
-    Reason.MIXED_STRATEGIES: "give the resources that pods ask for together one strategy",
+    Reason.MIXED_STRATEGIES: "give the resources that pods request together the same strategy",
     Reason.SHARED_CARDS: "if the strategy matters more than the load of the cards, set the resource's "
     "relay.chooser to numaplace",
     Reason.SEVERAL_SIZES: "name in steering.requests only requests that really occur; or set steering.mode: "
@@ -49,7 +49,7 @@ LASTING = {
     "and single-numa-node only while the daemon watches the API server",
     Reason.OTHERS_MAY_COME: _DECLARE,
     Reason.TOO_MANY: "name fewer requests in steering.requests",
-    Reason.FAILED: "the daemon's log says what went wrong in steering; report what looks like a bug",
+    Reason.FAILED: "see the steering error in the daemon's log, and report it if it looks like a bug",
 }
 """Reasons that persist until something is changed, and what to do. The others are temporary."""
 
@@ -135,7 +135,7 @@ def _off(facts: Facts) -> Finding | None:
             f"steering is not needed: the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY})",
         )
     if facts.config.steering.mode is SteeringMode.OFF:
-        return _blocked(facts) or Finding(Level.OK, "steering is switched off", "steering.mode is off")
+        return _blocked(facts) or Finding(Level.OK, "steering is disabled", "steering.mode is off")
     return None
 
 
@@ -160,18 +160,18 @@ def judged(facts: Facts) -> Finding | None:
         return Finding(
             Level.WARNING,
             "steering stays off while the allocation state is unknown",
-            "PodResources does not answer",
+            "PodResources does not respond",
             "see the check pod-resources",
         )
     untested = untested_text(facts.kubelet_version, allowed=facts.config.steering.kubelet_versions)
     if untested:
         what, remedy = f"steering stays off: {untested}", LASTING[Reason.KUBELET_UNTESTED]
-        return Finding(Level.WARNING, what, "steering predicts what the kubelet does", remedy)
+        return Finding(Level.WARNING, what, "steering must predict the kubelet's decisions", remedy)
     problem = _problem(facts, settings)
     if problem:
         return Finding(
             Level.WARNING,
-            f"steering stays off: what the kubelet will do cannot be predicted: {problem}",
+            f"steering stays off: the kubelet's decisions cannot be predicted: {problem}",
             f"read from {', '.join(facts.kubelet.sources)}",
             _NOT_PREDICTED,
         )
@@ -219,12 +219,12 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             "the daemon does not steer: in its configuration steering is off",
-            "its page /steering; in the configuration that doctor reads it is on",
+            "its endpoint /steering; in the configuration that doctor reads it is on",
             "name the configuration that the daemon runs with (--config), or reload it",
         )
         return
     if seen.breaker.open:
-        why = next((text for code, text in seen.reasons() if code == Reason.HELD_OFF), "a pod was refused")
+        why = next((text for code, text in seen.reasons() if code == Reason.HELD_OFF), "a pod was rejected")
         yield Finding(
             Level.WARNING,
             f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",

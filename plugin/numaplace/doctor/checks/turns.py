@@ -44,7 +44,7 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             "all requests for a turn were forbidden",
-            f"{counted(use.forbidden, 'request')} came from addresses of no running pod of {account}",
+            f"{counted(use.forbidden, 'request')} came from outside the running pods of {account}",
             "check gate.serviceAccount; the gate must not use the host network, and its address must reach "
             "the daemon without NAT",
         )
