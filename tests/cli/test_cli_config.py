@@ -82,7 +82,7 @@ def test_a_refused_file_names_every_problem(run, file):
     file.write_text("strategy: most\ndeadline: 1")
     result = run("config", "check", str(file))
     assert (result.code, result.out) == (2, "")
-    assert result.err.splitlines()[0] == "numaplace: the configuration is refused (2 to fix):"
+    assert result.err.splitlines()[0] == "numaplace: the configuration is invalid (2 to fix):"
     assert len(result.err.splitlines()) == 3
 
 
@@ -131,7 +131,7 @@ def test_run_takes_the_file_from_the_environment(file):
 def test_run_refuses_a_bad_configuration_before_anything_starts(argv, run):
     result = run("run", *argv)
     assert result.code == 2
-    assert "the configuration is refused (1 to fix)" in result.err
+    assert "the configuration is invalid (1 to fix)" in result.err
 
 
 @pytest.mark.parametrize(

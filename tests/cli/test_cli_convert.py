@@ -65,7 +65,7 @@ config.json:
         ("strategy: none", "reads it from a ConfigMap, usually sriovdp-config or device-plugin-config"),
         ("kind: ConfigMap\ndata: {}", "data has no configuration"),
         ("data: {a: 'x: 1'}", 'has no list "resourceList"'),
-        ("resourceList: 1", "resourceList has to be a list, it is one value"),
+        ("resourceList: 1", "resourceList must be a list, it is one value"),
         ("data: {worker-1: '{\"resourceList\": null}'}", "data.worker-1:1: resourceList is empty"),
         (DESCRIBED, "take kubectl get configmap sriovdp-config -n kube-system -o yaml"),
     ],

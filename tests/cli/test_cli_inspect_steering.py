@@ -151,7 +151,7 @@ def test_the_section_says_what_is_withheld_and_why(run: Runner, sysfs: Path, rep
         ),
         (
             {"mode": "auto", "kubelet": KUBELET, "breaker": {"open": True, "secondsLeft": 41.7, "trips": 1}},
-            [HEADING, "  circuit breaker open for 42 s more: a pod was refused", "  nothing withheld"],
+            [HEADING, "  circuit breaker open for 42 s more: a pod was rejected", "  nothing withheld"],
         ),
     ],
 )

@@ -96,7 +96,7 @@ async def test_the_commands_on_the_node(site: Site) -> None:
     assert sorted(by_name) == ["a", "b", "c", "d", "e"]
     assert {**by_name["a"], "name": "b"} == by_name["b"]
     assert by_name["c"]["problem"] == "its pod is Pending"
-    assert "its daemon does not answer" in by_name["d"]["problem"]
+    assert "its daemon does not respond" in by_name["d"]["problem"]
 
 
 @pytest.mark.parametrize(

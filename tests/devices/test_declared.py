@@ -68,7 +68,7 @@ def test_an_unknown_key_is_told_all_that_are_allowed(tmp_path: Path) -> None:
     file.write_text("- {id: a, x: 1}")
     with pytest.raises(InputError) as caught:
         load_declared(file)
-    assert f"allowed are {', '.join(DEVICE_KEYS)}" in str(caught.value)
+    assert f"expected one of {', '.join(DEVICE_KEYS)}" in str(caught.value)
 
 
 @pytest.mark.parametrize(

@@ -194,15 +194,15 @@ def test_nodes_from_a_file(
 def test_all_that_is_wrong_in_a_file_is_said(file: Path, lookup: NumaLookup) -> None:
     file.write_text('a: one\n"\\x00": -1\nc: [0, 64]\nd: {x: 0}\ne:\na: 1\nf: [0, [1]]\n')
     assert lookup.nodes_of(["a", "c"]) == {}
-    allowed = "allowed is a NUMA node id from 0 to 63, or a list of such ids"
+    allowed = "a NUMA node id from 0 to 63, or a list of such ids"
     assert sorted(lookup.problems) == [
-        f'{file}:1: "a": "one" is not allowed: {allowed}',
-        f'{file}:2: "\\u0000": "-1" is not allowed: {allowed}',
-        f'{file}:3: "c": "64" is not allowed: {allowed}',
-        f'{file}:4: "d": a mapping is not allowed here: {allowed}',
-        f'{file}:5: "e": nothing is not allowed here: {allowed}',
+        f'{file}:1: "a": invalid value "one": must be {allowed}',
+        f'{file}:2: "\\u0000": invalid value "-1": must be {allowed}',
+        f'{file}:3: "c": invalid value "64": must be {allowed}',
+        f'{file}:4: "d": expected {allowed}, got a mapping',
+        f'{file}:5: "e": expected {allowed}, got nothing',
         f"{file}:6: a: is given twice, first at {file}:1",
-        f'{file}:7: "f": a list is not allowed here: {allowed}',
+        f'{file}:7: "f": expected {allowed}, got a list',
     ]
 
 
@@ -211,7 +211,7 @@ def test_all_that_is_wrong_in_a_file_is_said(file: Path, lookup: NumaLookup) -> 
     [
         (None, "cannot be read: No such file"),
         (b"\xff\xfe", "is not UTF-8"),
-        (b"- a", "has to be a mapping of keys, it is a list"),
+        (b"- a", "must be a mapping of keys, it is a list"),
         (b"a: [", "is not YAML"),
         (b"#" * (1 << 20) + b"#", "larger than"),
     ],

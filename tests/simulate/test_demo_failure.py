@@ -43,7 +43,7 @@ def test_nothing_but_the_message() -> None:
         env=ENV,
     )
     assert done.stdout.startswith("the daemon ended: ")
-    assert 'strategy: "bogus" is not allowed' in done.stdout
+    assert 'strategy: invalid value "bogus"' in done.stdout
     assert done.stderr == ""
 
 

@@ -57,7 +57,7 @@ def test_a_wrong_file_is_bad_input(tmp_path):
     for command in ("simulate", "explain"):
         code, out, err = call(command, str(file))
         assert (code, out) == (2, "")
-        assert err.startswith(f'numaplace: the scenario is refused (1 to fix):\n{file}:2: unknown key "step"')
+        assert err.startswith(f'numaplace: the scenario is invalid (1 to fix):\n{file}:2: unknown key "step"')
 
 
 @pytest.mark.parametrize("command", ["simulate", "explain"])
@@ -246,7 +246,7 @@ steps:
   - create: {name: p2, containers: [{name: main, cpu: 6, memory: 50Mi}]}
 """)
     _, out, _ = call("explain", str(file))
-    assert "CPU 4: held by p1's init container init, which has ended, until p1 ends." in out
+    assert "CPU 4: held by p1's init container init, which has exited, until p1 ends." in out
     _, out, _ = call("explain", str(file), "-o", "json")
     left = {"pod": "p1", "container": "init", "cpus": "4"}
     assert json.loads(out)["heldByEndedInitContainers"] == [left]

@@ -109,7 +109,7 @@ def test_kubectl_get_all_counts_each_live_or_rejected_pod_once():
         ({"kind": "List", "items": []}, "f: has no pod"),
         ("text", "expected a Kubernetes object"),
         (item("Deployment", template=None), '"template" is missing'),
-        (item("Deployment", replicas="many"), 'spec.replicas: "many" is not allowed'),
+        (item("Deployment", replicas="many"), 'spec.replicas: invalid value "many"'),
         (item("Pod", initContainer=[]), 'did you mean "initContainers"'),
     ],
 )

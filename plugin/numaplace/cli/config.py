@@ -32,9 +32,9 @@ def parser() -> ArgumentParser:
     actions = made.add_subparsers(dest="action", required=True, metavar="ACTION")
     check = actions.add_parser(
         "check",
-        help="check a file and show what would run",
-        description="Checks a configuration file without flags and environment, and shows what would run.\n"
-        "Each problem is reported with file, line, key, value and what is allowed.",
+        help="check a file and show the effective settings",
+        description="Checks a configuration file, ignoring flags and environment, and shows its settings.\n"
+        "Each problem is reported with file, line, key, value and the allowed values.",
         epilog="exit codes: 0 the file is valid (warnings may be shown), 2 it is not\n"
         "example: numaplace config check /etc/numaplace/config.yaml",
         formatter_class=RawDescriptionHelpFormatter,
@@ -44,12 +44,12 @@ def parser() -> ArgumentParser:
     check.add_argument(
         "--on-node",
         action="store_true",
-        help="files that the configuration names have to exist here",
+        help="files that the configuration names must exist on this machine",
     )
     add_output_option(check)
     converting = actions.add_parser(
         "convert",
-        help="make a configuration from that of the SR-IOV network device plugin",
+        help="convert the configuration of the SR-IOV network device plugin",
         description=convert.DESCRIPTION,
         epilog=convert.EPILOG,
         formatter_class=RawDescriptionHelpFormatter,

@@ -26,7 +26,7 @@ def parser() -> ArgumentParser:
     made = command_parser(
         "demo",
         "Starts a simulated NUMA node (a kubelet emulator on real gRPC sockets in a temporary\n"
-        "folder) and the real daemon against it, admits a handful of pods under each strategy,\n"
+        "directory) and the real daemon against it, admits a handful of pods under each strategy,\n"
         "and shows where each landed and why, next to what the kubelet does alone.\n"
         "Needs no cluster and no root.",
         epilog="example: numaplace demo",

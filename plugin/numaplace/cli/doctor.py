@@ -36,7 +36,7 @@ def parser() -> ArgumentParser:
         "--kubelet-config-dir",
         metavar="DIR",
         type=Path,
-        help="the folder of the kubelet's drop-in files (default: what its command line names)",
+        help="the kubelet's drop-in directory (default: from its command line)",
     )
     add_output_option(made)
     return made

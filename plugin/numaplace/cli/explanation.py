@@ -155,7 +155,7 @@ def _leftover_text(one: Leftover) -> str:
     """Return a sentence on what the kubelet does not give back (kubernetes/kubernetes#112228)."""
     what = f"CPU{'' if len(one.cpus) == 1 else 's'} {ranges(one.cpus)}"
     return (
-        f"{what}: held by {one.pod}'s init container {one.container}, which has ended, until {one.pod} ends."
+        f"{what}: held by {one.pod}'s init container {one.container}, which has exited, until {one.pod} ends."
     )
 
 
@@ -164,7 +164,7 @@ def _steering_text(steered: Steered) -> str:
     lines = [f"Steering{before}:", *(f"- {line}" for line in decision_lines(steered.decision))]
     stock = steered.stock
     if stock is not None:
-        where = f"NUMA {numa(stock.mask)}" if stock.admitted else f"a refusal, {stock.reason}"
+        where = f"NUMA {numa(stock.mask)}" if stock.admitted else f"a rejection, {stock.reason}"
         lines.append(f"- without steering it would be {where}")
     return "\n".join(lines)
 
@@ -292,4 +292,4 @@ def _sentence(explanation: Explanation, decision: DecisionView) -> str:
         return f"{text}."
     if explanation.policy is PolicyName.BEST_EFFORT:
         return f"{text}; not preferred, which best-effort admits."
-    return f"{text}; not preferred, but numaplace cannot refuse a pod without devices."
+    return f"{text}; not preferred, but numaplace cannot reject a pod without devices."

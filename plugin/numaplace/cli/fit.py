@@ -99,7 +99,7 @@ def parse_request(text: str) -> dict[ResourceName, int]:
         request[ResourceName(name)] = int(quantity)
     request.pop(MARKER, None)
     if not request:
-        raise InputError("REQUEST: it names no resource: for example nvidia.com/gpu=4,cpu=32")
+        raise InputError("REQUEST: must name a resource, such as nvidia.com/gpu=4,cpu=32")
     return request
 
 
@@ -115,7 +115,7 @@ def _answers(nodes: Iterable[FleetNode], request: Amounts) -> Iterator[Answer]:
 
 def _answer(node: FleetNode, request: Amounts) -> Answer:
     if node.view is None:
-        problem = node.problem or "its kubelet has not answered yet"
+        problem = node.problem or "its kubelet has not responded yet"
         return Answer(node.name, Room(0, problem=problem, known=False), {})
     room = find_room(node.view, request)
     caveats = tuple(feature.why for feature in (node.state.off if node.state else ()) if feature.part == DRA)

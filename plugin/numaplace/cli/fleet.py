@@ -71,7 +71,7 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)
         body = asyncio.run(_fetch_states({name: client}))[name]
         if isinstance(body, PeerError):
-            raise PeerError(f"the daemon does not answer at {client.url}: {body}", code=body.code)
+            raise PeerError(f"the daemon does not respond at {client.url}: {body}", code=body.code)
         return Fleet({name: body})
     lines = _read_list(arguments.daemons)
     # Only the host and the port of a URL count.
@@ -116,7 +116,7 @@ def _node(name: str, body: _Source) -> FleetNode:
     if isinstance(body, PeerError):
         if body.code == FORBIDDEN:
             return FleetNode(name, problem="403 Forbidden: this pod is not a recognised peer")
-        return FleetNode(name, problem=f"its daemon does not answer: {body}")
+        return FleetNode(name, problem=f"its daemon does not respond: {body}")
     if isinstance(body, str):
         return FleetNode(name, problem=body[1:].strip())
     state = decode(zlib.decompress(body), State)

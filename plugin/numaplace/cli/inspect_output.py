@@ -202,7 +202,7 @@ def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
 def reserved_text(cpus: Iterable[int]) -> str:
     """Return what it means that containers hold reserved CPUs (kubernetes/kubernetes#140495)."""
     return (
-        f"The kubelet gave away CPUs that are reserved for the system: {ranges(cpus)}. It will refuse its "
+        f"The kubelet assigned CPUs that are reserved for the system: {ranges(cpus)}. It will reject its "
         "own state at its next start: reserve whole cores."
     )
 

@@ -42,18 +42,16 @@ COMMANDS = {
     "simulate": Command(
         "numaplace.cli.simulate", "run a scenario file: what a kubelet would do with these pods"
     ),
-    "explain": Command("numaplace.cli.explain", "show why a scenario's pod lands where it does, or why not"),
+    "explain": Command("numaplace.cli.explain", "show why a pod is admitted or rejected"),
     "inspect": Command("numaplace.cli.inspection", "show what is allocated on which NUMA node, live"),
-    "nodes": Command("numaplace.cli.nodes", "show nodes at a glance: what is free, and what is off"),
-    "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or what is in its way"),
+    "nodes": Command("numaplace.cli.nodes", "list nodes with their free resources and inactive features"),
+    "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
     "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
     "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
-    "state": Command("numaplace.cli.state", "print what the daemon knows of its node, as one line of JSON"),
+    "state": Command("numaplace.cli.state", "print the node's state as one line of JSON"),
     "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
-    "doctor": Command("numaplace.cli.doctor", "check this node: what is wrong, and what to do"),
-    "config": Command(
-        "numaplace.cli.config", "check a configuration file, or make one from another plugin's"
-    ),
+    "doctor": Command("numaplace.cli.doctor", "check this node for problems and suggest fixes"),
+    "config": Command("numaplace.cli.config", "check a configuration file, or convert another plugin's"),
     "completion": Command("numaplace.cli.completion", "print a script that completes commands in a shell"),
     "version": Command("numaplace.cli.version", "print the version"),
 }
@@ -120,7 +118,7 @@ def _parser(commands: Mapping[str, Command]) -> ArgumentParser:
 
 def _fail(console: Console, error: Exception, code: int) -> int:
     if isinstance(error, ConfigError):
-        console.warn(f"numaplace: {error.subject} is refused ({error.total} to fix):")
+        console.warn(f"numaplace: {error.subject} is invalid ({error.total} to fix):")
         console.warn("\n".join(error.problems))
     else:
         console.warn(f"numaplace: {error}")

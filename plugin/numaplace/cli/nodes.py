@@ -88,7 +88,9 @@ def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
 
 
 def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
-    off = ", ".join(dict.fromkeys(feature.part for feature in node.state.off)) if node.state else "no answer"
+    off = (
+        ", ".join(dict.fromkeys(feature.part for feature in node.state.off)) if node.state else "no response"
+    )
     first = (node.name, paint(off, YELLOW, colour=colour) or NOTHING)
     resources = [
         resource

@@ -31,7 +31,7 @@ def parser() -> ArgumentParser:
         "simulate",
         "Runs a scenario file (a machine, a kubelet's configuration, pods that come and go) on\n"
         "a reimplementation of the kubelet's managers: which NUMA nodes, CPUs, memory and devices each pod\n"
-        "gets, or why it is refused. Needs no cluster and no hardware.\n"
+        "gets, or why it is rejected. Needs no cluster and no hardware.\n"
         "With --from-node it prints a scenario instead, which begins as this node is now.",
         epilog="the scenario file is described in docs/simulate.md\n"
         "example: numaplace simulate docs/examples/scenario.yaml\n"
@@ -78,9 +78,9 @@ def main(argv: Sequence[str], console: Console) -> int:
     if arguments.from_node:
         return _from_node(arguments, console)
     if arguments.file is None:
-        raise InputError("FILE is missing: name a scenario, or take --from-node to make one of this node")
+        raise InputError("FILE is missing: name a scenario, or use --from-node to print one for this node")
     if arguments.runs is not None and arguments.runs < 1:
-        raise InputError(f"--runs: {arguments.runs} is not allowed: allowed is a number of runs, from 1")
+        raise InputError(f"--runs: invalid value {arguments.runs}: must be at least 1")
     scenario = load_scenario(arguments.file)
     for note in scenario.notes:
         console.warn(f"note: {note}")

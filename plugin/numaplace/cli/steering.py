@@ -49,7 +49,7 @@ def _summary(steering: Steering) -> str:
 
 def _lines(steering: Steering, *, colour: bool) -> Iterator[str]:
     if steering.breaker.open:
-        text = f"circuit breaker open for {steering.breaker.seconds_left or 0:.0f} s more: a pod was refused"
+        text = f"circuit breaker open for {steering.breaker.seconds_left or 0:.0f} s more: a pod was rejected"
         yield f"  {paint(text, YELLOW, colour=colour)}"
     for withheld in steering.withheld:
         devices = counted(len(withheld.devices), "free device")

@@ -45,7 +45,7 @@ def _source_problems(entry: Section, *, place: str) -> Iterator[str]:
     given = [source for source in SOURCES if source in entry.entries]
     if len(given) != 1:
         found = " and ".join(given) or "none"
-        yield f"{place}: exactly one of {', '.join(SOURCES)} has to be given: it has {found}"
+        yield f"{place}: exactly one of {', '.join(SOURCES)} must be set: it has {found}"
 
 
 def _name_problems(entry: Section, *, place: str, first: dict[str, str]) -> Iterator[str]:
@@ -109,10 +109,7 @@ def missing_files(config: Config, top: Section) -> Iterator[str]:
             if file is not None and (reason := _unreadable(file)):
                 place = where(top, "resources", number, section, key)
                 named = f"resources[{number}].{section}.{key}"
-                yield (
-                    f'{place}: {named}: "{file}" is not allowed: it has to be a file that exists and can be '
-                    f"read: {reason}"
-                )
+                yield (f'{place}: {named}: invalid value "{file}": must be a readable file: {reason}')
 
 
 def _unreadable(file: Path) -> str:
@@ -132,11 +129,11 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
     if relay == kubelet:
         yield (
             f"{place} is kubelet.devicePluginDirectory, where numaplace registers with the kubelet: "
-            "vendors need a folder of their own"
+            "vendor plugins need a separate directory"
         )
     elif relay.parent in (Path("/"), kubelet.parent):
         yield (
-            f"{place} lies in {relay.parent}: allowed is a folder in one of numaplace's own, which keeps "
+            f"{place} lies in {relay.parent}: must be inside a directory of numaplace's own, which keeps "
             "relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /"
         )
 

@@ -121,5 +121,5 @@ def _pair(node: Node, *, key: str) -> StatedPair:
         for number, item in enumerate(node.items)
     ]
     if len(names) != 2 or names[0] == names[1]:
-        raise Refused(f"{node.where}: {key}: allowed is {_PAIR}")
+        raise Refused(f"{node.where}: {key}: must be {_PAIR}")
     return StatedPair((names[0], names[1]), required)

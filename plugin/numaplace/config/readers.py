@@ -29,7 +29,7 @@ def _requested(name: str, *, where: str, key: str) -> ResourceName:
         return REQUESTED_NAME.parse(name)
     except ValueError:
         allowed = REQUESTED_NAME.allowed
-        raise Refused(f'{where}: {key}: "{name}" is not a resource: allowed are {allowed}') from None
+        raise Refused(f'{where}: {key}: "{name}" is not a resource: expected {allowed}') from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +135,9 @@ class RequestsReader:
         if not isinstance(node, Items):
             raise refuse_kind(node, key=key, allowed=self.allowed)
         if len(node.items) > MAX_REQUESTS:
-            raise Refused(f"{node.where}: {key}: has {len(node.items)} requests: allowed are {MAX_REQUESTS}")
+            raise Refused(
+                f"{node.where}: {key}: has {len(node.items)} requests: must have at most {MAX_REQUESTS}"
+            )
         problems = Problems()
         requests = tuple(
             self._request(item, key=f"{key}[{number}]", problems=problems)
@@ -151,7 +153,7 @@ class RequestsReader:
             problems.extend(refuse_kind(node, key=key, allowed="a mapping of resource to quantity").problems)
             return request
         if not node.entries:
-            problems.append(f"{node.where}: {key}: is empty: allowed is a mapping of resource to quantity")
+            problems.append(f"{node.where}: {key}: is empty: must be a mapping of resource to quantity")
         for name, entry in node.entries.items():
             try:
                 resource = _requested(name, where=entry.where, key=key)

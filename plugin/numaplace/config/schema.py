@@ -280,7 +280,7 @@ class SteeringConfig(msgspec.Struct, frozen=True, kw_only=True):
     ] = msgspec.field(default=(), name="kubeletVersions")
     headroom: HeadroomConfig = msgspec.field(default_factory=HeadroomConfig)
     backoff_seconds: Annotated[
-        float, Leaf(duration("1s", "24h"), "how long all topology stays published after a refused pod")
+        float, Leaf(duration("1s", "24h"), "how long all topology stays published after a rejected pod")
     ] = msgspec.field(default=300.0, name="backoff")
 
 
@@ -319,7 +319,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Where the kubelet is found."""
 
     device_plugin_directory: Annotated[
-        Path, Leaf(path(), "folder of the kubelet's device plugin sockets")
+        Path, Leaf(path(), "directory of the kubelet's device plugin sockets")
     ] = msgspec.field(default=Path("/var/lib/kubelet/device-plugins"), name="devicePluginDirectory")
     pod_resources_socket: Annotated[Path, Leaf(_SOCKET, "the kubelet's PodResources socket")] = msgspec.field(
         default=Path("/var/lib/kubelet/pod-resources/kubelet.sock"), name="podResourcesSocket"

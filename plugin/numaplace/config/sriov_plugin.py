@@ -99,7 +99,7 @@ def _why_not(top: Section) -> str:
     if RESOURCE_LIST in top.entries:
         node = top.entries[RESOURCE_LIST]
         empty = isinstance(node, Scalar) and node.null
-        return f"{RESOURCE_LIST} {'is empty' if empty else f'has to be a list, it is {kind_name(node)}'}"
+        return f"{RESOURCE_LIST} {'is empty' if empty else f'must be a list, it is {kind_name(node)}'}"
     why = foreign_file(top) or (
         "is not for the SR-IOV network device plugin, which reads it from a ConfigMap, usually "
         "sriovdp-config or device-plugin-config"

@@ -52,7 +52,9 @@ def _section(field: Field, record: type[R], keys: Keys) -> object:
     if field.repeated and not (field.lone and not isinstance(written, Items)):
         if isinstance(written, Items) and len(written.items) > MAX_SECTIONS:
             keys.take(field.key)
-            keys.problem(f"has {len(written.items)} entries: allowed are {MAX_SECTIONS}", name=field.key)
+            keys.problem(
+                f"has {len(written.items)} entries: must have at most {MAX_SECTIONS}", name=field.key
+            )
             return ()
         built = (build(record, one) for one in keys.mappings(field.key, allowed=allowed))
         return tuple(one for one in built if one is not None)

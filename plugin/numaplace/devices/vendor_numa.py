@@ -51,7 +51,9 @@ def make_numa_lookup(spec: NumaFromSpec, roots: HostRoots) -> NumaLookup:
         return _HostLookup(HOST_RULES[spec.rule], roots)
     if spec.rule == FILE_RULE and spec.file is not None:
         return _FileLookup(spec.file, roots)
-    raise InputError(f"{spec.rule}: no rule for NUMA nodes: allowed are {', '.join(RULES)} (with its file)")
+    raise InputError(
+        f"{spec.rule}: no rule for NUMA nodes: expected one of {', '.join(RULES)} (with its file)"
+    )
 
 
 def topology_file_lookup(roots: HostRoots) -> NumaLookup:

@@ -103,7 +103,7 @@ def _collect(entries: Iterable[Callable[[], tuple[str, int]]]) -> Weights:
             problems.append(str(_EntryError(f"{name}={weight}", f'resource "{name}" is named twice')))
         found[resource] = weight
     if problems:
-        raise OptionError(f"{', '.join(problems)}: allowed is {ALLOWED}")
+        raise OptionError(f"{', '.join(problems)}: expected {ALLOWED}")
     return Weights(tuple(sorted(found.items())))
 
 

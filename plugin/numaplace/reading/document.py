@@ -107,14 +107,14 @@ def parse_document(
     documents, problems = parse_documents(text, source=source, large=large)
     tops = documents or (Scalar(source, "", "null"),)
     if len(tops) > 1 and not several_key:
-        raise ConfigError((f"{tops[1].where}: a second document begins here, after ---: one is allowed",))
+        raise ConfigError((f"{tops[1].where}: a second document begins here, after ---: expected only one",))
     top = tops[0] if len(tops) == 1 else Section(source, {several_key: Items(source, tops)})
     if isinstance(top, Items) and list_key:
         top = Section(top.where, {list_key: top})
     if isinstance(top, Scalar) and top.null:
         top = Section(source)
     if not isinstance(top, Section):
-        raise ConfigError((f"{top.where}: the file has to be a mapping of keys, it is {kind_name(top)}",))
+        raise ConfigError((f"{top.where}: the file must be a mapping of keys, it is {kind_name(top)}",))
     return top, problems
 
 
@@ -273,7 +273,7 @@ class _Converter:
         for key_node, value_node in node.value:
             line = f"{self._source}:{key_node.start_mark.line + 1}"
             if not isinstance(key_node, yaml.ScalarNode):
-                self.problems.append(f"{line}: {path or 'the file'}: a key has to be text")
+                self.problems.append(f"{line}: {path or 'the file'}: a key must be text")
                 continue
             key = str(key_node.value)
             if len(key) > MAX_KEY_LENGTH:

@@ -128,7 +128,7 @@ class Keys:
     def refuse_rest(self, *, also: str = "") -> None:
         """Add a problem for each key that was not taken; ``also`` describes others that are allowed."""
         known = dict.fromkeys((*self.known, also) if also else self.known)
-        allowed = f"allowed are {', '.join(known)}" if known else "no keys are allowed here"
+        allowed = f"expected one of {', '.join(known)}" if known else "no keys are allowed here"
         path = f"{self.key}: " if self.key else ""
         for name, _ in self.rest():
             if self.problems.full:

@@ -32,7 +32,7 @@ def check_size(text: str | bytes, *, loader: Any, max_entries: int = MAX_ENTRIES
             opened.append((event.anchor, entries))
             entries += 1
             if len(opened) > MAX_DEPTH:
-                raise _refused(f"is nested too deeply: {MAX_DEPTH} levels are allowed", event)
+                raise _refused(f"is nested too deeply: at most {MAX_DEPTH} levels are allowed", event)
         elif isinstance(event, yaml.CollectionEndEvent):
             anchor, before = opened.pop()
             if anchor is not None:

@@ -61,23 +61,24 @@ class Reader(Protocol):
 
 def refuse_kind(node: Node, *, key: str, allowed: str) -> Refused:
     """Return the refusal of a node of the wrong kind: list, mapping or scalar."""
-    return Refused(f"{node.where}: {key}: {kind_name(node)} is not allowed here: allowed is {allowed}")
+    return Refused(f"{node.where}: {key}: expected {allowed}, got {kind_name(node)}")
 
 
 def parse_scalar(node: Node, *, key: str, kind: Kind[T]) -> T:
     """Return the node's value; raises ``Refused``."""
+    allowed = f"one of {kind.allowed}" if "enum" in kind.schema else kind.allowed
     if not isinstance(node, Scalar) or node.null:
-        raise refuse_kind(node, key=key, allowed=kind.allowed)
+        raise refuse_kind(node, key=key, allowed=allowed)
     text = node.text if len(node.text) <= MAX_SHOWN else f"{node.text[:MAX_SHOWN]}..."
     if kind.quoted and node.type != "str":
-        raise Refused(f"{node.where}: {key}: {text} is not allowed: allowed is {kind.allowed}{IN_QUOTES}")
+        raise Refused(f"{node.where}: {key}: invalid value {text}: must be {allowed}{IN_QUOTES}")
     try:
         return kind.parse(node.text)
     except ValueError as error:
         shown = json.dumps(text, ensure_ascii=False)
         listed = [one for one in kind.schema.get("enum", ()) if isinstance(one, str) and one]
         near = did_you_mean(text, listed)
-        message = f"{node.where}: {key}: {shown} is not allowed: allowed is {kind.allowed}{near}"
+        message = f"{node.where}: {key}: invalid value {shown}: must be {allowed}{near}"
         raise Refused(message) from error
 
 

@@ -54,7 +54,7 @@
     - "FILE:2: resourceList[0].selectors.ddpProfiles: numaplace has no such selector: without it, there would be more devices"
     - "FILE:3: resourceList[1].deviceType: accelerator: only netDevice is converted, cards on the PCI bus"
     - "FILE:5: resourceList[2].additionalInfo: is left out: containers do not get it from numaplace"
-    - 'FILE:7: resourceList[3].selectors.vendors[0]: "80866" is not allowed: allowed is four hexadecimal digits, such as 8086'
+    - 'FILE:7: resourceList[3].selectors.vendors[0]: invalid value "80866": must be four hexadecimal digits, such as 8086'
 - id: sriov-network-device-plugin#189, RDMA outside of the selectors
   text: |
     {"resourceList": [{"resourceName": "mlnx_sriov_rdma", "isRdma": true,
@@ -69,9 +69,9 @@
       - {resourceName: a/b, selectors: [{pciAddresses: ["3b:02.0"]}, {isRdma: maybe}]}
   resources: []
   left_out:
-    - 'FILE:2: resourceList[0].resourceName: "intel.com/a/b" is not allowed: allowed is a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
-    - 'FILE:2: resourceList[0].selectors[0].pciAddresses[0]: "3b:02.0" is not allowed: allowed is a PCI address such as 0000:18:02.0'
-    - 'FILE:2: resourceList[0].selectors[1].isRdma: "maybe" is not allowed: allowed is true or false'
+    - 'FILE:2: resourceList[0].resourceName: invalid value "intel.com/a/b": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:2: resourceList[0].selectors[0].pciAddresses[0]: invalid value "3b:02.0": must be a PCI address such as 0000:18:02.0'
+    - 'FILE:2: resourceList[0].selectors[1].isRdma: invalid value "maybe": must be true or false'
 - id: a name that is given twice
   text: |
     resourceList:

@@ -4,7 +4,7 @@
   text: |
     strategie: none
   problems:
-    - 'FILE:1: unknown key "strategie": allowed are strategy, weights, preferClosestNUMANodes, followCPUs, closeness, maxAllowableNUMANodes, deadline, rescanInterval, pollInterval, resources, relay, placement, nri, steering, gate, cluster, kubelet, host, http (did you mean "strategy"?)'
+    - 'FILE:1: unknown key "strategie": expected one of strategy, weights, preferClosestNUMANodes, followCPUs, closeness, maxAllowableNUMANodes, deadline, rescanInterval, pollInterval, resources, relay, placement, nri, steering, gate, cluster, kubelet, host, http (did you mean "strategy"?)'
 - id: unknown key deep in a list
   text: |
     resources:
@@ -14,12 +14,12 @@
         sriov:
           pfName: [ens1f0]
   problems:
-    - 'FILE:6: resources[1].sriov: unknown key "pfName": allowed are pfNames, rootDevices, vendors, devices, drivers, pciAddresses, acpiIndexes, linkTypes, rdma, vhostNet, wholeCards (did you mean "pfNames"?)'
+    - 'FILE:6: resources[1].sriov: unknown key "pfName": expected one of pfNames, rootDevices, vendors, devices, drivers, pciAddresses, acpiIndexes, linkTypes, rdma, vhostNet, wholeCards (did you mean "pfNames"?)'
 - id: wrong case of a key
   text: |
     kubelet: {configfile: /c}
   problems:
-    - 'FILE:1: kubelet: unknown key "configfile": allowed are devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList (did you mean "configFile"?)'
+    - 'FILE:1: kubelet: unknown key "configfile": expected one of devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList (did you mean "configFile"?)'
 - id: the gate without a live List
   text: |
     kubelet: {liveList: false}
@@ -32,9 +32,9 @@
     deadline: 200
     http: {address: nine}
   problems:
-    - 'FILE:1: strategy: "most" is not allowed: allowed is none, most-allocated, least-allocated (empty is none)'
-    - 'FILE:2: deadline: "200" is not allowed: allowed is a number with one of the units ms, s, m, h, from 10ms to 10s'
-    - 'FILE:3: http.address: "nine" is not allowed: allowed is host:port, :port for all addresses, or off'
+    - 'FILE:1: strategy: invalid value "most": must be one of none, most-allocated, least-allocated (empty is none)'
+    - 'FILE:2: deadline: invalid value "200": must be a number with one of the units ms, s, m, h, from 10ms to 10s'
+    - 'FILE:3: http.address: invalid value "nine": must be host:port, :port for all addresses, or off'
 - id: key given twice
   text: |
     http: {address: ":1"}
@@ -47,49 +47,49 @@
   text: |
     pollInterval: 1d
   problems:
-    - 'FILE:1: pollInterval: "1d" is not allowed: allowed is a number with one of the units ms, s, m, h, from 500ms to 10m'
+    - 'FILE:1: pollInterval: invalid value "1d": must be a number with one of the units ms, s, m, h, from 500ms to 10m'
 - id: a duration out of bounds
   text: |
     deadline: 1ms
   problems:
-    - 'FILE:1: deadline: "1ms" is not allowed: allowed is a number with one of the units ms, s, m, h, from 10ms to 10s'
+    - 'FILE:1: deadline: invalid value "1ms": must be a number with one of the units ms, s, m, h, from 10ms to 10s'
 - id: too few NUMA nodes
   text: |
     maxAllowableNUMANodes: 7
   problems:
-    - 'FILE:1: maxAllowableNUMANodes: "7" is not allowed: allowed is a whole number from 8 to 64'
+    - 'FILE:1: maxAllowableNUMANodes: invalid value "7": must be a whole number from 8 to 64'
 - id: a fraction of NUMA nodes
   text: |
     maxAllowableNUMANodes: 8.5
   problems:
-    - 'FILE:1: maxAllowableNUMANodes: "8.5" is not allowed: allowed is a whole number from 8 to 64'
+    - 'FILE:1: maxAllowableNUMANodes: invalid value "8.5": must be a whole number from 8 to 64'
 - id: text for a truth value
   text: |
     preferClosestNUMANodes: maybe
   problems:
-    - 'FILE:1: preferClosestNUMANodes: "maybe" is not allowed: allowed is true or false'
+    - 'FILE:1: preferClosestNUMANodes: invalid value "maybe": must be true or false'
 - id: a list for one value
   text: |
     strategy: [none]
   problems:
-    - 'FILE:1: strategy: a list is not allowed here: allowed is none, most-allocated, least-allocated (empty is none)'
+    - 'FILE:1: strategy: expected one of none, most-allocated, least-allocated (empty is none), got a list'
 - id: one value for a list
   text: |
     resources:
       - name: intel.com/vf
         sriov: {pfNames: ens1f0}
   problems:
-    - "FILE:3: resources[0].sriov.pfNames: one value is not allowed here: allowed is a list, each item a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:3: resources[0].sriov.pfNames: expected a list, each item a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9, got one value"
 - id: a mapping for the list of resources
   text: |
     resources: {name: nvidia.com/gpu}
   problems:
-    - 'FILE:1: resources: a mapping is not allowed here: allowed is a list of mappings'
+    - 'FILE:1: resources: expected a list of mappings, got a mapping'
 - id: one value for a section
   text: |
     kubelet: here
   problems:
-    - 'FILE:1: kubelet: one value is not allowed here: allowed is a mapping of devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList'
+    - 'FILE:1: kubelet: expected a mapping of devicePluginDirectory, podResourcesSocket, podsSocket, configFile, liveList, got one value'
 - id: a resource without a name
   text: |
     resources:
@@ -103,16 +103,16 @@
       - {name: sub.kubernetes.io/gpu, gpu: {vendor: amd}}
       - {name: gpu, gpu: {vendor: intel}}
   problems:
-    - 'FILE:2: resources[0].name: "kubernetes.io/gpu" is not allowed: allowed is a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
-    - 'FILE:3: resources[1].name: "sub.kubernetes.io/gpu" is not allowed: allowed is a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
-    - 'FILE:4: resources[2].name: "gpu" is not allowed: allowed is a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:2: resources[0].name: invalid value "kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:3: resources[1].name: invalid value "sub.kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:4: resources[2].name: invalid value "gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
 - id: a resource named twice, beside another problem
   text: |
     resources:
       - {name: nvidia.com/gpu, gpu: {vendor: nvidia}}
       - {name: nvidia.com/gpu, gpu: {vendor: nvidea}}
   problems:
-    - 'FILE:3: resources[1].gpu.vendor: "nvidea" is not allowed: allowed is nvidia, amd, intel (did you mean "nvidia"?)'
+    - 'FILE:3: resources[1].gpu.vendor: invalid value "nvidea": must be one of nvidia, amd, intel (did you mean "nvidia"?)'
     - 'FILE:3: resources[1].name: "nvidia.com/gpu" is given twice, first at FILE:2: names have to differ. One resource takes several sets of selectors as a list: sriov: [{...}, {...}]'
 - id: no source, two sources
   text: |
@@ -120,8 +120,8 @@
       - name: nvidia.com/gpu
       - {name: amd.com/gpu, gpu: {vendor: amd}, sriov: {}}
   problems:
-    - 'FILE:2: resources[0]: exactly one of sriov, gpu, declared, relay has to be given: it has none'
-    - 'FILE:3: resources[1]: exactly one of sriov, gpu, declared, relay has to be given: it has sriov and gpu'
+    - 'FILE:2: resources[0]: exactly one of sriov, gpu, declared, relay must be set: it has none'
+    - 'FILE:3: resources[1]: exactly one of sriov, gpu, declared, relay must be set: it has sriov and gpu'
 - id: the same devices under two names
   text: |
     resources:
@@ -140,8 +140,8 @@
     resources:
       - {name: amd.com/gpu, relay: {numaFrom: pciaddress, directory: /x}}
   problems:
-    - 'FILE:2: resources[0].relay.numaFrom: "pciaddress" is not allowed: allowed is pciAddress, gpuUuid, parentId, file (did you mean "pciAddress"?)'
-    - 'FILE:2: resources[0].relay: unknown key "directory": allowed are chooser, numaFrom, numaFile'
+    - 'FILE:2: resources[0].relay.numaFrom: invalid value "pciaddress": must be one of pciAddress, gpuUuid, parentId, file (did you mean "pciAddress"?)'
+    - 'FILE:2: resources[0].relay: unknown key "directory": expected one of chooser, numaFrom, numaFile'
 - id: a file of NUMA nodes that is not named, or not asked for
   text: |
     resources:
@@ -163,50 +163,50 @@
     resources:
       - {name: amd.com/gpu, relay: {numaFrom: file, numaFile: /nowhere/nodes.yaml}}
   problems:
-    - 'FILE:2: resources[0].relay.numaFile: "/nowhere/nodes.yaml" is not allowed: it has to be a file that exists and can be read: No such file or directory'
+    - 'FILE:2: resources[0].relay.numaFile: invalid value "/nowhere/nodes.yaml": must be a readable file: No such file or directory'
 - id: what may register is no list
   text: |
     relay: {accept: nvidia.com/*}
   problems:
-    - 'FILE:1: relay.accept: one value is not allowed here: allowed is a list, each item a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:1: relay.accept: expected a list, each item a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name, got one value'
 - id: patterns that no resource's name could have
   text: |
     relay:
       accept: ["nvidia.com", "**", "*/*/*", "kubernetes.io/*", "*.kubernetes.io/gpu", "requests.a.com/*", "NVIDIA.com/*", "nvidia.com/[gm]pu", "nvidia.com/", "/gpu", "-a/*", ""]
   problems:
-    - 'FILE:2: relay.accept[0]: "nvidia.com" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[1]: "**" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[2]: "*/*/*" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[3]: "kubernetes.io/*" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[4]: "*.kubernetes.io/gpu" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[5]: "requests.a.com/*" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[6]: "NVIDIA.com/*" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[7]: "nvidia.com/[gm]pu" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[8]: "nvidia.com/" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[9]: "/gpu" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[10]: "-a/*" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
-    - 'FILE:2: relay.accept[11]: "" is not allowed: allowed is a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[0]: invalid value "nvidia.com": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[1]: invalid value "**": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[2]: invalid value "*/*/*": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[3]: invalid value "kubernetes.io/*": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[4]: invalid value "*.kubernetes.io/gpu": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[5]: invalid value "requests.a.com/*": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[6]: invalid value "NVIDIA.com/*": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[7]: invalid value "nvidia.com/[gm]pu": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[8]: invalid value "nvidia.com/": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[9]: invalid value "/gpu": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[10]: invalid value "-a/*": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
+    - 'FILE:2: relay.accept[11]: invalid value "": must be a pattern of the form domain/name, such as nvidia.com/* or */gpu, where * stands for any characters and ? for one, or * alone for every name'
 - id: a relay directory that is the kubelet's
   text: |
     relay:
       directory: /var/lib/kubelet/device-plugins/
   problems:
-    - 'FILE:2: relay.directory: /var/lib/kubelet/device-plugins is kubelet.devicePluginDirectory, where numaplace registers with the kubelet: vendors need a folder of their own'
+    - 'FILE:2: relay.directory: /var/lib/kubelet/device-plugins is kubelet.devicePluginDirectory, where numaplace registers with the kubelet: vendor plugins need a separate directory'
 - id: a relay directory beside the kubelet's
   text: |
     relay: {directory: /var/lib/kubelet/numaplace}
   problems:
-    - 'FILE:1: relay.directory: /var/lib/kubelet/numaplace lies in /var/lib/kubelet: allowed is a folder in one of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
+    - 'FILE:1: relay.directory: /var/lib/kubelet/numaplace lies in /var/lib/kubelet: must be inside a directory of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
 - id: a relay directory without a folder of its own
   text: |
     relay: {directory: /relay}
   problems:
-    - 'FILE:1: relay.directory: /relay lies in /: allowed is a folder in one of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
+    - 'FILE:1: relay.directory: /relay lies in /: must be inside a directory of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
 - id: a relay directory too long for a socket's path
   text: |
     relay: {directory: /xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx}
   problems:
-    - 'FILE:1: relay.directory: "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx..." is not allowed: allowed is an absolute path of at most 80 bytes'
+    - 'FILE:1: relay.directory: invalid value "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx...": must be an absolute path of at most 80 bytes'
 - id: selectors that cannot be read
   text: |
     resources:
@@ -218,49 +218,49 @@
           pciAddresses: ["18:02.0", "0000:3b:02.8", "0000:3b:20.0"]
           linkTypes: [ethernet]
   problems:
-    - "FILE:4: resources[0].sriov.pfNames[0]: \"ens1f0#3-1\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[1]: \"ens1f0#\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[2]: \"a b\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[3]: \"sixteen-letters0\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[4]: \"ens1f0#0-65536\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[5]: \"\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[6]: \"ens1f0#0-\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[7]: \"ens1f0#0,,1\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[8]: \"ens1f0#-1\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[9]: \"ens1f0#1#2\" is not allowed: allowed is a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - 'FILE:5: resources[0].sriov.vendors[0]: "0x8086" is not allowed: allowed is four hexadecimal digits, such as 8086'
-    - 'FILE:5: resources[0].sriov.vendors[1]: "154" is not allowed: allowed is four hexadecimal digits, such as 8086'
-    - 'FILE:5: resources[0].sriov.vendors[2]: "154g" is not allowed: allowed is four hexadecimal digits, such as 8086'
-    - 'FILE:6: resources[0].sriov.drivers[0]: "i avf" is not allowed: allowed is a driver''s name, such as vfio-pci'
-    - 'FILE:7: resources[0].sriov.pciAddresses[0]: "18:02.0" is not allowed: allowed is a PCI address such as 0000:18:02.0'
-    - 'FILE:7: resources[0].sriov.pciAddresses[1]: "0000:3b:02.8" is not allowed: allowed is a PCI address such as 0000:18:02.0'
-    - 'FILE:7: resources[0].sriov.pciAddresses[2]: "0000:3b:20.0" is not allowed: allowed is a PCI address such as 0000:18:02.0'
-    - 'FILE:8: resources[0].sriov.linkTypes[0]: "ethernet" is not allowed: allowed is ether, infiniband (did you mean "ether"?)'
+    - "FILE:4: resources[0].sriov.pfNames[0]: invalid value \"ens1f0#3-1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[1]: invalid value \"ens1f0#\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[2]: invalid value \"a b\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[3]: invalid value \"sixteen-letters0\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[4]: invalid value \"ens1f0#0-65536\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[5]: invalid value \"\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[6]: invalid value \"ens1f0#0-\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[7]: invalid value \"ens1f0#0,,1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[8]: invalid value \"ens1f0#-1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[9]: invalid value \"ens1f0#1#2\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - 'FILE:5: resources[0].sriov.vendors[0]: invalid value "0x8086": must be four hexadecimal digits, such as 8086'
+    - 'FILE:5: resources[0].sriov.vendors[1]: invalid value "154": must be four hexadecimal digits, such as 8086'
+    - 'FILE:5: resources[0].sriov.vendors[2]: invalid value "154g": must be four hexadecimal digits, such as 8086'
+    - 'FILE:6: resources[0].sriov.drivers[0]: invalid value "i avf": must be a driver''s name, such as vfio-pci'
+    - 'FILE:7: resources[0].sriov.pciAddresses[0]: invalid value "18:02.0": must be a PCI address such as 0000:18:02.0'
+    - 'FILE:7: resources[0].sriov.pciAddresses[1]: invalid value "0000:3b:02.8": must be a PCI address such as 0000:18:02.0'
+    - 'FILE:7: resources[0].sriov.pciAddresses[2]: invalid value "0000:3b:20.0": must be a PCI address such as 0000:18:02.0'
+    - 'FILE:8: resources[0].sriov.linkTypes[0]: invalid value "ethernet": must be one of ether, infiniband (did you mean "ether"?)'
 - id: a file of devices that is not there
   text: |
     resources:
       - {name: example.com/widget, declared: {file: /nowhere/widget.yaml}}
   problems:
-    - 'FILE:2: resources[0].declared.file: "/nowhere/widget.yaml" is not allowed: it has to be a file that exists and can be read: No such file or directory'
+    - 'FILE:2: resources[0].declared.file: invalid value "/nowhere/widget.yaml": must be a readable file: No such file or directory'
 - id: a relative path
   text: |
     host: {sysfs: sys}
   problems:
-    - 'FILE:1: host.sysfs: "sys" is not allowed: allowed is an absolute path'
+    - 'FILE:1: host.sysfs: invalid value "sys": must be an absolute path'
 - id: a port that does not exist
   text: |
     http: {address: ":70000"}
   problems:
-    - 'FILE:1: http.address: ":70000" is not allowed: allowed is host:port, :port for all addresses, or off'
+    - 'FILE:1: http.address: invalid value ":70000": must be host:port, :port for all addresses, or off'
 - id: requests and headroom
   text: |
     steering:
       requests: [{cpu: lots}, gpu]
       headroom: {memory: 1.5Gi}
   problems:
-    - 'FILE:2: steering.requests[0].cpu: "lots" is not allowed: allowed is a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
-    - 'FILE:2: steering.requests[1]: one value is not allowed here: allowed is a mapping of resource to quantity'
-    - 'FILE:3: steering.headroom.memory: "1.5Gi" is not allowed: allowed is a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
+    - 'FILE:2: steering.requests[0].cpu: invalid value "lots": must be a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
+    - 'FILE:2: steering.requests[1]: expected a mapping of resource to quantity, got one value'
+    - 'FILE:3: steering.headroom.memory: invalid value "1.5Gi": must be a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
 - id: requests of nothing that the kubelet's managers know
   text: |
     steering:
@@ -269,11 +269,11 @@
         - {}
         - {hugepages-2MB: 1Gi, kubernetes.io/batch-cpu: 1}
   problems:
-    - 'FILE:3: steering.requests[0]: "gpu" is not a resource: allowed are cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:3: steering.requests[0]: "Memory" is not a resource: allowed are cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:4: steering.requests[1]: is empty: allowed is a mapping of resource to quantity'
-    - 'FILE:5: steering.requests[2]: "hugepages-2MB" is not a resource: allowed are cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:5: steering.requests[2]: "kubernetes.io/batch-cpu" is not a resource: allowed are cpu, memory, hugepages-<size> and names of the form domain/name'
+    - 'FILE:3: steering.requests[0]: "gpu" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
+    - 'FILE:3: steering.requests[0]: "Memory" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
+    - 'FILE:4: steering.requests[1]: is empty: must be a mapping of resource to quantity'
+    - 'FILE:5: steering.requests[2]: "hugepages-2MB" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
+    - 'FILE:5: steering.requests[2]: "kubernetes.io/batch-cpu" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
 - id: not YAML
   text: |
     kubelet: {configFile: /c
@@ -286,12 +286,12 @@
     ---
     strategy: none
   problems:
-    - 'FILE:3: a second document begins here, after ---: one is allowed'
+    - 'FILE:3: a second document begins here, after ---: expected only one'
 - id: a list at the top
   text: |
     - strategy
   problems:
-    - 'FILE:1: the file has to be a mapping of keys, it is a list'
+    - 'FILE:1: the file must be a mapping of keys, it is a list'
 - id: an alias of itself
   text: |
     host: &a
@@ -308,7 +308,7 @@
     ? [a, b]
     : none
   problems:
-    - 'FILE:1: the file: a key has to be text'
+    - 'FILE:1: the file: a key must be text'
 - id: a configuration of the SR-IOV device plugin
   text: '{"resourceList": []}'
   problems:
@@ -351,16 +351,16 @@
     - {resources: [a.com/vf, a.com/gpu]}
     - 7
   problems:
-    - 'FILE:2: closeness[0]: allowed is two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
-    - 'FILE:3: closeness[1]: allowed is two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
-    - 'FILE:4: closeness[2]: unknown key "needed": allowed are resources, required'
+    - 'FILE:2: closeness[0]: must be two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
+    - 'FILE:3: closeness[1]: must be two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
+    - 'FILE:4: closeness[2]: unknown key "needed": expected one of resources, required'
     - 'FILE:6: closeness[4]: this pair is given twice, first at closeness[3]'
-    - 'FILE:7: closeness[5]: one value is not allowed here: allowed is two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
+    - 'FILE:7: closeness[5]: expected two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}, got one value'
 - id: closeness that is no list
   text: |
     closeness: near
   problems:
-    - 'FILE:1: closeness: "near" is not allowed: allowed is auto, off, or a list of pairs, each two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
+    - 'FILE:1: closeness: invalid value "near": must be auto, off, or a list of pairs, each two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
 - id: nri
   text: |
     nri:
@@ -369,9 +369,9 @@
       sharedMin: 65
       policyOptions: {full-pcpus: true}
   problems:
-    - 'FILE:2: nri.mode: "on" is not allowed: allowed is off, follow, exclusive'
-    - 'FILE:3: nri.reservedCPUs: "3-1" is not allowed: allowed is CPUs such as "0-1,8", or empty'
-    - 'FILE:4: nri.sharedMin: "65" is not allowed: allowed is a whole number from 0 to 64'
+    - 'FILE:2: nri.mode: invalid value "on": must be one of off, follow, exclusive'
+    - 'FILE:3: nri.reservedCPUs: invalid value "3-1": must be CPUs such as "0-1,8", or empty'
+    - 'FILE:4: nri.sharedMin: invalid value "65": must be a whole number from 0 to 64'
     - "FILE:5: nri.policyOptions: unknown CPU Manager policy option 'full-pcpus' (known: align-by-socket, distribute-cpus-across-cores, distribute-cpus-across-numa, full-pcpus-only, prefer-align-cpus-by-uncorecache, strict-cpu-reservation)"
 - id: nri options that exclude each other
   text: |

@@ -10,5 +10,5 @@
 - {id: negative in a mapping, weights: {cpu: -1}, words: ["cpu", "negative"]}
 - {id: fractional in a mapping, weights: {cpu: 1.5}, words: ["cpu", "1.5", "not an integer"]}
 - {id: text in a mapping, weights: {cpu: many}, words: ["cpu", "not an integer"]}
-- {id: nothing in a mapping, weights: {cpu: null}, words: ["weights.cpu", "nothing is not allowed"]}
-- {id: a list, weights: [cpu], words: ["a list is not allowed"]}
+- {id: nothing in a mapping, weights: {cpu: null}, words: ["weights.cpu", "got nothing"]}
+- {id: a list, weights: [cpu], words: ["got a list"]}

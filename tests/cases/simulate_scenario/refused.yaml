@@ -5,7 +5,7 @@
   problems: ['s.yaml: "node" is missing']
 - id: not a mapping
   text: "[1, 2]"
-  problems: ["s.yaml:1: the file has to be a mapping of keys"]
+  problems: ["s.yaml:1: the file must be a mapping of keys"]
 - id: not YAML
   text: "node: [1"
   problems: ["s.yaml:"]
@@ -17,9 +17,9 @@
     steps:
       - create: {name: p, containres: [], containers: [{name: c, cpu: 1, nvidia.com/gpu/x: 1}]}
   problems:
-    - 's.yaml:3: unknown key "kublet": allowed are node, kubeletVersion, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
-    - 's.yaml:5: steps[0].create.containers[0]: unknown key "nvidia.com/gpu/x": allowed are name, resources, requests, limits, cpu, memory, hugepages-<size>, or domain/name'
-    - 's.yaml:5: steps[0].create: unknown key "containres": allowed are name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
+    - 's.yaml:3: unknown key "kublet": expected one of node, kubeletVersion, kubelet, placement, running, allocated, steps (did you mean "kubelet"?)'
+    - 's.yaml:5: steps[0].create.containers[0]: unknown key "nvidia.com/gpu/x": expected one of name, resources, requests, limits, cpu, memory, hugepages-<size>, or domain/name'
+    - 's.yaml:5: steps[0].create: unknown key "containres": expected one of name, namespace, annotations, initContainers, containers, resources, overhead (did you mean "containers"?)'
 - id: NUMA nodes
   text: |
     node:
@@ -31,10 +31,10 @@
         - {id: 2, memory: 4Gi, hugepages-1Gi: 1536Mi}
   problems:
     - 's.yaml:3: node.numaNodes[0]: "id" is missing: it is a NUMA node id from 0 to 63'
-    - 's.yaml:4: node.numaNodes[1].id: "64" is not allowed'
+    - 's.yaml:4: node.numaNodes[1].id: invalid value "64"'
     - 's.yaml:4: node.numaNodes[1].id: NUMA node 0 is given twice'
-    - 's.yaml:5: node.numaNodes[2].cpus: "7-4" is not allowed: allowed is a list of CPUs'
-    - 's.yaml:5: node.numaNodes[2].memory: "8Gb" is not allowed: allowed is a size'
+    - 's.yaml:5: node.numaNodes[2].cpus: invalid value "7-4": must be a list of CPUs'
+    - 's.yaml:5: node.numaNodes[2].memory: invalid value "8Gb": must be a size'
     - 's.yaml:5: node.numaNodes[2].nvidia.com/gpu: a NUMA node has memory and hugepages only'
     - 's.yaml:6: node.numaNodes[3].hugepages-1Gi: hugepages are more than the node''s memory'
     - 's.yaml:6: node.numaNodes[3].id: NUMA node 1 is given twice'
@@ -56,7 +56,7 @@
     node:
       numaNodes: [{id: 0, cpus: "0"}, {id: 1, cpus: "1"}]
       distances: [[10, 21]]
-  problems: ["s.yaml:3: node.distances: has to be 2 lists of 2 distances, one for each NUMA node in the order of their ids"]
+  problems: ["s.yaml:3: node.distances: must be 2 lists of 2 distances, one for each NUMA node in the order of their ids"]
 - id: CPU topology
   text: |
     node:
@@ -65,7 +65,7 @@
         sockets: {a: "0-3", 0: "0-3", 1: "3-6"}
         cores: ["0,4", "8,9"]
   problems:
-    - 's.yaml:4: node.cpuTopology.sockets.a: the key has to be a whole number'
+    - 's.yaml:4: node.cpuTopology.sockets.a: the key must be a whole number'
     - 's.yaml:4: node.cpuTopology.sockets: CPU 3 is named twice'
     - 's.yaml:4: node.cpuTopology.sockets: CPU 7 is in no socket'
     - 'node.cpuTopology.cores[0]: the CPUs of a core are not on one NUMA node'
@@ -84,12 +84,12 @@
         - {resource: example.com/gpu, numa: 0, ids: [a, a]}
         - {resource: example.com/gpu, numa: 0, count: 0}
   problems:
-    - 's.yaml:4: node.devices[0].resource: "gpu" is not allowed: allowed is a name of the form domain/name'
+    - 's.yaml:4: node.devices[0].resource: invalid value "gpu": must be a name of the form domain/name'
     - 's.yaml:5: node.devices[1].numa: the machine has no NUMA node 1'
-    - 's.yaml:6: node.devices[2]: exactly one of count and ids has to be given'
+    - 's.yaml:6: node.devices[2]: exactly one of count and ids must be set'
     - 's.yaml:7: node.devices[3]: "numa" is missing'
     - 's.yaml:8: node.devices[4].ids: example.com/gpu has the device "a" twice'
-    - 's.yaml:9: node.devices[5].count: "0" is not allowed'
+    - 's.yaml:9: node.devices[5].count: invalid value "0"'
 - id: kubelet
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
@@ -101,9 +101,9 @@
       featureGates: {CPUManagerPolicyOptions: false, CPUManagerPolicyAlphaOption: true}
       maxPod: 110
   problems:
-    - 's.yaml:3: kubelet.topologyManagerPolicy: "single" is not allowed: allowed is none, best-effort, restricted, single-numa-node'
-    - 's.yaml:4: kubelet.topologyManagerScope: "containers" is not allowed: allowed is container, pod'
-    - 's.yaml:5: kubelet.memoryManagerPolicy: "static" is not allowed: allowed is None, Static'
+    - 's.yaml:3: kubelet.topologyManagerPolicy: "single" is not allowed: must be one of none, best-effort, restricted, single-numa-node'
+    - 's.yaml:4: kubelet.topologyManagerScope: "containers" is not allowed: must be one of container, pod'
+    - 's.yaml:5: kubelet.memoryManagerPolicy: "static" is not allowed: must be one of None, Static'
     - 's.yaml:6: kubelet.reservedMemory[0]: "limits" is missing'
     - 's.yaml:7: kubelet.featureGates.CPUManagerPolicyOptions: is always on'
     - 's.yaml:7: kubelet.featureGates: unknown feature gate "CPUManagerPolicyAlphaOption" (did you mean'
@@ -125,7 +125,7 @@
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
     kubeletVersion: latest
     kubelet: {kind: PerformanceProfile, spec: {cpu: {reserved: "0"}}}
-  problems: ['s.yaml:2: kubeletVersion: "latest" is not allowed', "s.yaml:3: kubelet.kind: this PerformanceProfile has no"]
+  problems: ['s.yaml:2: kubeletVersion: invalid value "latest"', "s.yaml:3: kubelet.kind: this PerformanceProfile has no"]
 - id: a value inside another object
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
@@ -139,15 +139,15 @@
   problems: ['s.yaml:8: kubelet.spec.kubeletConfig.systemReserved.memory: "1 GB" is not a quantity']
 - id: a character that cannot be seen
   text: "node: {numaNodes: [{id: 0, cpus: 0-3, memory: 8Gi\u00a0}]}\n\u200bsteps: []"
-  problems: ['"8Gi<U+00A0 no-break space>" is not allowed', 'unknown key "<U+200B zero width space>steps"']
+  problems: ['invalid value "8Gi<U+00A0 no-break space>"', 'unknown key "<U+200B zero width space>steps"']
 - id: placement
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
     placement: {strategy: packed, weights: "cpu=101", enforcement: nobody}
   problems:
-    - 's.yaml:2: placement.strategy: "packed" is not allowed: allowed is none, most-allocated, least-allocated'
+    - 's.yaml:2: placement.strategy: invalid value "packed": must be one of none, most-allocated, least-allocated'
     - 's.yaml:2: placement.weights: "cpu=101" is not allowed'
-    - 's.yaml:2: placement.enforcement: "nobody" is not allowed: allowed is off, kubelet, preferred, steering, gate, nri'
+    - 's.yaml:2: placement.enforcement: invalid value "nobody": must be one of off, kubelet, preferred, steering, gate, nri'
 - id: a strategy that nobody applies
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
@@ -164,16 +164,16 @@
       - create: {name: s, containers: [{name: c, requests: {cpu: 2, example.com/gpu: 1}, limits: {cpu: 1}}]}
       - create: {name: t, initContainers: [{name: i, restartPolicy: always}], containers: [{name: c}]}
   problems:
-    - 's.yaml:3: steps[0].create.name: "P" is not allowed'
-    - 's.yaml:3: steps[0].create.containers[0].cpu: "-1" is not allowed'
+    - 's.yaml:3: steps[0].create.name: invalid value "P"'
+    - 's.yaml:3: steps[0].create.containers[0].cpu: invalid value "-1"'
     - 's.yaml:4: steps[1].create.containers[0]: "name" is missing'
-    - 's.yaml:4: steps[1].create.containers[1].example.com/gpu: "500m" is not allowed: allowed is a whole number of devices'
+    - 's.yaml:4: steps[1].create.containers[1].example.com/gpu: invalid value "500m": must be a whole number of devices'
     - 's.yaml:4: steps[1].create: two containers are named "c"'
     - 's.yaml:5: steps[2].create: a pod needs "containers"'
     - 's.yaml:6: steps[3].create.containers[0].cpu: amounts stand either in the container or in "limits", not in both'
     - 's.yaml:7: steps[4].create.containers[0].requests: cpu: the request is above the limit'
     - 's.yaml:7: steps[4].create.containers[0].requests: example.com/gpu: devices need a limit, and a request equal to it'
-    - 's.yaml:8: steps[5].create.initContainers[0].restartPolicy: "always" is not allowed: allowed is Always'
+    - 's.yaml:8: steps[5].create.initContainers[0].restartPolicy: invalid value "always": must be one of Always'
 - id: steps
   text: |
     node:
@@ -205,10 +205,10 @@
         headroom: {cpu: -1, disk: 1}
         backof: 5m
   problems:
-    - 's.yaml:5: placement.steering.requests[0].example.com/gpu: "many" is not allowed'
+    - 's.yaml:5: placement.steering.requests[0].example.com/gpu: invalid value "many"'
     - 's.yaml:5: placement.steering.requests[1]'
-    - 's.yaml:6: placement.steering.headroom.cpu: "-1" is not allowed'
-    - 's.yaml:6: placement.steering.headroom: unknown key "disk": allowed are cpu, memory'
+    - 's.yaml:6: placement.steering.headroom.cpu: invalid value "-1"'
+    - 's.yaml:6: placement.steering.headroom: unknown key "disk": expected one of cpu, memory'
     - 's.yaml:7: placement.steering: unknown key "backof"'
 
 # From here on the file can be read, but no kubelet would start with it.
@@ -320,7 +320,7 @@
     - 's.yaml:16: steps[0].create: a pod named "p" was created at the start and not deleted since'
     - 's.yaml:17: steps[1].delete: several pods are named "q": write a/q or another namespace'
     - 's.yaml:18: steps[2].delete: no pod named "p" was created before'
-    - "s.yaml:19: steps[3].delete: \"A\" is not allowed: allowed is a pod's name, or namespace/name"
+    - "s.yaml:19: steps[3].delete: invalid value \"A\": must be a pod's name, or namespace/name"
 - id: too many replicas
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

@@ -89,7 +89,7 @@ def _device(keys: Keys) -> Device:
     id_ = keys.required("id", _ID, DeviceId(""))
     nodes = {keys.value("numaNode", _NODE, -1), *keys.values("numaNodes", _NODE)} - {-1}
     if {"numaNode", "numaNodes"} <= keys.section.entries.keys():
-        keys.problem("is given beside numaNode: allowed is one of the two", name="numaNodes")
+        keys.problem("is given beside numaNode: only one of the two may be set", name="numaNodes")
     device = Device(
         id=id_,
         nodes=tuple(sorted(nodes)),
@@ -114,7 +114,7 @@ def _pci_path(keys: Keys) -> PciPath:
     address = keys.value("pciAddress", PCI_ADDRESS, "").lower()
     path = keys.values("pciPath", PCI_NAME)
     if address and path:
-        keys.problem("is given beside pciAddress: allowed is one of the two", name="pciPath")
+        keys.problem("is given beside pciAddress: only one of the two may be set", name="pciPath")
     return path or ((address,) if address else ())
 
 

@@ -160,7 +160,7 @@ def _ranges(document: Document) -> Problems:
         if isinstance(value, int) and (value < low or (high is not None and value > high)):
             yield (
                 key,
-                f"{value} is not allowed: allowed is {low} {'or more' if high is None else f'to {high}'}",
+                f"{value} is not allowed: must be {low} {'or more' if high is None else f'to {high}'}",
             )
 
 
@@ -176,7 +176,7 @@ def _not_among(document: Document, name: str, value: object, allowed: tuple[str,
         allowed += more
     if not value or value in allowed:
         return ""
-    return f'"{value}" is not allowed: allowed is {", ".join(allowed)}{did_you_mean(str(value), allowed)}'
+    return f'"{value}" is not allowed: must be one of {", ".join(allowed)}{did_you_mean(str(value), allowed)}'
 
 
 def _gated(document: Document) -> Problems:
@@ -244,7 +244,7 @@ def _images(document: Document) -> Problems:
             if document.get(key)
         )
     elif chosen and chosen not in _PULL_POLICIES:
-        yield policy, f'"{chosen}" is not allowed: allowed is {", ".join(_PULL_POLICIES)}'
+        yield policy, f'"{chosen}" is not allowed: must be one of {", ".join(_PULL_POLICIES)}'
     elif document.get(listed) and chosen != "NeverVerifyAllowlistedImages":
         yield listed, f"needs {policy}: NeverVerifyAllowlistedImages"
 
@@ -287,7 +287,7 @@ def _below_keys(document: Document) -> Problems:
     factor = document.get("memoryThrottlingFactor")
     if isinstance(factor, int | float):
         if not 0 < factor <= 1:
-            yield "memoryThrottlingFactor", f"{factor} is not allowed: allowed is more than 0, up to 1"
+            yield "memoryThrottlingFactor", f"{factor} is not allowed: must be more than 0, up to 1"
         elif factor != 0.9 and not mapping(document, "featureGates").get("MemoryQoS", True):
             yield "memoryThrottlingFactor", "needs the feature gate MemoryQoS"
     logs = document.get("podLogsDir")
@@ -314,7 +314,7 @@ def _enforced(document: Document) -> Problems:
     listed = listed if isinstance(listed, list) else ["pods"]
     for one in dict.fromkeys(map(str, listed)):
         if one not in _ENFORCEMENTS:
-            yield key, f'"{one}" is not allowed: allowed is {", ".join(_ENFORCEMENTS)}'
+            yield key, f'"{one}" is not allowed: must be one of {", ".join(_ENFORCEMENTS)}'
         elif (needed := _ENFORCEMENTS[one]) and not document.get(needed):
             yield key, f"{one} needs {needed}"
         elif one != "none" and not document.get("cgroupsPerQOS", True):
@@ -336,9 +336,9 @@ def _reserved_memory(document: Document) -> Problems:
         for name, value in mapping(entry if isinstance(entry, dict) else {}, "limits").items():
             key = f"reservedMemory[{number}].limits.{name}"
             if name != "memory" and not str(name).startswith("hugepages-"):
-                yield key, "cannot be reserved: allowed are memory and hugepages-<size>"
+                yield key, "cannot be reserved: expected memory or hugepages-<size>"
             elif not amount(value):
-                yield key, f"{value} is not allowed: allowed is a quantity above 0"
+                yield key, f"{value} is not allowed: must be a quantity above 0"
             if (node, name) in seen:
                 yield key, f"is given twice for NUMA node {node}"
             seen.add((node, name))
@@ -348,7 +348,7 @@ def _reservations(document: Document) -> Problems:
     for key in ("systemReserved", "kubeReserved"):
         for name, value in mapping(document, key).items():
             if name not in _RESERVABLE:
-                yield f"{key}.{name}", f"cannot be reserved: allowed are {', '.join(_RESERVABLE)}"
+                yield f"{key}.{name}", f"cannot be reserved: expected one of {', '.join(_RESERVABLE)}"
             elif isinstance(value, str) and ((size := amount(value)) is None or size < 0):
                 yield f"{key}.{name}", f'"{value}" is not a quantity'
 

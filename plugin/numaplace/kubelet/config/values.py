@@ -112,7 +112,7 @@ def eviction(document: Document) -> Problems:
             yield f"evictionSoft.{name}", "needs a period in evictionSoftGracePeriod"
 
 
-_KNOWN_SIGNAL = f"no such signal: allowed are {', '.join(_SIGNALS)}"
+_KNOWN_SIGNAL = f"no such signal: expected one of {', '.join(_SIGNALS)}"
 
 
 def _threshold(text: str) -> str:

@@ -48,9 +48,7 @@ def parse_scenario(text: str, *, source: str) -> Scenario:
         raise ScenarioError(error.problems) from error
     first, *others = documents or (Section(source),)
     if not isinstance(first, Section):
-        raise ScenarioError(
-            (f"{first.where}: the file has to be a mapping of keys, it is {kind_name(first)}",)
-        )
+        raise ScenarioError((f"{first.where}: the file must be a mapping of keys, it is {kind_name(first)}",))
     keys = Keys(first, "", problems)
     if "kind" in first.entries and "node" not in first.entries:
         advice = 'a scenario begins with "node"; manifests may follow it, after ---'

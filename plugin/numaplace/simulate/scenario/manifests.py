@@ -131,7 +131,7 @@ def read_manifests(objects: Sequence[Keys], *, namespace: str = DEFAULT_NAMESPAC
         elif (kind, own_namespace, name) in owners:
             continue
         elif len(found) > 1 and _has_ended(keys.section):
-            notes.append(f"{keys.where}: ignoring {kind} {name}: it has ended")
+            notes.append(f"{keys.where}: ignoring {kind} {name}: it has terminated")
         elif (workload := _read_workload(kind, keys, namespace=namespace)) is not None:
             workloads.append(workload)
     return Manifests(tuple(workloads), tuple(notes))

@@ -121,7 +121,7 @@ def _read_distances(keys: Keys, count: int) -> tuple[tuple[int, ...], ...]:
         for number, row in enumerate(rows)
     )
     if len(rows) != count or any(row and len(row) != count for row in found):
-        keys.problem(f"has to be {allowed}", name="distances")
+        keys.problem(f"must be {allowed}", name="distances")
         return ()
     return found
 
@@ -132,7 +132,7 @@ def _read_cpu_groups(keys: Keys, nodes: tuple[NumaNode, ...]) -> CpuGroups:
     uncore = _read_groups(keys, "uncoreCaches", node_of)
     listed = keys.take("cores")
     if isinstance(listed, Section):
-        keys.problem("has to be a list of siblings for each core, such as [[0, 8], [1, 9]]", name="cores")
+        keys.problem("must be a list of siblings for each core, such as [[0, 8], [1, 9]]", name="cores")
     named = enumerate(() if listed is None else _parts(_split(listed, "\n")))
     # sysfs has each list of siblings once per thread.
     cores = tuple(dict.fromkeys(read_cpus(keys, f"cores[{number}]", node) for number, node in named))
@@ -157,7 +157,7 @@ def _read_groups(keys: Keys, name: str, node_of: Mapping[int, int]) -> dict[int,
         return groups
     for id_, node in tuple(opened.rest()):
         if not (id_.isascii() and id_.isdigit() and len(id_) < 6):
-            opened.problem("the key has to be a whole number", name=id_)
+            opened.problem("the key must be a whole number", name=id_)
             continue
         groups[int(id_)] = read_cpus(opened, id_, node)
     _check_once(keys, name, tuple(groups.values()), node_of)
@@ -236,7 +236,7 @@ def _read_ids(
     count = keys.value("count", _COUNT, 0)
     ids = keys.values("ids", DEVICE_ID)
     if given == (not _is_null(keys, "count")):
-        keys.problem("exactly one of count and ids has to be given")
+        keys.problem("exactly one of count and ids must be set")
         return
     if given:
         yield from ids

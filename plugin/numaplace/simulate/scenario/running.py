@@ -104,7 +104,7 @@ def _read_devices(keys: Keys, checks: _Checks) -> dict[ResourceName, tuple[Devic
         try:
             resource = RESOURCE_NAME.parse(name)
         except ValueError:
-            opened.problem(f"the key has to be {RESOURCE_NAME.allowed}", name=name)
+            opened.problem(f"the key must be {RESOURCE_NAME.allowed}", name=name)
             continue
         ids: tuple[DeviceId, ...] = opened.read(ListOf(DEVICE_ID), node, name=name, default=())
         for id_ in ids:
