@@ -540,6 +540,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
         (
             ("",),
             [
+                "assess",
                 "explain",
                 "nodes",
                 "fit",
