@@ -625,7 +625,7 @@ def test_values_in_the_documents_render(number: int, tmp_path: Path) -> None:
 
 def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
     (tmp_path / "values.yaml").write_text(BLOCKS[0])
-    commands = re.findall(r"^ *helm (install|upgrade) (.*)$", PAGE, re.M)
+    commands = re.findall(r"^ *helm (install|upgrade) (.*)$", PAGE + (ROOT / "README.md").read_text(), re.M)
     assert commands
     for _, arguments in commands:
         words = shlex.split(arguments.replace("charts/numaplace", str(CHART)))

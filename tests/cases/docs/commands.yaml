@@ -69,6 +69,7 @@
 - {command: kubectl create namespace numaplace, test: e2e/cluster/test_install.py}
 - {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_install.py}
 - {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: "e2e/cluster/test_install.py::test_install"}
+- {command: helm install numaplace charts/numaplace --namespace numaplace --set image.repository=registry.example.com/numaplace, test: "tests/chart/test_chart_render.py::test_helm_commands_in_the_documents_are_understood"}
 - {command: install -m 0755 kubectl-plugin/kubectl-numaplace kubectl-plugin/kubectl_complete-numaplace /usr/local/bin/, test: "e2e/cluster/test_kubectl.py::test_kubectl_knows_the_plugin"}
 - {command: kubectl label node worker-1 numaplace.io/enabled=true, cluster: literally}
 - {command: kubectl -n numaplace rollout status ds/numaplace, cluster: literally}
