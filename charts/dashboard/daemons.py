@@ -374,6 +374,29 @@ API_SERVER = Row(
         ),
         Panel(
             "timeseries",
+            "Rejected pods",
+            "Pods that a kubelet rejected. explained and changed: the pod has an Event with the cause. "
+            "mismatch: the model would have admitted the pod.",
+            {"{{result}}": per_second("numaplace_rejections_total", "result")},
+            "reqps",
+            stacked=True,
+        ),
+        Panel(
+            "timeseries",
+            "Requests for DRA objects",
+            "Requests for ResourceSlices, DeviceClasses and ResourceClaims. 403 is a missing permission.",
+            {"{{code}}": per_second("numaplace_dra_calls_total", "code")},
+            "reqps",
+            stacked=True,
+        ),
+        Panel(
+            "timeseries",
+            "Pods with unlocated claims",
+            "Pods whose claimed devices have no known NUMA node, so that nothing is placed beside them.",
+            {"pods": f"sum({by_node('numaplace_dra_unlocated_pods')})"},
+        ),
+        Panel(
+            "timeseries",
             "What schedulers are told",
             "Writes of NodeResourceTopology objects. failed: the log says why. other-producer: somebody else "
             "writes the object, so numaplace has stopped.",

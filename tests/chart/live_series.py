@@ -15,6 +15,7 @@ from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
     RegistrationResult,
+    RejectionResult,
     ReloadResult,
     SteeredEffect,
     SteeringFailure,
@@ -145,6 +146,9 @@ def trouble(metrics: Metrics) -> None:
     metrics.restarted("poller")
     metrics.reloaded(ReloadResult.REFUSED)
     metrics.cluster_watch_call("watch", "UNAVAILABLE")
+    metrics.dra_call("resourceclaims", "get", "403")
+    metrics.set_dra_unlocated(1)
+    metrics.rejection("TopologyAffinityError", RejectionResult.EXPLAINED)
     for result in ("duplicate", "failed", "dropped"):
         metrics.event(result)
     metrics.set_cluster_watch(connected=False)

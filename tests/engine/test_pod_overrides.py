@@ -27,7 +27,8 @@ def test_annotations_change_what_they_name() -> None:
         ({STRATEGY: "most"}, tuple(PodOverride), "none, most-allocated, least-allocated"),
         ({STRATEGY: ""}, tuple(PodOverride), "none, most-allocated, least-allocated"),
         ({WEIGHTS: "cpu=-1"}, tuple(PodOverride), "is negative"),
-        ({WEIGHTS: "x" * 10_000}, tuple(PodOverride), '"=" is missing'),
+        ({WEIGHTS: "x" * 2_000}, tuple(PodOverride), '"=" is missing'),
+        ({WEIGHTS: "x" * 10_000}, tuple(PodOverride), "at most 2048 characters"),
     ],
 )
 def test_what_does_not_count_is_said_and_changes_nothing(annotations, allowed, says) -> None:
