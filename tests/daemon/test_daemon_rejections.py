@@ -14,6 +14,7 @@ from daemon_site import GPU, SOURCES, http_anywhere, pod, until
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.daemon.cluster.rejections import OWNER_BURST
+from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec
 from steering_site import GIB, steering, steering_site
 from turn_requests import manifest, turn
@@ -180,3 +181,38 @@ async def test_explain_for_rejected_running_pending_and_new_pods(root, api):
         assert "pending; 1 of 1 nodes would admit it now" in (await explain(site, served, pending))[1]
         rejected["metadata"]["uid"] = "earlier"
         assert "no record of the rejection" in (await explain(site, served, rejected))[1]
+
+
+@pytest.mark.parametrize(
+    ("amounts", "reason", "message"),
+    [
+        ({"cpus": 11}, "OutOfcpu", "not enough cpus available to satisfy request: requested=11, available=9"),
+        (
+            {"memory_bytes": 4096 * GIB},
+            "OutOfmemory",
+            "[memorymanager] failed to get the default NUMA affinity, no NUMA nodes with enough memory",
+        ),
+    ],
+)
+async def test_kubelet_1_38_rejects_for_a_manager_and_for_a_full_node_with_one_reason(
+    root, api, amounts, reason, message
+):
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.38.0"}}}
+    site = steering_site(root, policy=PolicyName.NONE)
+    containers = (replace(ContainerSpec("main", {}, cpus=1, memory_bytes=GIB), **amounts),)
+    full, rejected = (
+        stored(pod(name, containers=containers), phase="Failed", reason=reason, message=text)
+        for name, text in (
+            ("full", f"Pod was rejected: Node didn't have enough resource: {reason.removeprefix('OutOf')}"),
+            ("p", f"Pod was rejected: {message}"),
+        )
+    )
+    async with observing(site, api) as served:
+        api.put(full)
+        api.put(rejected)
+        await until(lambda: "p" in causes(api))
+        assert causes(api).keys() == {"p"}
+        assert causes(api)["p"].startswith(f"{reason}: ")
+        (found,) = json.loads((await explain(site, served, rejected, "-o", "json"))[1])["pods"]
+        assert (found["state"], found["nodes"][0]["cause"]["reason"]) == ("rejected", reason)
+        assert "no resource manager rejected it" in (await explain(site, served, full))[1]

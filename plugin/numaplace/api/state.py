@@ -17,7 +17,7 @@ import msgspec
 from numaplace.api.admission import Admission
 from numaplace.api.codec import Endpoint, Record
 from numaplace.devices.host import parse_cpulist
-from numaplace.engine.options import PolicyName
+from numaplace.engine.options import V1_38, PolicyName
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
@@ -162,6 +162,7 @@ class State(Endpoint, frozen=True):
     scope: Scope = Scope.CONTAINER
     nri: bool = False
     admission: Admission | None = None
+    kubelet_minor: int = 0
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
@@ -172,6 +173,7 @@ class State(Endpoint, frozen=True):
             policy=view.policy.name if view.policy else None,
             scope=view.policy.scope if view.policy else Scope.CONTAINER,
             nri=view.nri,
+            kubelet_minor=view.kubelet_minor,
             cpus=_write_cpus(view),
             memory=_write_memory(view.allocatable.memory),
             machine_memory=tuple(
@@ -208,7 +210,8 @@ class State(Endpoint, frozen=True):
             view,
             policy=AlignmentPolicy(self.policy, self.scope) if self.policy else None,
             nri=self.nri,
-            cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus),
+            kubelet_minor=self.kubelet_minor,
+            cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),
             machine_memory=dict(machine),
         )
 
@@ -299,7 +302,7 @@ def _read_topology(nodes: tuple[NumaNode, ...]) -> NumaTopology:
 
 
 @lru_cache(maxsize=1024)
-def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus) -> StaticCpuPolicy | None:
+def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus, minor: int) -> StaticCpuPolicy | None:
     """Return the policy, cached because most nodes are alike. Without ``cores``, each CPU is a core."""
     allocatable = _read_cpus(cpus.allocatable)
     if not allocatable:
@@ -313,6 +316,7 @@ def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus) -> StaticCpuPolicy
         details.update(dict.fromkeys(threads, CpuDetail(numa, socket, min(threads), cache)))
     topology = CpuTopology.of(details)
     options = {option.field: True for name, option in CPU_OPTIONS.items() if name in cpus.options}
+    options["since_1_38"] = minor >= V1_38
     reserved = topology.cpus - allocatable
     return StaticCpuPolicy.reserving(
         topology, CpuPolicyOptions(**options), count=len(reserved), reserved_cpus=reserved

@@ -10,7 +10,7 @@ from numaplace.api.rejections import RejectedPod
 from numaplace.cli.cause import MOST_ADVISED_NODES, cause_document, cause_lines
 from numaplace.cli.fleet import FleetNode
 from numaplace.cli.table import BOLD, NOTHING, paint, render_table, sizes
-from numaplace.managers.admission import MANAGER_REASONS
+from numaplace.managers.admission import is_manager_rejection
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Pod
 from numaplace.model.mask import nodes_of, union_of
@@ -65,7 +65,8 @@ def explain_live(
 ) -> LivePod:
     """Explain a pod on its node, or on all ``nodes`` if it has none. ``records`` are by UID."""
     pod, phase = next(replace(workload, replicas=1).pods()), _status(workload, "phase")
-    if phase == "Succeeded" or (phase == "Failed" and _status(workload, "reason") not in MANAGER_REASONS):
+    rejected = is_manager_rejection(_status(workload, "reason"), _status(workload, "message"))
+    if phase == "Succeeded" or (phase == "Failed" and not rejected):
         return LivePod(workload, ENDED)
     view = None
     if workload.node:

@@ -17,6 +17,7 @@ from typing import Annotated, Generic, TypeVar
 import msgspec
 
 from numaplace.cluster.decode import decode
+from numaplace.managers.admission import is_manager_rejection
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.pod import (
     ClaimRef,
@@ -113,6 +114,7 @@ class _Spec(msgspec.Struct, rename="camel"):
 class _Status(msgspec.Struct, rename="camel"):
     phase: str | None = None
     reason: str | None = None
+    message: str | None = None
     qos_class: str | None = None
     address: str | None = msgspec.field(default=None, name="podIP")
     resource_claim_statuses: tuple[_PodClaim, ...] | None = None
@@ -149,6 +151,7 @@ class KnownPod:
     """A pod as the API server has it. ``terminal``: it has ended. ``spec`` is its spec's text.
 
     ``reason`` is that of its status: the kubelet's reason for refusing the pod, where it did.
+    ``rejected``: the status shows a rejection by one of the kubelet's managers.
     ``pending``: no container runs yet. ``guaranteed`` is ``None`` where the server does not say the class.
     ``annotations`` are those of numaplace. ``created`` is when it was made, as the API server writes it.
     ``owner`` is the UID of its first owner, if it has one.
@@ -161,6 +164,7 @@ class KnownPod:
     spec: msgspec.Raw
     terminal: bool = False
     reason: str = ""
+    rejected: bool = False
     pending: bool = False
     guaranteed: bool | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
@@ -301,6 +305,7 @@ def _known(item: _Pod) -> KnownPod | None:
         item.spec,
         terminal=status.phase in ("Succeeded", "Failed"),
         reason=status.reason or "",
+        rejected=is_manager_rejection(status.reason or "", status.message or ""),
         pending=status.phase in (None, "", "Pending"),
         guaranteed=status.qos_class == QosClass.GUARANTEED if status.qos_class else None,
         annotations=our_annotations(meta.annotations or {}),

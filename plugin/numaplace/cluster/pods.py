@@ -10,7 +10,6 @@ from functools import partial
 
 from numaplace.cluster.bound import BoundPod, BoundPods
 from numaplace.cluster.objects import POD, Change, KnownPod
-from numaplace.managers.admission import MANAGER_REASONS
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Pod
 from numaplace.managers.pod_size import SpecBudget, size_bytes
@@ -184,7 +183,7 @@ class PodStore:
 
 
 def _is_refused(known: KnownPod) -> bool:
-    return known.terminal and known.reason in MANAGER_REASONS
+    return known.terminal and known.rejected
 
 
 def _refused(known: KnownPod) -> list[Refused]:

@@ -30,7 +30,8 @@ def node_view(
     if nri is not None:
         return view.with_nri(nri)
     static = cpu_policy if isinstance(cpu_policy, StaticCpuPolicy) else None
-    return replace(view, policy=_kubelet_policy(kubelet), cpu_policy=static)
+    minor = 0 if kubelet.settings is None else kubelet.settings.of_version(kubelet.version).minor
+    return replace(view, policy=_kubelet_policy(kubelet), cpu_policy=static, kubelet_minor=minor)
 
 
 def node_at_moment(

@@ -19,6 +19,7 @@ from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.policy import PolicyResult
 from numaplace.errors import AllocationError
+from numaplace.managers.node_fit import NODE_FULL_MESSAGE
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import ResourceName
 
@@ -28,8 +29,9 @@ UNEXPECTED_ADMISSION_ERROR = "UnexpectedAdmissionError"
 OWN_REASONS = frozenset({"SMTAlignmentError"})
 """Reasons of managers that reach the pod's status as they are; all others read as unexpected."""
 
-MANAGER_REASONS = frozenset({TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR, *OWN_REASONS})
-"""The reasons in the status of a pod that the Topology Manager or a resource manager has rejected."""
+_MANAGER_REASONS = frozenset({TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR, *OWN_REASONS})
+_SHARED_REASONS = frozenset({"OutOfcpu", "OutOfmemory"})
+"""Reasons of the check of the whole node (``node_fit``) and, from 1.38, of the CPU and memory managers."""
 
 NO_AFFINITY = Hint(None, preferred=False)
 """What a manager sees for a container that the Topology Manager has not considered (policy ``none``)."""
@@ -81,6 +83,13 @@ class Outcome:
     decisions: tuple[Decision, ...] = ()
     affinities: Mapping[str, Hint] = field(default_factory=dict)
     error: AllocationError | None = field(default=None, compare=False)
+
+
+def is_manager_rejection(reason: str, message: str) -> bool:
+    """Return whether a pod's status shows a rejection by the Topology Manager or a resource manager."""
+    if reason in _SHARED_REASONS:
+        return bool(message) and NODE_FULL_MESSAGE not in message
+    return reason in _MANAGER_REASONS
 
 
 def admit(

@@ -17,6 +17,7 @@ from numaplace.managers.pod import Pod
 from numaplace.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, Amounts, ResourceName, is_memory
 
 DEFAULT_MAX_PODS = 110
+NODE_FULL_MESSAGE = "Node didn't have enough resource"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,4 +65,4 @@ def _in_order(requests: Amounts) -> Iterator[ResourceName]:
 
 def _refusal(resource: str, requested: int, *, used: int, capacity: int) -> tuple[str, str]:
     amounts = f"requested: {requested}, used: {used}, capacity: {capacity}"
-    return f"OutOf{resource}", f"Node didn't have enough resource: {resource}, {amounts}"
+    return f"OutOf{resource}", f"{NODE_FULL_MESSAGE}: {resource}, {amounts}"

@@ -59,7 +59,9 @@ def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletMod
         Scope.CONTAINER if policy is None else policy.scope,
         options or PolicyOptions(),
         cpu,
-        memory_policy_from(allocatable, view.topology, static=bool(allocatable.memory)),
+        memory_policy_from(
+            allocatable, view.topology, static=bool(allocatable.memory), minor=view.kubelet_minor
+        ),
     )
 
 

@@ -40,7 +40,8 @@ class NodeView:
     ``allocatable``, ``devices`` and ``granted`` are the inputs of ``snapshot`` (see ``build_snapshot``).
     ``policy`` is ``None`` if unknown. ``cpu_policy`` has the cores and options of the CPU manager, if known.
     ``machine_memory`` is each NUMA node's physical memory in bytes, empty if it was not read. ``nri`` is
-    true if numaplace manages the CPUs.
+    true if numaplace manages the CPUs. ``kubelet_minor`` is the kubelet's minor version; 0 if it is unknown,
+    and under ``nri``.
     """
 
     snapshot: Snapshot
@@ -51,6 +52,7 @@ class NodeView:
     cpu_policy: StaticCpuPolicy | None = None
     machine_memory: Mapping[int, Amounts] = field(default_factory=dict)
     nri: bool = False
+    kubelet_minor: int = 0
     _cache: ContributionCache = field(default_factory=ContributionCache, compare=False, repr=False)
 
     @classmethod
@@ -120,6 +122,7 @@ class NodeView:
             policy=nri.policy,
             cpu_policy=nri.cpu_policy,
             nri=True,
+            kubelet_minor=0,
         )
 
     def with_claims(self, claims: Claims) -> NodeView:

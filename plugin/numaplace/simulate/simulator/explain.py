@@ -12,7 +12,7 @@ from numaplace.engine.merge import filter_providers_hints, max_of_min_affinity_c
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import single_node_hints
 from numaplace.errors import InputError
-from numaplace.managers.admission import MANAGER_REASONS, Decision, Scope
+from numaplace.managers.admission import Decision, Scope, is_manager_rejection
 from numaplace.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.memory.requests import container_requests, is_placed, pod_requests
@@ -146,7 +146,7 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     cause = explain_pod(
         replace(known, allocatable=simulator.managers.fit.allocatable, hidden=False), create.pod
     )
-    reason = created.reason if created.reason in MANAGER_REASONS else ""
+    reason = created.reason if is_manager_rejection(created.reason, created.message) else ""
     if cause.prediction is not None and cause.prediction.reason not in (reason, created.reason):
         cause = Cause(create.pod, shared=cause.shared)
     return Explanation(
