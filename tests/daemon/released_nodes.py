@@ -51,6 +51,7 @@ async def exclusive_node(root, stored=None):
     node, api = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)), FakeApiServer()
     with api.serving(), short_folder() as parent:
         directory = parent / "device-plugins"
+        directory.mkdir()
         resources = [{"name": name, **source} for name, source in SOURCES.items()]
         settings = {
             "resources": [*resources, {"name": AMD.resource, "relay": {}}],
