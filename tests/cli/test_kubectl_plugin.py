@@ -449,6 +449,12 @@ def test_one_daemon_is_asked_about_all_nodes(plugin: Plugin) -> None:
     }
 
 
+def test_assess_runs_in_one_pod_with_its_options(plugin: Plugin) -> None:
+    plugin.site(TWO, said={"np-1": ("values\n", "", 0), "np-2": ("values\n", "", 0)})
+    assert plugin("assess", "--strategy", "least-allocated") == Done(0, "values\n", "")
+    assert plugin.ran() == [["numaplace", "assess", "--strategy", "least-allocated", "--daemons", "-"]]
+
+
 def test_each_is_asked_where_they_do_not_answer_each_other(plugin: Plugin) -> None:
     """A NetworkPolicy may be between them."""
     pods = (*TWO, pod("worker-3", "np-3", phase="Pending", ready="", address=""))

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from daemon_site import GPU, VF, Served, Site, http_anywhere
+from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, http_anywhere
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.cli.console import Console
@@ -177,3 +177,21 @@ async def test_no_other_daemon_answers(tmp_path: Path) -> None:
 
 def test_the_marker_does_not_count_in_a_request():
     assert parse_request("cpu=2,numaplace.io/numa=1") == {"cpu": 2}
+
+
+async def test_assess_replays_the_running_pods(root: Path) -> None:
+    http = http_anywhere()
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    async with site.kubelet, serving(site, http) as served:
+        await site.admit("a-small", {GPU: 1}, affinity=0b01)
+        await site.admit("b-small", {GPU: 1}, affinity=0b10)
+        await site.admit("c-train", {GPU: 4})
+        await served.listed(2)
+        config = str(site.write(site.document(http=http)))
+        code, out, _ = await command("assess", "--config", config, "-o", "json")
+    found = json.loads(out)
+    (group,) = found["groups"]
+    assert (code, found["problems"], group["now"]["splitContainers"]) == (0, [], 1)
+    split = {(one["enforcement"], one["strategy"]): one["splitContainers"] for one in group["estimates"]}
+    assert (split["preferred", "most-allocated"], split["preferred", "least-allocated"]) == (0, 1)
+    assert group["recommended"]["strategy"] == "most-allocated"
