@@ -79,5 +79,8 @@ def logs(pytestconfig: pytest.Config) -> LogKeeper:
 
 @pytest.fixture(scope="session")
 def scratch() -> Path:
-    """A folder with a short path (a unix socket's path has at most 107 bytes); run.sh removes it."""
-    return Path(os.environ["NUMAPLACE_E2E_SCRATCH"])
+    """This process's directory. Its path is short, for unix sockets; run.sh removes it."""
+    worker = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
+    directory = Path(os.environ["NUMAPLACE_E2E_SCRATCH"], worker)
+    directory.mkdir()
+    return directory

@@ -84,7 +84,7 @@ build_kubelet() {
 # own namespace and go with it.
 run_tests() {
     local scratch pid status=0
-    scratch=$(mktemp -d /tmp/np.XXXXXX) # short: a unix socket path has 107 bytes
+    scratch=$(mktemp -d /tmp/np.XXXX) # short: a unix socket path has 107 bytes
     pid=
     trap 'rm -rf "$scratch"' EXIT
     trap '[ -z "$pid" ] || kill -TERM "$pid" 2>/dev/null || true' INT TERM HUP
