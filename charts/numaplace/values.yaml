@@ -1,6 +1,7 @@
 # numaplace: values of the chart. Installation: docs/install.md. Wrong values fail the rendering.
 
-# The daemon's configuration file, key for key (docs/configuration.md). Name at least one resource:
+# The daemon's configuration file, key for key (docs/configuration.md). Without resources and nri.mode, the daemon
+# only observes. An example:
 #
 #   config:
 #     strategy: most-allocated        # none, most-allocated, least-allocated
