@@ -11,6 +11,7 @@ import json
 import random
 import select
 import subprocess
+import time
 from collections.abc import Iterator, Mapping
 from itertools import count
 from pathlib import Path
@@ -32,6 +33,7 @@ LIVES = 1000
 MAX_RSS_MIB, MAX_RATIO = 70.0, 5.0
 RESOURCE = "example.com/vf"
 ANSWER_SECONDS = 30.0
+RETURN_SECONDS = 1.0
 
 
 class GoRuntime:
@@ -65,6 +67,10 @@ class GoRuntime:
     def stop(self, id_: str) -> None:
         self._ask({"op": "stop", "id": id_})
         del self.cpus[id_]
+
+    def take_pushed(self) -> None:
+        """Apply the updates that the plugin has sent between requests."""
+        self._ask({"op": "pushed"})
 
     def end(self) -> None:
         assert self._process.stdin is not None
@@ -171,8 +177,17 @@ def _random_lives(runtime: GoRuntime, restart: Any) -> int:
         else:
             cores = chance.randint(1, 8)
             whole[runtime.create(cores)[0]] = cores
+        # The CPUs of a stopped pod return to the pool by an update of the plugin's own.
+        deadline = time.monotonic() + RETURN_SECONDS
+        while _is_lost(runtime) and time.monotonic() < deadline:
+            time.sleep(0.002)
+            runtime.take_pushed()
         wrong += _wrong(runtime, whole)
     return wrong
+
+
+def _is_lost(runtime: GoRuntime) -> bool:
+    return frozenset[int]().union(*runtime.cpus.values()) != CPUS
 
 
 def _wrong(runtime: GoRuntime, whole: Mapping[str, int]) -> int:

@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/containerd/nri/pkg/adaptation"
@@ -42,6 +43,8 @@ type answer struct {
 const period = 100000
 
 type runtime struct {
+	pushedLock sync.Mutex
+	pushed     []*api.ContainerUpdate
 	nri        *adaptation.Adaptation
 	connected  chan struct{}
 	pods       map[string]*api.PodSandbox
@@ -134,7 +137,9 @@ func serve(socket string) error {
 func (r *runtime) do(one request) answer {
 	ctx, cpus, started := context.Background(), map[string]string{}, time.Now()
 	var updates []*api.ContainerUpdate
+	var stopped *api.PodSandbox
 	var err error
+	r.applyPushed(cpus)
 	switch one.Op {
 	case "connected":
 		<-r.connected
@@ -169,14 +174,21 @@ func (r *runtime) do(one request) answer {
 		container := r.containers[one.ID]
 		delete(r.containers, one.ID)
 		container.State = api.ContainerState_CONTAINER_STOPPED
+		stopped = r.pods[container.PodSandboxId]
 		var reply *api.StopContainerResponse
-		reply, err = r.nri.StopContainer(ctx, &api.StopContainerRequest{Pod: r.pods[container.PodSandboxId], Container: container})
+		reply, err = r.nri.StopContainer(ctx, &api.StopContainerRequest{Pod: stopped, Container: container})
 		if err == nil {
 			updates = reply.GetUpdate()
 		}
 	}
 	took := time.Since(started).Seconds()
+	r.applyPushed(cpus)
 	r.apply(updates, cpus)
+	if stopped != nil && err == nil {
+		// The kubelet stops a pod's sandbox after its last container.
+		delete(r.pods, stopped.Id)
+		err = r.nri.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: stopped})
+	}
 	if one.Op == "create" && err == nil {
 		container := r.containers[one.ID]
 		container.State = api.ContainerState_CONTAINER_RUNNING
@@ -240,12 +252,27 @@ func (r *runtime) synchronize(ctx context.Context, take adaptation.SyncCB) error
 	if err != nil {
 		return err
 	}
-	r.apply(updates, map[string]string{})
+	r.push(updates)
 	// The plugin gets its first event when this has returned.
 	time.AfterFunc(100*time.Millisecond, func() { r.connected <- struct{}{} })
 	return nil
 }
 
-func (r *runtime) update(context.Context, []*api.ContainerUpdate) ([]*api.ContainerUpdate, error) {
+func (r *runtime) update(_ context.Context, updates []*api.ContainerUpdate) ([]*api.ContainerUpdate, error) {
+	r.push(updates)
 	return nil, nil
+}
+
+// push keeps updates that are no response to a request, until the next request applies them.
+func (r *runtime) push(updates []*api.ContainerUpdate) {
+	r.pushedLock.Lock()
+	defer r.pushedLock.Unlock()
+	r.pushed = append(r.pushed, updates...)
+}
+
+func (r *runtime) applyPushed(cpus map[string]string) {
+	r.pushedLock.Lock()
+	defer r.pushedLock.Unlock()
+	r.apply(r.pushed, cpus)
+	r.pushed = nil
 }
