@@ -81,7 +81,7 @@
 - {command: kubectl numaplace doctor --node worker-1, cluster: literally}
 - {command: kubectl numaplace inspect --node worker-1, cluster: literally}
 - {command: kubectl numaplace inspect worker-1, cluster: literally}
-- {command: "kubectl numaplace fit nvidia.com/gpu=4,cpu=32", cluster: literally}
+- {command: "kubectl numaplace fit nvidia.com/gpu=4,cpu=32", cluster: literally, exit: 1} # its nodes have too few CPUs
 - {command: kubectl numaplace report, cluster: literally}
 - {command: kubectl -n numaplace create rolebinding node-admins --role=numaplace-user --group=node-admins, cluster: literally}
 - {command: 'echo "$(hostname) $(numaplace state)" | numaplace nodes --daemons -', test: "tests/daemon/test_daemon_state_page.py"}
