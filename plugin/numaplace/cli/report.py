@@ -49,19 +49,22 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
-    nodes = read_fleet(arguments, console)
-    cases = [case for node in nodes for case in _cases(node)]
+    cases: list[Case] = []
+    failed, responded = [], 0
+    for node in read_fleet(arguments, console):
+        cases += _cases(node)
+        responded += node.state is not None
+        if node.problem:
+            failed.append(node)
     if arguments.output != "table":
-        problems = [{"node": node.name, "problem": node.problem} for node in nodes if node.problem]
+        problems = [{"node": node.name, "problem": node.problem} for node in failed]
         document = {"containers": list(map(_document, cases)), "problems": problems}
         console.say_result(document, arguments.output)
     else:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
-        asked = sum(1 for node in nodes if node.state is not None)
-        said = (
-            f"{counted(len(cases), 'container')} on more NUMA nodes than needed, on {counted(asked, 'node')}."
-        )
-        console.say("\n\n".join(filter(None, (text, said, problems_text(nodes)))))
+        containers, nodes = counted(len(cases), "container"), counted(responded, "node")
+        summary = f"{containers} on more NUMA nodes than needed, on {nodes}."
+        console.say("\n\n".join(filter(None, (text, summary, problems_text(failed)))))
     return 0
 
 
