@@ -10,6 +10,7 @@ import msgspec
 import pytest
 import yaml
 from numaplace.api.state import State, UnpinnedPod, numa_nodes_of
+from numaplace.cli.assess import NO_REPLAY
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.load import load_config
@@ -168,3 +169,8 @@ def test_claimed_devices_are_counted_but_neither_replayed_nor_relayed(assess):
 
 def test_an_invalid_sample(assess):
     assert 'invalid --sample "0"' in assess({}, "--sample", "0", code=2)
+
+
+def test_values_without_a_replay_are_marked_as_such(assess):
+    assert NO_REPLAY in assess({"empty": state([])})
+    assert NO_REPLAY not in assess({"gpu-1": state(SCATTERED)})

@@ -35,6 +35,9 @@ POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and is assumed to be none. Set config.kubelet.configFile, and "
     "run this command again."
 )
+NO_REPLAY = (
+    "No node was replayed, so the gain is unknown. The values below are the usual choice for this hardware."
+)
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
 NEXT_STEP = {
     Enforcement.PREFERRED: "Then redirect the vendors' device plugins to numaplace: docs/relay.md.",
@@ -190,6 +193,8 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         rows = {"now": assessed.before} | {_title(one): found for one, found in assessed.results.items()}
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
         yield f"{heading}\n{measures_table(rows, colour=colour)}"
+    elif assessed.advice is not None:
+        yield NO_REPLAY
     if assessed.advice is None:
         yield NO_SETTING
         return
