@@ -9,6 +9,7 @@ from pathlib import Path
 from numaplace.cli.comparison import comparison_document, comparison_tables
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.doctor import add_kubelet_option
+from numaplace.cli.examples import example_scenario
 from numaplace.cli.inspect_output import reserved_text
 from numaplace.cli.inspection import add_node_options
 from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_table, summary
@@ -34,7 +35,7 @@ def parser() -> ArgumentParser:
         "gets, or why it is rejected. Needs no cluster and no hardware.\n"
         "With --from-node it prints a scenario instead, which begins as this node is now.",
         epilog="the scenario file is described in docs/simulate.md\n"
-        "example: numaplace simulate docs/examples/scenario.yaml\n"
+        f"example: numaplace simulate {example_scenario()}\n"
         "example: numaplace simulate --from-node >node.yaml",
     )
     made.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
@@ -78,7 +79,10 @@ def main(argv: Sequence[str], console: Console) -> int:
     if arguments.from_node:
         return _from_node(arguments, console)
     if arguments.file is None:
-        raise InputError("FILE is missing: name a scenario, or use --from-node to print one for this node")
+        raise InputError(
+            f"FILE is missing: name a scenario, such as {example_scenario()}, or use --from-node to print "
+            "one for this node"
+        )
     if arguments.runs is not None and arguments.runs < 1:
         raise InputError(f"--runs: invalid value {arguments.runs}: must be at least 1")
     scenario = load_scenario(arguments.file)
