@@ -34,7 +34,7 @@ class PodLives:
     A pod without a running process has ended if
 
     - a PodResources List that is newer than the pod does not show it;
-    - another pod has its name, because List shows no UIDs; or
+    - a later pod has its name, because List shows no UIDs; or
     - its sandbox has stopped and no spec says that it is active: kubelets before 1.34 list terminated pods.
     """
 
@@ -104,7 +104,9 @@ class PodLives:
                 is_over = (unlisted and is_complete) or known_spec(life.sandbox, specs()) is None
             else:
                 is_over = unlisted and is_complete
-            if is_over or life.superseded:
+            # A force-deleted pod can still create a container, or be listed, after its successor.
+            spec = specs().pods.get(life.key) if life.superseded and life.sandbox else None
+            if is_over or (life.superseded and (spec is None or spec.uid != uid)):
                 ended.add(uid)
         self._forget(ended)
         return ended
