@@ -227,7 +227,7 @@ def _write_cpus(view: NodeView) -> Cpus:
     details = policy.topology.details
     return Cpus(
         allocatable,
-        tuple(name for name, option in CPU_OPTIONS.items() if getattr(policy.options, option.field)),
+        policy.options.names,
         tuple(
             (cpu_list(bits), details[core].numa, details[core].socket, details[core].uncore_cache)
             for core, bits in policy.topology.cores.items()

@@ -69,7 +69,7 @@ class NodePages:
     is_peer: Callable[[str], Awaitable[bool]] | None = None
     posts: Mapping[str, Post] = field(default_factory=dict)
     claims: ClaimTracker | None = None
-    moment: Callable[[], NodeAtMoment] = lambda: lambda: None
+    moment: Callable[[], NodeAtMoment] = field(kw_only=True)
     rejections: Callable[[], Callable[[], Rejections]] | None = None
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)

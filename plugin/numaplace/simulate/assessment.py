@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 
 from numaplace.engine.options import PolicyName
 from numaplace.errors import ScenarioError
-from numaplace.managers.cpu.options import CPU_OPTIONS
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import CPU, PodKey, ResourceName, Strategy
@@ -114,13 +113,10 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),
     )
     scenario = scenario_of(live).parsed()
-    options = {}
-    if kind.static_cpus and view.cpu_policy:
-        enabled = view.cpu_policy.options
-        options = {name: "true" for name, option in CPU_OPTIONS.items() if getattr(enabled, option.field)}
+    options = view.cpu_policy.options.names if kind.static_cpus and view.cpu_policy else ()
     return replace(
         scenario,
-        kubelet=replace(scenario.kubelet, cpu_options=options),
+        kubelet=replace(scenario.kubelet, cpu_options=dict.fromkeys(options, "true")),
         running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
     )
 

@@ -10,6 +10,7 @@ from typing import Protocol
 
 from numaplace.allocation.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.daemon.node_state import NodeStateHolder
+from numaplace.daemon.nri.specs import is_static
 from numaplace.daemon.preference.decider import ClaimSource
 from numaplace.errors import PeerError
 from numaplace.kubelet.checkpoint import WrittenDevices
@@ -89,7 +90,8 @@ class DeviceNodes:
             always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
         )
         if self._claims is not None:
-            pods = {(pod.namespace, pod.name) for pod, _ in containers if _is_from_api_server(pod)}
+            # A static pod cannot have claims.
+            pods = {(pod.namespace, pod.name) for pod, _ in containers if not is_static(pod)}
             await self._claims.arrived(pods, timeout_seconds=until - clock())
         if is_listed and all(self._listed(pod, name) is not None for pod, name in containers):
             return True
@@ -196,8 +198,3 @@ class DeviceNodes:
     @property
     def _written(self) -> WrittenDevices:
         return self._checkpoint.containers or {}
-
-
-def _is_from_api_server(pod: Pod) -> bool:
-    """Return False for a static pod, which cannot have claims."""
-    return pod.annotations.get("kubernetes.io/config.source", "api") == "api"

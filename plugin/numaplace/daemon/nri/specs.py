@@ -22,16 +22,17 @@ from numaplace.state.attribution import Specs
 SHARES_PER_CPU = 1024
 FEWEST_SHARES, MOST_SHARES = 2, 262144
 """The kubelet's limits (``MilliCPUToShares``)."""
-_MEANT_FOR_API_SERVER = "api"
-_SOURCE = "kubernetes.io/config.source"
 _OTHER_CLASSES = ("burstable", "besteffort")
+
+
+def is_static(pod: Pod) -> bool:
+    return pod.annotations.get("kubernetes.io/config.source", "api") != "api"
 
 
 def known_spec(pod: Pod, specs: Specs) -> requested.Pod | None:
     known = specs.pods.get((pod.namespace, pod.name))
     # A static pod has another UID at the API server.
-    is_static = pod.annotations.get(_SOURCE, _MEANT_FOR_API_SERVER) != _MEANT_FOR_API_SERVER
-    return known if known is not None and (known.uid == pod.uid or is_static) else None
+    return known if known is not None and (known.uid == pod.uid or is_static(pod)) else None
 
 
 def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[str] = ()) -> requested.Pod:

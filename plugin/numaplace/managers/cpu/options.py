@@ -41,6 +41,11 @@ class CpuPolicyOptions:
     prefer_uncore_cache: bool = False
     since_1_38: bool = False
 
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The enabled options, as the kubelet's configuration spells them."""
+        return tuple(name for name, option in CPU_OPTIONS.items() if getattr(self, option.field))
+
 
 @dataclass(frozen=True, slots=True)
 class CpuOption:
@@ -103,7 +108,7 @@ def parse_cpu_options(
 
 def _refuse_conflicts(options: CpuPolicyOptions) -> None:
     for one, other in CONFLICTS:
-        if getattr(options, CPU_OPTIONS[one].field) and getattr(options, CPU_OPTIONS[other].field):
+        if one in options.names and other in options.names:
             raise OptionError(
                 f"CPU Manager policy options {one!r} and {other!r} exclude each other: switch one of them off"
             )
