@@ -7,10 +7,10 @@ import random
 import pytest
 from allocation_node import GPU, allocator, container, gpus, pod
 from numaplace.allocation.ledger import EMPTY, shared_bits
-from numaplace.allocation.pinning import Pinning, pinnings_of
+from numaplace.allocation.pinning import Pinning, pinning_of
 from numaplace.allocation.plan import plan
 from numaplace.engine.options import PLACEMENT_POLICIES, PolicyName
-from numaplace.managers.cpu.bits import cpus_of
+from numaplace.managers.cpu.bits import cpu_list, cpus_of
 from numaplace.model.names import Strategy
 
 
@@ -22,14 +22,15 @@ def test_cpus_memory_and_devices_are_on_one_node():
     assert one.devices == {GPU: {"gpu-1-0", "gpu-1-1", "gpu-1-2"}}
     assert len(one.holding.cpus) == 4
     assert all(cpu >= 8 for cpu in one.holding.cpus)
-    assert next(pinnings_of(node, planned.ledger, [("a", "main")])) == Pinning("10-13", "1")
+    assert pinning_of(node, planned.ledger.of("a", "main"), pool="0") == Pinning("10-13", "1")
 
 
 def test_a_container_without_whole_cpus_runs_in_the_shared_pool():
     node = allocator()
     planned = plan(node, EMPTY, pod("a", container(cpu=0.5), container("big", cpu=4)))
     assert planned.containers["main"].holding.cpus == frozenset()
-    [pinned] = pinnings_of(node, planned.ledger.created("a", "main"), [("a", "main")])
+    ledger = planned.ledger.created("a", "main")
+    pinned = pinning_of(node, ledger.of("a", "main"), pool=cpu_list(shared_bits(node, ledger)))
     assert pinned == Pinning("0-1,6-15", "0")
 
 

@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 from numaplace.errors import InputError
 from numaplace.nri.api import nri_pb2 as pb
 from numaplace.nri.api import ttrpc_pb2
-from numaplace.nri.convert import created_message, update_messages
+from numaplace.nri.convert import encode_created, encode_updates, updates_of
 from numaplace.nri.messages import MAX_DATA_BYTES, REQUEST, RESPONSE, Assembler, Message
 from numaplace.nri.mux import RUNTIME_STREAM, Sender
 from numaplace.nri.plugin import SUBSCRIBED, Identity
 from numaplace.nri.ttrpc import Client
-from numaplace.nri.values import Adjustment, Created, Update
+from numaplace.nri.values import Adjustment, Update
 
 REGISTER = (
     "000000020000000a00000046000000010100"
@@ -54,12 +54,23 @@ async def test_a_registration_is_what_the_runtime_has_accepted() -> None:
 def test_answers_are_what_the_runtime_has_decoded() -> None:
     assert SUBSCRIBED == 0x68C | 0x42, "those of the recorded answer, PostStartContainer and StopPodSandbox"
     assert pb.ConfigureResponse(events=0x68C).SerializeToString().hex() == "108c0d"
-    created = created_message(Created(Adjustment(cpus="0-7,16-23", mems="0")))
-    assert created.SerializeToString().hex() == "0a1432121210120e3209302d372c31362d32333a0130"
-    updates = pb.UpdatesResponse(update=update_messages([Update("cid0", "0-7,16-23", "0")]))
-    assert updates.SerializeToString().hex() == "0a1c0a046369643012120a10120e3209302d372c31362d32333a01301801"
+    created = encode_created(Adjustment(cpus="0-7,16-23", mems="0"), ())
+    assert created.hex() == "0a1432121210120e3209302d372c31362d32333a0130"
+    updates = encode_updates(pb.UpdatesResponse, [Update("cid0", "0-7,16-23", "0")])
+    assert updates.hex() == "0a1c0a046369643012120a10120e3209302d372c31362d32333a01301801"
     response = ttrpc_pb2.Response(status=ttrpc_pb2.Status(code=12, message="method X"))
     assert response.SerializeToString().hex() == "0a0c080c12086d6574686f642058"
+
+
+@pytest.mark.parametrize(
+    "message",
+    [pb.CreateContainerResponse, pb.SynchronizeResponse, pb.UpdatesResponse, pb.UpdateContainersRequest],
+)
+def test_protobuf_decodes_updates_of_any_length(message) -> None:
+    ids = ["", "ü", "ab", "cd", *("x" * length for length in (*range(100, 130), 16383, 16384))]
+    changes = [("0-3", "", 0), ("0-3", "1", 0), ("0-3", "1", -1), ("", "", 400_000), ("0," * 200, "", 0)]
+    updates = tuple(Update(id_, *change) for id_ in ids for change in changes)
+    assert updates_of(message.FromString(encode_updates(message, updates)).update) == updates
 
 
 def test_a_message_is_sent_as_its_header_and_its_data() -> None:

@@ -14,6 +14,7 @@ from numaplace.model.ranges import parse_range
 
 ANNOTATION = "numaplace.io/allocation"
 HIGHEST_CPU = 65535
+_ENCODER = json.JSONEncoder(separators=(",", ":"))
 
 
 def to_annotation(holding: Holding, why: str = "") -> str:
@@ -30,7 +31,7 @@ def to_annotation(holding: Holding, why: str = "") -> str:
         document["foreign"] = True
     if why:
         document["why"] = why
-    return json.dumps(document, separators=(",", ":"))
+    return _ENCODER.encode(document)
 
 
 def from_annotation(text: str) -> Holding | None:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from functools import reduce
+from operator import or_
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.managers.cpu.bits import cpus_of
@@ -80,7 +82,12 @@ class Ledger:
         if holding is None or (holding.created and pod not in self.planned_at):
             return self
         return Ledger(
-            {**self.holdings, (pod, container): replace(holding, created=True)},
+            {
+                **self.holdings,
+                (pod, container): Holding(
+                    holding.cpu_bits, holding.memory, created=True, foreign=holding.foreign
+                ),
+            },
             {one: since for one, since in self.planned_at.items() if one != pod},
         )
 
@@ -120,8 +127,7 @@ def exclusive_bits(ledger: Ledger) -> int:
 def cpu_state(allocator: Allocator, ledger: Ledger) -> CpuState:
     """Return the CPU manager's state. CPUs that stay in the shared pool are not in it: none can be taken."""
     assigned = {key: one.cpu_bits for key, one in ledger.holdings.items() if one.cpu_bits}
-    state = CpuState(allocator.assignable_bits, assigned)
-    return replace(state, default_bits=state.default_bits & ~state.exclusive_bits)
+    return CpuState(allocator.assignable_bits & ~reduce(or_, assigned.values(), 0), assigned)
 
 
 def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
@@ -129,6 +135,8 @@ def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
     state = allocator.memory.initial_state()
     machine = state.machine
     assigned = {key: one.memory for key, one in ledger.holdings.items() if one.memory}
+    if not assigned:
+        return state
     sizes: dict[tuple[tuple[int, ...], ResourceName], list[int]] = {}
     for held in assigned.values():
         for block in held:

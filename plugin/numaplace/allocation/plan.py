@@ -108,6 +108,21 @@ def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
     return [name for name, offered in hints[0].items() if offered is not None]
 
 
+class _NoDevices:
+    """Takes the device manager's place for a pod without devices."""
+
+    def container_hints(self, pod: Pod, container: Container) -> Hints:
+        del pod, container
+        return {}
+
+    def pod_hints(self, pod: Pod) -> Hints:
+        del pod
+        return {}
+
+    def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
+        del pod, container, affinity
+
+
 class _Manager:
     """Makes a manager interruptible. With ``lacking``, a failed allocation is recorded there, not raised.
 
@@ -170,19 +185,21 @@ class _Admission:
         self._memory: StatefulProvider[MemoryState] = StatefulProvider(allocator.memory)
         self._cpu.state = cpu_state(allocator, ledger)
         self._memory.state = memory_state(allocator, ledger)
-        self._devices = PlannedDevices(
-            pod,
-            devices,
-            held,
-            topology=topology,
-            strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
-        )
+        self._devices: PlannedDevices | None = None
         lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
-        managers = (
-            _Manager(self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]),
-            _Manager(self._cpu, lacking, interrupt),
-            _Manager(self._memory, lacking, interrupt),
-        )
+        managers: list[HintProvider] = [_NoDevices(), _Manager(self._cpu, lacking, interrupt)]
+        if devices:
+            self._devices = PlannedDevices(
+                pod,
+                devices,
+                held,
+                topology=topology,
+                strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
+            )
+            managers[0] = _Manager(
+                self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]
+            )
+        managers.append(_Manager(self._memory, lacking, interrupt))
 
         def merge(hints: ProvidersHints) -> PolicyResult:
             interrupt()
@@ -212,6 +229,7 @@ class _Admission:
         uid = self._pod.uid
         before = self._ledger.of(uid, name) or Holding()
         resources = aligned_resources(decision.hints)
+        held = self._devices.manager.held(uid, name) if self._devices else {}
         return ContainerPlan(
             name=name,
             affinity=affinity.mask,
@@ -225,9 +243,6 @@ class _Admission:
                 created=before.created,
                 foreign=before.foreign,
             ),
-            devices={
-                resource: frozenset(nodes)
-                for resource, nodes in self._devices.manager.held(uid, name).items()
-            },
+            devices={resource: frozenset(nodes) for resource, nodes in held.items()},
             lacking=tuple(self._lacking.get(name, ())),
         )

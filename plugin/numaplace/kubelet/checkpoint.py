@@ -50,11 +50,12 @@ class Checkpoint:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
+        self._file = directory / NAME
         self._version: tuple[int, ...] | None = None
         self.containers: WrittenDevices | None = None
         self.devices: IdsByResource | None = None
 
-    async def refresh(self) -> bool:
+    async def refresh(self, *, timeout_seconds: float = READ_SECONDS) -> bool:
         """Read the file, off the event loop, if it has changed; return whether it has.
 
         ``TimeoutError``: it has, and could not be read in time. The next call tries again.
@@ -64,7 +65,7 @@ class Checkpoint:
             return False
         containers = None
         if version is not None:
-            async with asyncio.timeout(READ_SECONDS):
+            async with asyncio.timeout(timeout_seconds):
                 containers = await in_thread(
                     partial(read_checkpoint, self._directory), name="kubelet checkpoint"
                 )
@@ -74,7 +75,7 @@ class Checkpoint:
 
     def _version_now(self) -> tuple[int, ...] | None:
         try:
-            found = (self._directory / NAME).stat()
+            found = self._file.stat()
         except OSError:
             return None
         return (found.st_ino, found.st_mtime_ns, found.st_size)

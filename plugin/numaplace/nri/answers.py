@@ -7,23 +7,17 @@ s by default) ends the connection: whatever happens here, the answer comes in ti
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Generator, Sequence
+from collections.abc import Awaitable, Callable, Generator
 
-from google.protobuf.message import DecodeError, Message
+from google.protobuf.message import DecodeError
 
 from numaplace.errors import PeerError, PodRefusedError
 from numaplace.nri.api import nri_pb2 as pb
-from numaplace.nri.convert import (
-    container_of,
-    created_message,
-    pod_of,
-    resources_of,
-    update_messages,
-)
+from numaplace.nri.convert import container_of, encode_created, encode_updates, pod_of, resources_of
 from numaplace.nri.plugin import SUBSCRIBED, Event, Observer, Plugin
 from numaplace.nri.starting import RepeatedUpdates
 from numaplace.nri.ttrpc import FAILED_PRECONDITION, UNIMPLEMENTED, Call, StatusError
-from numaplace.nri.values import Container, ContainerState, Created, Pod, Runtime, Update
+from numaplace.nri.values import Container, ContainerState, Pod, Runtime
 from numaplace.slices import in_slices
 
 PLUGIN_SERVICE = "nri.pkg.api.v1alpha1.Plugin"
@@ -48,7 +42,7 @@ class Answers:
         self.runtime = Runtime("", "")
         self._pods: list[Pod] = []
         self._containers: list[Container] = []
-        self._methods: dict[str, Callable[[bytes], Awaitable[Message | None]]] = {
+        self._methods: dict[str, Callable[[bytes], Awaitable[bytes | None]]] = {
             "Configure": self._configure,
             "Synchronize": self._synchronize,
             "CreateContainer": self._create_container,
@@ -87,11 +81,11 @@ class Answers:
         return answer
 
     async def _in_time(
-        self, call: Call, method: Callable[[bytes], Awaitable[Message | None]]
+        self, call: Call, method: Callable[[bytes], Awaitable[bytes | None]]
     ) -> tuple[bytes, str]:
         try:
             async with asyncio.timeout(_limit_seconds(call)):
-                message = await method(call.payload)
+                response = await method(call.payload)
         except TimeoutError:
             return _NOTHING, "late"
         except DecodeError:
@@ -101,14 +95,14 @@ class Answers:
         except Exception as error:  # noqa: BLE001 - the pod is not to suffer for it
             self._observer.failed(call.method, error)
             return _NOTHING, "failed"
-        return _NOTHING if message is None else message.SerializeToString(), "ok"
+        return response or _NOTHING, "ok"
 
-    async def _configure(self, payload: bytes) -> Message:
+    async def _configure(self, payload: bytes) -> bytes:
         request = pb.ConfigureRequest.FromString(payload)
         self.runtime = Runtime(request.runtime_name, request.runtime_version, request.NRI_version)
-        return pb.ConfigureResponse(events=SUBSCRIBED)
+        return pb.ConfigureResponse(events=SUBSCRIBED).SerializeToString()
 
-    async def _synchronize(self, payload: bytes) -> Message:
+    async def _synchronize(self, payload: bytes) -> bytes:
         request = pb.SynchronizeRequest.FromString(payload)
         listed = len(self._pods) + len(self._containers) + len(request.pods) + len(request.containers)
         if listed > MAX_LISTED:
@@ -116,13 +110,13 @@ class Answers:
             raise PeerError(f"the runtime lists more than {MAX_LISTED} pods and containers", code="TOO_LARGE")
         await in_slices(self._list(request))
         if request.more:
-            return pb.SynchronizeResponse(more=True)
+            return pb.SynchronizeResponse(more=True).SerializeToString()
         pods, self._pods = self._pods, []
         containers, self._containers = self._containers, []
         updates = await self._plugin.synchronize(self.runtime, pods, containers)
         self.synchronized.set()
         self._observer.connected(self.runtime)
-        return pb.SynchronizeResponse(update=self._messages(updates))
+        return encode_updates(pb.SynchronizeResponse, self.repeated.with_due(updates))
 
     def _list(self, request: pb.SynchronizeRequest) -> Generator[None, None, None]:
         for pod in request.pods:
@@ -134,7 +128,7 @@ class Answers:
                 self.repeated.starting(container.id)
             yield
 
-    async def _create_container(self, payload: bytes) -> Message:
+    async def _create_container(self, payload: bytes) -> bytes:
         pod, container, _ = _subject(payload)
         self.repeated.starting(container.id)
         try:
@@ -142,7 +136,7 @@ class Answers:
         except PodRefusedError:
             self.repeated.forget(container.id)
             raise
-        return created_message(Created(created.adjustment, self.repeated.with_due(created.updates)))
+        return encode_created(created.adjustment, self.repeated.with_due(created.updates))
 
     async def _post_start_container(self, payload: bytes) -> None:
         pod, container, _ = _subject(payload)
@@ -152,21 +146,19 @@ class Answers:
         self.repeated.started(container.id)
         await self._plugin.start_container(pod, container)
 
-    async def _update_container(self, payload: bytes) -> Message:
+    async def _update_container(self, payload: bytes) -> bytes:
         pod, container, request = _subject(payload)
         requested = resources_of(request.linux_resources)
         if requested.cpus:
             self.repeated.forget(container.id)
         updates = await self._plugin.update_container(pod, container, requested)
-        return pb.UpdatesResponse(update=self._messages(updates))
+        return encode_updates(pb.UpdatesResponse, self.repeated.with_due(updates))
 
-    async def _stop_container(self, payload: bytes) -> Message:
+    async def _stop_container(self, payload: bytes) -> bytes:
         pod, container, _ = _subject(payload)
         self.repeated.forget(container.id)
-        return pb.UpdatesResponse(update=self._messages(await self._plugin.stop_container(pod, container)))
-
-    def _messages(self, updates: Sequence[Update]) -> Sequence[pb.ContainerUpdate]:
-        return update_messages(self.repeated.with_due(updates))
+        updates = await self._plugin.stop_container(pod, container)
+        return encode_updates(pb.UpdatesResponse, self.repeated.with_due(updates))
 
     async def _remove_container(self, payload: bytes) -> None:
         pod, container, _ = _subject(payload)

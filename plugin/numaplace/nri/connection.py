@@ -13,7 +13,7 @@ from numaplace.cancelling import being_cancelled
 from numaplace.errors import PeerError
 from numaplace.nri.answers import Answers
 from numaplace.nri.api import nri_pb2 as pb
-from numaplace.nri.convert import update_messages
+from numaplace.nri.convert import encode_updates
 from numaplace.nri.mux import PLUGIN_STREAM, RUNTIME_STREAM, Receiver, Sender, read_frames
 from numaplace.nri.plugin import Identity, Observer, Plugin
 from numaplace.nri.starting import takes_unasked_updates
@@ -125,10 +125,9 @@ async def _register(client: Client, identity: Identity) -> None:
 
 
 async def _update(client: Client, updates: Sequence[Update]) -> None:
-    request = pb.UpdateContainersRequest(update=update_messages(updates))
     await client.call(
         RUNTIME_SERVICE,
         "UpdateContainers",
-        request.SerializeToString(),
+        encode_updates(pb.UpdateContainersRequest, updates),
         timeout_seconds=UPDATE_TIMEOUT_SECONDS,
     )

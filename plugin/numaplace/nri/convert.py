@@ -2,33 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from numaplace.nri.api import nri_pb2 as pb
-from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Update
+from numaplace.nri.values import Adjustment, Container, Pod, Resources, Update
+
+_HasUpdates = (
+    pb.CreateContainerResponse | pb.SynchronizeResponse | pb.UpdatesResponse | pb.UpdateContainersRequest
+)
 
 
 def pod_of(message: pb.PodSandbox) -> Pod:
+    linux = message.linux
     return Pod(
         id=message.id,
         namespace=message.namespace,
         name=message.name,
         uid=message.uid,
         annotations=dict(message.annotations),
-        cgroup_parent=message.linux.cgroup_parent,
-        cpu_shares=message.linux.pod_resources.cpu.shares.value,
+        cgroup_parent=linux.cgroup_parent,
+        cpu_shares=linux.pod_resources.cpu.shares.value,
     )
 
 
 def container_of(message: pb.Container) -> Container:
+    linux = message.linux
     return Container(
         id=message.id,
         pod_id=message.pod_sandbox_id,
         name=message.name,
         state=message.state,
         annotations=dict(message.annotations),
-        resources=resources_of(message.linux.resources),
-        cgroups_path=message.linux.cgroups_path,
+        resources=resources_of(linux.resources),
+        cgroups_path=linux.cgroups_path,
     )
 
 
@@ -45,40 +51,52 @@ def resources_of(message: pb.LinuxResources) -> Resources:
     )
 
 
-def created_message(created: Created) -> pb.CreateContainerResponse:
-    adjustment = created.adjustment
+def encode_created(adjustment: Adjustment, updates: Iterable[Update]) -> bytes:
     message = pb.CreateContainerResponse()
-    _add_updates(message, created.updates)
+    adjust = message.adjust
     if adjustment.cpus or adjustment.mems or adjustment.cpu_quota:
-        message.adjust.linux.resources.cpu.CopyFrom(_cpu_message(adjustment))
-    if adjustment.annotations:
-        message.adjust.annotations.update(adjustment.annotations)
-    return message
+        _set_cpu(adjust.linux.resources.cpu, adjustment)
+    for key, value in adjustment.annotations.items():
+        adjust.annotations[key] = value
+    return message.SerializeToString() + encode_updates(pb.CreateContainerResponse, updates)
 
 
-def update_messages(updates: Iterable[Update]) -> Sequence[pb.ContainerUpdate]:
-    message = pb.UpdatesResponse()
-    _add_updates(message, updates)
-    return message.update
+def encode_updates(message: type[_HasUpdates], updates: Iterable[Update]) -> bytes:
+    """Return the encoded message with only these updates.
 
-
-def _add_updates(message: pb.CreateContainerResponse | pb.UpdatesResponse, updates: Iterable[Update]) -> None:
-    """Hundreds of containers get the same pool, so each distinct change is encoded once."""
-    encoded: dict[tuple[str, str, int], bytes] = {}
-    add = message.update.add
+    Hundreds of containers get the same pool, so the bytes around their ids are encoded once.
+    """
+    frames: dict[tuple[int, str, str, int], tuple[bytes, bytes]] = {}
+    parts: list[bytes] = []
     for update in updates:
-        change = (update.cpus, update.mems, update.cpu_quota)
-        if change not in encoded:
-            linux = pb.LinuxContainerUpdate(resources=pb.LinuxResources(cpu=_cpu_message(update)))
-            encoded[change] = pb.ContainerUpdate(linux=linux, ignore_failure=True).SerializeToString()
-        added = add()
-        added.MergeFromString(encoded[change])
-        added.container_id = update.container_id
+        id_ = update.container_id.encode()
+        shape = (len(id_), update.cpus, update.mems, update.cpu_quota)
+        if (frame := frames.get(shape)) is None:
+            frame = frames[shape] = _around_id(message.UPDATE_FIELD_NUMBER, update, id_bytes=len(id_))
+        parts += frame[0], id_, frame[1]
+    return b"".join(parts)
 
 
-def _cpu_message(change: Adjustment | Update) -> pb.LinuxCPU:
-    quota = pb.OptionalInt64(value=change.cpu_quota) if change.cpu_quota else None
-    return pb.LinuxCPU(cpus=change.cpus, mems=change.mems, quota=quota)
+def _around_id(field: int, update: Update, *, id_bytes: int) -> tuple[bytes, bytes]:
+    change = pb.ContainerUpdate(ignore_failure=True)
+    _set_cpu(change.linux.resources.cpu, update)
+    before, after = _field_header(change.CONTAINER_ID_FIELD_NUMBER, id_bytes), change.SerializeToString()
+    return _field_header(field, len(before) + id_bytes + len(after)) + before, after
+
+
+def _field_header(number: int, size_bytes: int) -> bytes:
+    """Return protobuf's tag and varint length for a string or message field with a number below 16."""
+    header = [number << 3 | 2]
+    while size_bytes > 0x7F:
+        header.append(size_bytes & 0x7F | 0x80)
+        size_bytes >>= 7
+    return bytes((*header, size_bytes))
+
+
+def _set_cpu(cpu: pb.LinuxCPU, change: Adjustment | Update) -> None:
+    cpu.cpus, cpu.mems = change.cpus, change.mems
+    if change.cpu_quota:
+        cpu.quota.value = change.cpu_quota
 
 
 def pod_message(pod: Pod) -> pb.PodSandbox:

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 
+from msgspec import Struct
+
 NO_QUOTA = -1
 
 
@@ -99,11 +101,10 @@ class Adjustment:
     cpu_quota: int = 0
 
 
-@dataclass(slots=True)
-class Update:
+class Update(Struct, frozen=True, gc=False):
     """A change of a container that exists. One that has ended meanwhile is no failure.
 
-    Not frozen: that is four times slower to make, and a response has hundreds.
+    Not a dataclass: that is several times slower to make, and a response has hundreds.
     """
 
     container_id: str

@@ -176,6 +176,20 @@ class NodeState:
         return self.listed.observation
 
     @property
+    def device_resources(self) -> set[ResourceName]:
+        """The keys of the snapshot's ``device_states``, without the work of building it."""
+        seen = self.listed.observation
+        if seen is None:
+            return set()
+        foreign = self._memo.contributions.capacity(self.topology, seen.allocatable).foreign
+        return {
+            *foreign,
+            *self.listed.devices.held,
+            *self.ledger.in_flight(),
+            *self.devices.keys() - self.elsewhere,
+        }
+
+    @property
     def complete(self) -> Collection[PodKey]:
         return self.logs.admission.complete
 

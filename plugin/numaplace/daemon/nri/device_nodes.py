@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
 from itertools import chain
 from typing import Protocol
 
@@ -46,7 +45,7 @@ class Checkpoint(Protocol):
     @property
     def containers(self) -> WrittenDevices | None: ...
 
-    async def refresh(self) -> bool: ...
+    async def refresh(self, *, timeout_seconds: float) -> bool: ...
 
 
 class DeviceNodes:
@@ -83,6 +82,7 @@ class DeviceNodes:
         """Read the devices that these containers got before this call; return whether the kubelet has told.
 
         Most containers have no devices, so a List is requested only if the last one may lack some.
+        It takes ``LIST_SECONDS`` and ``CHECKPOINT_SECONDS`` at most.
         """
         clock = asyncio.get_running_loop().time
         until = clock() + LIST_SECONDS
@@ -95,11 +95,11 @@ class DeviceNodes:
             await self._claims.arrived(pods, timeout_seconds=until - clock())
         if is_listed and all(self._listed(pod, name) is not None for pod, name in containers):
             return True
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CHECKPOINT_SECONDS):
-                await self._checkpoint.refresh()
-                return self._checkpoint.containers is not None
-        return False
+        try:
+            await self._checkpoint.refresh(timeout_seconds=CHECKPOINT_SECONDS)
+        except TimeoutError:
+            return False
+        return self._checkpoint.containers is not None
 
     def is_announced(self, pod: Pod) -> bool:
         """Return whether the API server has reported the pod. If not, only a new List shows its claims."""
@@ -109,6 +109,8 @@ class DeviceNodes:
         """Return the mask of each device that the container holds; 0 for no NUMA node."""
         blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
         claimed = self._claimed((pod.namespace, pod.name), pod.uid).containers.get(container, ())
+        if not blocks and not claimed:
+            return ()
         devices = self._devices((*blocks, *claimed))
         return tuple(device.mask for held in devices.values() for device in held.values())
 
@@ -122,7 +124,7 @@ class DeviceNodes:
 
     def for_plan(self, spec: requested.Pod) -> tuple[Devices, HeldDevices]:
         """Return the devices that a pod's plan is made with, and those that its containers hold."""
-        state, ours = self._node.now, self._ours()
+        state = self._node.now
         blocks = {name: found for (uid, name), found in self._written.items() if uid == spec.uid}
         for use in state.listed.entries.get(spec.key, ()):
             blocks |= {container.name: container.devices for container in use.containers}
@@ -132,10 +134,13 @@ class DeviceNodes:
             name: {resource: frozenset(ids) for resource, ids in ids_by_resource(found).items()}
             for name, found in blocks.items()
         }
-        in_pod = self._devices(chain.from_iterable(blocks.values()))
+        wanted = {name for container in spec.in_order for name in container.limits if name in state.devices}
+        if not wanted and not any(held.values()):
+            return {}, held
+        in_pod, ours = self._devices(chain.from_iterable(blocks.values())), self._ours()
         devices = {
             resource: ResourceDevices(state.devices[resource], state.in_use(resource) or NO_IDS)
-            for resource in {*in_pod, *(name for container in spec.in_order for name in container.limits)}
+            for resource in {*in_pod, *wanted}
             if resource in ours and resource in state.devices and resource not in state.claims.devices
         }
         return devices | {
@@ -167,13 +172,11 @@ class DeviceNodes:
     def _may_have_foreign(self, pod: Pod) -> bool:
         """Return whether the pod may have devices of another plugin, whose Allocate we do not see."""
         spec = self._specs().pods.get((pod.namespace, pod.name))
-        names: Iterable[ResourceName]
         if spec is not None and spec.uid == pod.uid:
-            names = (name for container in spec.in_order for name in container.limits)
+            names = {name for container in spec.in_order for name in container.limits if "/" in name}
         else:
-            snapshot = self._node.now.snapshot()
-            names = () if snapshot is None else snapshot.device_states
-        return any("/" in name and name not in self._ours() for name in names)
+            names = self._node.now.device_resources
+        return bool(names) and not names.issubset(self._ours())
 
     async def _list(self, *, always: bool) -> bool:
         state = self._node.now

@@ -11,7 +11,6 @@ import asyncio
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from numaplace.allocation.allocator import Allocator
@@ -151,10 +150,9 @@ class ExclusiveCpus(Plugin):
         until_seconds = self._clock() + SYNCHRONIZE_SECONDS
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, since_creation(shown))
-        with suppress(TimeoutError):
-            async with asyncio.timeout(WAIT_SECONDS):
-                await self._devices.refresh([(pod, container.name) for pod, container in found], always=True)
-                await self._read_specs(pods)
+        until = asyncio.get_running_loop().time() + WAIT_SECONDS
+        await self._devices.refresh([(pod, container.name) for pod, container in found], always=True)
+        await self._read_specs(pods, until=until)
         holdings, before = self.holdings, self._running
         holdings.running, self._sent = RunningContainers(self._allocator), None
         self._lends = not takes_unasked_updates(runtime)
@@ -211,7 +209,7 @@ class ExclusiveCpus(Plugin):
             self._sent = None
         elif own := self._running.updates(self._effective(), [running]):
             mems = "" if container.resources.mems else own[0].mems
-            adjustment = replace(adjustment, cpus=own[0].cpus, mems=mems, cpu_quota=own[0].cpu_quota)
+            adjustment = Adjustment(own[0].cpus, mems, adjustment.annotations, own[0].cpu_quota)
         return Created(adjustment, updates)
 
     async def _create(self, running: Running, container: Container) -> Adjustment:
@@ -224,16 +222,18 @@ class ExclusiveCpus(Plugin):
             # Another daemon of numaplace has pinned it; a second value would fail the creation.
             await self._take_up(running, container)
             return Adjustment()
-        spec = self._spec(pod, container)
-        if self.holdings.is_pinned(spec, running.name):
+        spec, known = self._spec(pod, container), known_spec(pod, self._pods.specs)
+        is_pinned, before = holdings.is_pinned(spec, running.name), (known, self._node.now.listed)
+        if is_pinned:
             await self._refresh(pod, container)
-            spec = self._spec(pod, container)
         else:
             await self._devices.refresh([(pod, container.name)])
+        known = known_spec(pod, self._pods.specs)
+        if is_pinned and (known is not before[0] or self._node.now.listed is not before[1]):
+            spec = self._spec(pod, container)
         holdings.release_ended()
         if (holding := self.ledger.holdings.get(running.key)) is not None and holding.foreign:
             holdings.ledger = self.ledger.without([running.key])
-        known = known_spec(pod, self._pods.specs)
         # An ephemeral container is not in the spec, and says nothing about the pod's other containers.
         if known is None or any(other.name == running.name for other in known.in_order):
             holdings.next_container(spec, running.name, spec_is_known=known is not None)
@@ -241,16 +241,17 @@ class ExclusiveCpus(Plugin):
         holding = self.ledger.holdings.get(running.key) or Holding()
         beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0
         if holding.cpu_bits or holding.memory or beside_bits:
-            shown = self.holdings.shown(pod, running.name, holding, beside_bits=beside_bits)
-            if self._devices.has_unlocated_claims(pod):
-                shown = replace(shown, why=f"{shown.why}; its claims were not considered")
             # The response leaves first.
-            asyncio.get_running_loop().call_soon(
-                partial(self._report.pinned, shown, event=not running.degraded)
-            )
+            asyncio.get_running_loop().call_soon(self._report_pinned, running, holding, beside_bits)
         return Adjustment(
             annotations={ANNOTATION: to_annotation(holding, BY_CPU if holding.cpu_bits else "")}
         )
+
+    def _report_pinned(self, running: Running, holding: Holding, beside_bits: int) -> None:
+        shown = self.holdings.shown(running.pod, running.name, holding, beside_bits=beside_bits)
+        if self._devices.has_unlocated_claims(running.pod):
+            shown = replace(shown, why=f"{shown.why}; its claims were not considered")
+        self._report.pinned(shown, event=not running.degraded)
 
     async def start_container(self, pod: Pod, container: Container) -> None:
         running = self._running.by_id.get(container.id)
@@ -379,18 +380,23 @@ class ExclusiveCpus(Plugin):
         needs_list = lacks_spec and (
             self._pods.has_source or has_pods_shares(pod, container) or bool(self.ledger.of_pod(uid))
         )
-        with suppress(TimeoutError):
-            async with asyncio.timeout(WAIT_SECONDS):
-                always = needs_list or bool(self.holdings.idle_pods - {uid})
-                await self._devices.refresh([(pod, container.name)], always=always)
-                if lacks_spec:
-                    await self._read_specs([pod])
+        until = asyncio.get_running_loop().time() + WAIT_SECONDS
+        always = needs_list or bool(self.holdings.idle_pods - {uid})
+        await self._devices.refresh([(pod, container.name)], always=always)
+        if lacks_spec:
+            await self._read_specs([pod], until=until)
 
-    async def _read_specs(self, pods: Sequence[Pod]) -> None:
-        if self._pods.has_source:
-            listed = self._node.now.listed.entries
-            keys = [key for pod in pods if (key := (pod.namespace, pod.name)) in listed]
-            await self._pods.arrived(keys, timeout_seconds=SPEC_SECONDS, server_timeout_seconds=SPEC_SECONDS)
+    async def _read_specs(self, pods: Sequence[Pod], *, until: float) -> None:
+        """Wait for the specs of listed pods; ``until`` is by the event loop's clock."""
+        if not self._pods.has_source:
+            return
+        listed = self._node.now.listed.entries
+        keys = [key for pod in pods if (key := (pod.namespace, pod.name)) in listed]
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(until):
+                await self._pods.arrived(
+                    keys, timeout_seconds=SPEC_SECONDS, server_timeout_seconds=SPEC_SECONDS
+                )
 
     async def _list_if_any_idle(self, *, but: str = "") -> None:
         if self.holdings.idle_pods - {but}:

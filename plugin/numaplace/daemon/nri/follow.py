@@ -12,7 +12,7 @@ from numaplace.allocation.ledger import Holding
 from numaplace.daemon.nri.crio import as_they_run, is_partitioned
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.nri.specs import annotated, limit_quota
+from numaplace.daemon.nri.specs import SHARES_PER_CPU, annotated, limit_quota
 from numaplace.daemon.nri.starts import FailedStarts, Key, with_their_pods
 from numaplace.devices.host import parse_cpulist
 from numaplace.model.mask import nodes_of
@@ -22,8 +22,6 @@ from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources,
 
 WHY = "beside its devices"
 GIVEN = "which the kubelet has given it"
-SHARES_PER_CPU = 1024
-"""The kubelet makes cgroup shares of a request; a container without one has 2."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +96,9 @@ class FollowDevices(Plugin):
         # A container that loses the exclusive CPUs of mode exclusive gets its CFS quota back.
         lifted = {one.id: limit_quota(one.resources) for _, one in found if one.resources.cpu_quota < 0}
         return [
-            replace(update, cpu_quota=lifted.get(update.container_id, 0)) if update.cpus else update
+            Update(update.container_id, update.cpus, update.mems, lifted.get(update.container_id, 0))
+            if update.cpus
+            else update
             for update in updates
         ]
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from numaplace.allocation.allocator import Allocator
 from numaplace.allocation.degraded import Degraded
-from numaplace.allocation.ledger import Ledger
-from numaplace.allocation.pinning import pinnings_of
+from numaplace.allocation.ledger import Holding, Ledger, shared_bits
+from numaplace.allocation.pinning import pinning_of
 from numaplace.allocation.shared import Follower, shared_beside
 from numaplace.daemon.nri.specs import limit_quota
 from numaplace.managers.cpu.bits import cpu_list
@@ -107,34 +107,48 @@ class RunningContainers:
 
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
         """Return the updates that are needed, and note them as sent."""
-        open_ = [r for r in (self.by_id.values() if containers is None else containers) if not r.frozen]
-        updates, all_cpus, holdings = [], self.all_cpus, ledger.holdings
-        beside = self.beside(ledger) if any(running.follows for running in open_) else {}
-        pinnings = pinnings_of(self.allocator, ledger, [running.key for running in open_])
-        for running, pinning in zip(open_, pinnings, strict=True):
-            if pinning is None:
+        holdings, pool = ledger.holdings, cpu_list(shared_bits(self.allocator, ledger))
+        is_pool = (pool, "") if pool == self.all_cpus else (pool,)
+        updates, special = [], []
+        for running in self.by_id.values() if containers is None else containers:
+            if running.frozen:
                 continue
-            cpus = cpu_list(beside[running.key]) if beside and running.key in beside else pinning.cpus
-            cpus = cpus if cpus != (running.cpus or all_cpus) else ""
-            # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
-            mems = pinning.mems or (running.mems and self.allocator.all_mems)
-            mems = mems if mems != running.mems else ""
-            quota = _quota(running, ledger) if running.cpu_quota < 0 or running.key in holdings else 0
-            if cpus or mems or quota:
-                updates.append(Update(running.id, cpus, mems, quota))
-                running.cpu_quota = quota or running.cpu_quota
-                running.cpus, running.mems = cpus or running.cpus, mems or running.mems
-                self.updated.add(running.id)
+            if running.follows or running.mems or running.cpu_quota < 0 or running.key in holdings:
+                special.append(running)
+            elif running.cpus not in is_pool:
+                running.cpus = pool
+                updates.append(Update(running.id, pool))
+        beside = self.beside(ledger) if any(running.follows for running in special) else {}
+        for running in special:
+            cpus = cpu_list(beside[running.key]) if running.key in beside else pool
+            if update := self._update(running, holdings.get(running.key), pool=cpus):
+                updates.append(update)
+        self.updated.update([update.container_id for update in updates])
         return updates
 
+    def _update(self, running: Running, holding: Holding | None, *, pool: str) -> Update | None:
+        pinning = pinning_of(self.allocator, holding, pool=pool)
+        if pinning is None:
+            return None
+        cpus = pinning.cpus if pinning.cpus != (running.cpus or self.all_cpus) else ""
+        # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
+        mems = pinning.mems or (running.mems and self.allocator.all_mems)
+        mems = mems if mems != running.mems else ""
+        quota = _quota(running, holding) if running.cpu_quota < 0 or holding is not None else 0
+        if not (cpus or mems or quota):
+            return None
+        running.cpu_quota = quota or running.cpu_quota
+        running.cpus, running.mems = cpus or running.cpus, mems or running.mems
+        return Update(running.id, cpus, mems, quota)
 
-def _quota(running: Running, ledger: Ledger) -> int:
+
+def _quota(running: Running, holding: Holding | None) -> int:
     """Return the CFS quota to set; 0 for no change.
 
     It is lifted while exclusive CPUs enforce the same limit (``DisableCPUQuotaWithExclusiveCPUs``). The
     kubelet would also lift the quota of the pod's cgroup, which NRI cannot.
     """
-    resources, holding = running.container.resources, ledger.holdings.get(running.key)
+    resources = running.container.resources
     quota = limit_quota(resources)
     if quota and holding is not None and quota == holding.cpu_bits.bit_count() * resources.cpu_period:
         quota = NO_QUOTA

@@ -108,6 +108,8 @@ def after_update(was: Resources, changes: Resources) -> Resources:
 
 def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requested.Pod:
     """Return the pod with the devices that its containers have among their requests, if they are missing."""
+    if not any(held.values()):
+        return spec
 
     def complete(one: requested.Container) -> requested.Container:
         has = {resource: len(ids) for resource, ids in held.get(one.name, {}).items()}

@@ -139,8 +139,13 @@ class Accumulator:
             if self.needed >= level[one].bit_count():
                 self.take(level[one])
 
+    def _needs_less_than_any(self, level: Level) -> bool:
+        return self.needed < min(map(int.bit_count, level.values()), default=0)
+
     def _take_full_numa(self) -> None:
         level, free = self.topology.numa, self.free
+        if self._needs_less_than_any(level):
+            return
         self._take_whole([one for one in self.sorted_numa() if level[one] & ~free == 0], level)
 
     def _free_ones(self, ids: Iterable[int], level: Level, *, average: int) -> list[int]:
@@ -152,6 +157,8 @@ class Accumulator:
 
     def _take_full_sockets(self) -> None:
         level, size = self.topology.sockets, self.topology.cpus_per_socket
+        if self._needs_less_than_any(level):
+            return
         self._take_whole(self._free_ones(self.sorted_sockets(), level, average=size), level)
 
     def _take_full_uncore(self) -> None:

@@ -59,9 +59,8 @@ class CpuState:
 
     def with_assigned(self, key: ContainerKey, bits: int) -> CpuState:
         """Return the state in which the container has the CPUs and the shared pool has not."""
-        return replace(
-            self, default_bits=self.default_bits & ~bits, assigned_bits={**self.assigned_bits, key: bits}
-        )
+        assigned = {**self.assigned_bits, key: bits}
+        return CpuState(self.default_bits & ~bits, assigned, self.reuse_pod, self.reuse_bits)
 
     def with_reuse(self, uid: PodUid, bits: int, *, leave: bool) -> CpuState:
         """Return the state after a container got the CPUs (``updateCPUsToReuse``).
@@ -69,7 +68,7 @@ class CpuState:
         ``leave``: it is an init container that ends before the next one starts. Other pods' are dropped.
         """
         kept = self.reusable(uid)
-        return replace(self, reuse_pod=uid, reuse_bits=kept | bits if leave else kept & ~bits)
+        return CpuState(self.default_bits, self.assigned_bits, uid, kept | bits if leave else kept & ~bits)
 
     def without(self, key: ContainerKey) -> CpuState:
         """Return the state after a container's end (``RemoveContainer``).
