@@ -4,12 +4,13 @@
 
     python -m charts.dashboard.preview.fleet FOLDER MINUTES
 
-Writes ``FOLDER/prometheus.yaml`` before it starts, and ends by itself.
+Writes ``FOLDER/prometheus.yaml`` when all daemons are running, and exits MINUTES later.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import random
 import socket
@@ -24,6 +25,7 @@ from typing import Any
 import yaml
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.devices.fake import FakeHost
+from numaplace.devices.fake_gpu import nvidia_uuid
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import (
     NO_FAULTS,
@@ -35,6 +37,8 @@ from numaplace.kubelet.emulator import (
 )
 from numaplace.model.names import ResourceName
 from numaplace.model.topology import NumaTopology
+from numaplace.nri.fake import FakeRuntime
+from numaplace.nri.values import Container, Pod, Resources
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("intel.com/sriov_vf")
 CPUS, MEMORY_BYTES = 32, 128 << 30
@@ -48,6 +52,12 @@ STRATEGIES = {
 }  # fmt: skip
 POLICIES = {"tm-01": PolicyName.SINGLE_NUMA_NODE, "tm-02": PolicyName.RESTRICTED}
 """The nodes whose kubelet has a Topology Manager, so that the daemon steers it."""
+
+PINNING = "net-01"
+"""The node with ``nri.mode: exclusive``. Its kubelet has no static managers."""
+
+RELAYING = "gpu-02"
+"""The node whose GPUs come from a scripted NVIDIA plugin behind the relay."""
 
 RESERVED = frozenset({0, CPUS})
 LIFE_SECONDS = ((20, 90), (10, 35))
@@ -65,6 +75,7 @@ class SimulatedNode:
     port: int
     host: FakeHost
     kubelet: KubeletEmulator
+    runtime: FakeRuntime
     gpus: Sequence[str]
     daemon: asyncio.subprocess.Process | None = None
     pods: dict[str, float] = field(default_factory=dict)
@@ -79,7 +90,29 @@ class SimulatedNode:
                 stdout=log, stderr=log,
                 env={**os.environ, "NODE_NAME": self.name, "KUBECONFIG": str(kubeconfig)},
             )  # fmt: skip
-        await self.kubelet.wait_registered(GPU, timeout_seconds=60)
+
+    @asynccontextmanager
+    async def vendor_plugin(self) -> AsyncIterator[None]:
+        devices = [
+            {"id": nvidia_uuid(one), "nodes": [number // GPUS]} for number, one in enumerate(self.gpus)
+        ]
+        while not (self._relay_directory / "kubelet.sock").exists():  # noqa: ASYNC110 - another process
+            await asyncio.sleep(0.2)
+        plugin = await asyncio.create_subprocess_exec(
+            sys.executable, "-m", "personas", "nvidia",
+            "--directory", str(self._relay_directory), "--devices", json.dumps(devices),
+            stdout=asyncio.subprocess.DEVNULL, cwd=Path(__file__).parents[3] / "tests",
+        )  # fmt: skip
+        try:
+            yield
+        finally:
+            with suppress(ProcessLookupError):
+                plugin.terminate()
+            await plugin.wait()
+
+    @property
+    def _relay_directory(self) -> Path:
+        return self.root / "relay/device-plugins"
 
     async def stop_daemon(self) -> None:
         if self.daemon and self.daemon.returncode is None:
@@ -88,13 +121,15 @@ class SimulatedNode:
 
     def _config(self) -> dict[str, Any]:
         roots = self.host.roots
+        relay = {"relay": {"directory": str(self._relay_directory)}}
+        nri = {"nri": {"mode": "exclusive", "socket": str(self.runtime.socket)}}
         return {
             "strategy": STRATEGIES[self.name],
             "pollInterval": "2s",
             "rescanInterval": "2s",
             "resources": [
                 {"name": VF, "sriov": {"drivers": ["iavf"]}},
-                {"name": GPU, "gpu": {"vendor": "nvidia"}},
+                {"name": GPU} | ({"relay": {}} if self.name == RELAYING else {"gpu": {"vendor": "nvidia"}}),
             ],
             "kubelet": {
                 "devicePluginDirectory": str(self.kubelet.device_plugins_dir),
@@ -104,6 +139,8 @@ class SimulatedNode:
             "host": {"sysfs": str(roots.sysfs), "devfs": str(roots.devfs), "procfs": str(roots.procfs)},
             "http": {"address": f"127.0.0.1:{self.port}"},
             **({} if self.name not in POLICIES else self._steering()),
+            **(relay if self.name == RELAYING else {}),
+            **(nri if self.name == PINNING else {}),
         }
 
     def _steering(self) -> dict[str, Any]:
@@ -157,9 +194,12 @@ def build(name: str, folder: Path, number: int) -> SimulatedNode:
         NumaTopology(NUMA, {node: frozenset(range(node * CPUS, (node + 1) * CPUS)) for node in NUMA}),
         memory_bytes=dict.fromkeys(NUMA, MEMORY_BYTES),
         reserved_cpus=RESERVED,
+        static_cpus=name != PINNING,
+        static_memory=name != PINNING,
         topology_policy=POLICIES.get(name),
     )
-    return SimulatedNode(name, root, _free_port(), host, KubeletEmulator(root, machine, seed=number), gpus)
+    kubelet = KubeletEmulator(root, machine, seed=number)
+    return SimulatedNode(name, root, _free_port(), host, kubelet, FakeRuntime(root / "nri.sock"), gpus)
 
 
 def prometheus(nodes: Sequence[SimulatedNode]) -> dict[str, Any]:
@@ -191,6 +231,9 @@ class Load:
     async def step(self) -> None:
         node, now = self._node, time.monotonic()
         for name in [name for name, end in node.pods.items() if end < now]:
+            await node.runtime.stop_pod(name)
+            await node.runtime.remove_container(name)
+            await node.runtime.remove_pod(name)
             await node.kubelet.remove(("default", name))
             self._api.delete("default", name)
             del node.pods[name]
@@ -201,9 +244,19 @@ class Load:
         self._api.put(_pod(name, node.name, container))
         admitted = await node.kubelet.admit(PodSpec("default", name, (container,)))
         if admitted.admitted:
+            await _start(node.runtime, name)
             node.pods[name] = now + self._dice.uniform(*LIFE_SECONDS[node.name in POLICIES])
         else:
             self._api.delete("default", name)
+
+
+async def _start(runtime: FakeRuntime, name: str) -> None:
+    """Start the pod's sandbox and container. Both have the pod's name as their id."""
+    runtime.pods[name] = Pod(name, "default", name, f"uid-{name}", cgroup_parent=f"/kubepods/pod{name}")
+    limits = Resources(POD_CPUS * 1024, POD_CPUS * 100_000, 100_000, POD_MEMORY_BYTES)
+    await runtime.create_container(Container(name, name, "main", resources=limits))
+    async with runtime.starting(name):
+        pass
 
 
 def _pod(name: str, node: str, container: ContainerSpec) -> dict[str, Any]:
@@ -258,23 +311,25 @@ async def troubles(nodes: Mapping[str, SimulatedNode], api: FakeApiServer, secon
 
 @asynccontextmanager
 async def running(node: SimulatedNode, api: FakeApiServer) -> AsyncIterator[None]:
-    """Run a node's kubelet and daemon."""
-    async with node.kubelet:
+    """Run a node's kubelet, container runtime, daemon and vendor plugin."""
+    async with node.kubelet, node.runtime.running(), AsyncExitStack() as stack:
         await node.run_daemon(api)
-        try:
-            yield
-        finally:
-            await node.stop_daemon()
+        stack.push_async_callback(node.stop_daemon)
+        async with asyncio.timeout(60):
+            if node.name == RELAYING:
+                await stack.enter_async_context(node.vendor_plugin())
+            await node.kubelet.wait_registered(GPU, timeout_seconds=60)
+        yield
 
 
 async def main(folder: Path, minutes: float) -> None:
     nodes = {name: build(name, folder, number) for number, name in enumerate(STRATEGIES)}
-    (folder / "prometheus.yaml").write_text(yaml.safe_dump(prometheus(list(nodes.values()))))
     api = FakeApiServer()
     async with AsyncExitStack() as stack:
         stack.enter_context(api.serving())
         for node in nodes.values():
             await stack.enter_async_context(running(node, api))
+        (folder / "prometheus.yaml").write_text(yaml.safe_dump(prometheus(list(nodes.values()))))
         with suppress(TimeoutError):
             async with asyncio.timeout(minutes * 60), asyncio.TaskGroup() as group:
                 for number, node in enumerate(nodes.values()):
