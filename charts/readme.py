@@ -30,7 +30,7 @@ kubectl label node NODE numaplace.io/enabled=true
 helm install numaplace {package} --namespace numaplace --values values.yaml
 ```
 
-with `values.yaml`:
+An example of `values.yaml`:
 
 ```yaml
 image:
@@ -42,18 +42,18 @@ config:
       gpu: {{vendor: nvidia}}
 ```
 
-A resource has one plugin at a kubelet: before a node gets the label, stop the vendor's device plugin there,
-or let it register with numaplace (`config.relay`). The notes after the installation say how, for your
-values. `numaplace doctor` in the daemon's container checks a node.
+Only one plugin may register a resource with a kubelet. Before you label a node, stop the vendor's device
+plugin there, or redirect it to numaplace (`config.relay`). Helm prints the steps for your values after the
+installation. To check a node, run `numaplace doctor` in the daemon's container.
 
-Needs Kubernetes {kubernetes}. The documents of the source repository are in its folder `docs`.
+Requires Kubernetes {kubernetes}. The manual is in the source repository's `docs` directory.
 
 ## Values
 
-The comments in `values.yaml` (`helm show values`) have examples. Wrong values fail the installation with a
+The comments in `values.yaml` (`helm show values`) have examples. Invalid values fail the installation with a
 message.
 
-| Value | Default | |
+| Value | Default | Description |
 | --- | --- | --- |
 """
 

@@ -90,7 +90,7 @@ def dashboard() -> Json:
     return {
         "uid": "numaplace",
         "title": "numaplace",
-        "description": "Where devices are placed by NUMA node, and what stands in the way.",
+        "description": "Where devices are placed by NUMA node, fragmentation, and the health of the daemons.",
         "tags": ["numaplace", "kubernetes", "numa"],
         "schemaVersion": 39,
         "editable": True,

@@ -27,10 +27,9 @@ DECISIONS = Row(
     (
         Panel(
             "timeseries",
-            "Answers by outcome",
-            "placed: chosen by the comparison. all: as many were requested as were offered. no-topology: "
-            "the devices "
-            "have no NUMA node. fallback: see the reasons.",
+            "Decisions by outcome",
+            "placed: chosen by the strategy. all: all offered devices were requested. no-topology: the "
+            "devices have no NUMA node. fallback: see the reasons.",
             {"{{outcome}}": per_second("numaplace_decisions_total", "outcome", where=OURS)},
             "ops",
             width=6,
@@ -38,8 +37,8 @@ DECISIONS = Row(
         ),
         Panel(
             "timeseries",
-            "Answers by strategy",
-            "Which strategy decided; and how often the scores changed the NUMA node (KEP-6007).",
+            "Decisions by strategy",
+            "The strategy of each decision, and how often the scores changed the NUMA node (KEP-6007).",
             {
                 "{{strategy}}": per_second("numaplace_decisions_total", "strategy", where=OURS),
                 "{{numa_allocation_strategy}}: scores decided": per_second(
@@ -51,9 +50,9 @@ DECISIONS = Row(
         ),
         Panel(
             "timeseries",
-            "On one NUMA node, or split",
-            "Answers by whether one NUMA node has all their devices. Splits come with fragmentation, and "
-            "with requests that no NUMA node is large enough for.",
+            "Aligned and split decisions",
+            "Decisions by whether all their devices are on one NUMA node. Splits result from fragmentation, "
+            "or from requests larger than a NUMA node.",
             {"{{alignment}}": per_second("numaplace_alignments_total", "alignment", where=OURS)},
             "ops",
             width=6,
@@ -62,9 +61,8 @@ DECISIONS = Row(
         Panel(
             "timeseries",
             "Fallbacks by reason",
-            "stale: PodResources did not answer in time. snapshot: no state was known yet. deadline: too "
-            "slow. "
-            "invalid-request: the kubelet's request was invalid. error, invalid-answer: bugs, please "
+            "stale: PodResources did not respond in time. snapshot: no state was known yet. deadline: too "
+            "slow. invalid-request: the kubelet's request was invalid. error, invalid-answer: bugs, please "
             "report them.",
             {"{{reason}}": per_second("numaplace_fallbacks_total", "reason", where=OURS)},
             "ops",
@@ -73,10 +71,9 @@ DECISIONS = Row(
         ),
         Panel(
             "timeseries",
-            "Time for a decision",
-            "From the kubelet's request to the answer. The kubelet admits no other pod meanwhile. The "
-            "default deadline "
-            "is 0.2 s; buckets end at 0.5 s.",
+            "Decision latency",
+            "From the kubelet's request to the response. The kubelet admits no other pod meanwhile. The "
+            "default deadline is 0.2 s; buckets end at 0.5 s.",
             {"p50": duration(0.5), "p90": duration(0.9), "p99": duration(0.99)},
             "s",
             width=6,
@@ -85,7 +82,7 @@ DECISIONS = Row(
         Panel(
             "timeseries",
             "GPUs with NICs, by PCIe level",
-            "Running containers that have both, by the farthest of their pairs. GPUDirect RDMA works up to "
+            "Running containers with GPUs and NICs, by their most distant pair. GPUDirect RDMA works up to "
             "PXB by default.",
             {"{{level}}": f"sum by (level) ({by_node('numaplace_paired_containers', 'level')})"},
             width=6,
@@ -104,7 +101,7 @@ DECISIONS = Row(
         Panel(
             "bargauge",
             "Most fallbacks, last hour",
-            "The ten nodes with the most answers given with less than full knowledge.",
+            "The ten nodes with the most decisions based on incomplete state.",
             {"{{node}}": f"topk(10, {FELL_BACK})"},
             width=6,
             decimals=0,
@@ -132,9 +129,9 @@ DEVICES = Row(
             "Device problems",
             "Devices that were found but are not offered, including PFs; nodes where no device matches, or "
             "the last scan failed. Also devices that form no pairs, and nodes that cannot write device-info "
-            "files. The log of the node's daemon says why.",
+            "files. The daemon's log has the cause.",
             {
-                "{{resource}}: left out": "sum by (resource) "
+                "{{resource}}: excluded": "sum by (resource) "
                 f"({by_node('numaplace_devices_left_out', 'resource', where=OURS)})",
                 "{{resource}}: nodes without devices": "sum by (resource) "
                 f"({by_node('numaplace_selectors_unmatched', 'resource', where=OURS)})",
@@ -160,12 +157,12 @@ DEVICES = Row(
 
 
 RELAY = Row(
-    "Vendors' device plugins (relay)",
+    "Vendor plugins (relay)",
     (
         Panel(
             "timeseries",
             "Connected plugins",
-            "Resources whose vendor's device plugin is connected to numaplace, counted over all nodes.",
+            "Relayed resources whose vendor plugin is connected, summed over all nodes.",
             {
                 "{{resource}}: connected": f"sum by (resource) ({CONNECTED})",
                 "{{resource}}: relayed": f"count by (resource) ({CONNECTED})",
@@ -174,14 +171,14 @@ RELAY = Row(
         ),
         Panel(
             "timeseries",
-            "Outages, lists not taken, registrations",
-            "In 5 minutes: plugins that have gone (a restart is one), lists that were not taken (above the "
-            "kubelet's limit of 4 MiB), and registrations by result. The node's /relay page says why one is "
-            "parked.",
+            "Outages, rejected lists and registrations",
+            "Per 5 minutes: plugin disconnections (including restarts), rejected device lists (above the "
+            "kubelet's limit of 4 MiB, or unreadable), and registrations by result. The node's /relay "
+            "endpoint shows why a registration is parked.",
             {
                 "outages {{resource}}": "sum by (resource) "
                 f"(increase(numaplace_vendor_outages_total{{{OURS}}}[5m]))",
-                "lists not taken {{resource}}": "sum by (resource) "
+                "rejected lists {{resource}}": "sum by (resource) "
                 f"(increase(numaplace_vendor_lists_refused_total{{{OURS}}}[5m]))",
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_vendor_registrations_total{{{HERE}}}[5m]))",
@@ -190,8 +187,8 @@ RELAY = Row(
         ),
         Panel(
             "timeseries",
-            "Vendors' choices",
-            "Decisions for which the preference of a vendor's plugin was requested. failed and late: "
+            "Vendor preferences",
+            "Decisions for which the preference of a vendor plugin was requested. failed and late: "
             "numaplace chose instead.",
             {"{{result}}": per_second("numaplace_vendor_choices_total", "result", where=OURS)},
             "ops",
@@ -207,21 +204,21 @@ RUNTIME = Row(
         Panel(
             "timeseries",
             "Connected runtimes",
-            "Nodes whose container runtime is connected to numaplace, of those with nri.mode. Connections "
-            "that ended, in 5 minutes: a restart of the runtime is one.",
+            "Nodes with nri.mode, by whether their container runtime is connected. Also disconnections per "
+            "5 minutes, including restarts of the runtime.",
             {
                 "connected": f"sum({by_node('numaplace_nri_connected')})",
                 "not connected": without(by_node("numaplace_nri_connected")),
-                "pinning nothing": f"sum({by_node('numaplace_nri_inactive')})",
-                "ended": f"sum(increase(numaplace_nri_disconnections_total{{{HERE}}}[5m]))",
+                "inactive": f"sum({by_node('numaplace_nri_inactive')})",
+                "disconnections": f"sum(increase(numaplace_nri_disconnections_total{{{HERE}}}[5m]))",
             },
             decimals=0,
         ),
         Panel(
             "timeseries",
             "Containers with devices, by result",
-            "pinned: they run on the CPUs of their devices' NUMA nodes. no-room: the CPUs there are "
-            "requested already. others: somebody else sets their CPUs.",
+            "pinned: the container runs on the CPUs of its devices' NUMA nodes. no-room: those CPUs are "
+            "already requested. others: another component sets its CPUs.",
             {"{{result}}": per_second("numaplace_nri_containers_total", "result")},
             "ops",
             stacked=True,
@@ -240,16 +237,17 @@ RUNTIME = Row(
         Panel(
             "timeseries",
             "Shared and exclusive CPUs",
-            "With nri.mode exclusive: CPUs that containers share, and those that one container has alone.",
+            "With nri.mode exclusive: the number of shared and of exclusive CPUs.",
             {"{{use}}": f"sum by (use) ({by_node('numaplace_nri_cpus', 'numa_node', 'use')})"},
             stacked=True,
             decimals=0,
+            width=12,
         ),
         Panel(
             "timeseries",
-            "Answers to the runtime",
-            "p99 of the time for CreateContainer, during which the runtime starts no other container; and "
-            "answers that were not ok.",
+            "Responses to the runtime",
+            "The p99 latency of CreateContainer, during which the runtime starts no other container, and "
+            "the rate of responses that were not ok.",
             {
                 "p99": "histogram_quantile(0.99, sum by (le) "
                 f"(rate(numaplace_nri_answer_duration_seconds_bucket{{{HERE},"
@@ -258,6 +256,7 @@ RUNTIME = Row(
                 f'(rate(numaplace_nri_answers_total{{{HERE},outcome!="ok"}}[{RATE}]))',
             },
             "s",
+            width=12,
         ),
     ),
 )
@@ -269,16 +268,16 @@ KUBELET = Row(
         Panel(
             "timeseries",
             "Age of the allocation state, ten oldest",
-            "Usually below config.pollInterval (5 s). When it grows, the kubelet's PodResources API does "
-            "not answer.",
+            "Usually below config.pollInterval (5 s). It grows when the kubelet's PodResources API does not "
+            "respond.",
             {"{{node}}": f"topk(10, {AGE})"},
             "s",
             steps=((None, GREEN), (STALE_SECONDS, RED)),
         ),
         Panel(
             "timeseries",
-            "Calls of PodResources",
-            "By gRPC's code. All clients of a node share 100 calls a second.",
+            "PodResources calls",
+            "By gRPC status code. All clients of a node share a limit of 100 calls per second.",
             {
                 "{{method}} {{code}}": "sum by (method, code) "
                 f"(rate(numaplace_podresources_calls_total{{{HERE}}}[{RATE}]))"
@@ -288,8 +287,8 @@ KUBELET = Row(
         Panel(
             "timeseries",
             "Registered resources",
-            "Resources that the kubelets know, of those that the daemons serve, counted over all nodes; and "
-            "those that another device plugin serves.",
+            "Resources that the daemons serve, those registered with the kubelet, and those that another "
+            "device plugin serves, summed over all nodes.",
             {
                 "{{resource}}: registered": f"sum by (resource) ({REGISTERED})",
                 "{{resource}}: served": f"count by (resource) ({REGISTERED})",
@@ -299,10 +298,9 @@ KUBELET = Row(
         ),
         Panel(
             "timeseries",
-            "What should not happen often",
-            "In 5 minutes: registrations by result (a restarted kubelet gives one), daemon tasks that "
-            "were started again, "
-            "reloads of the configuration.",
+            "Registrations, task restarts and reloads",
+            "Per 5 minutes: registrations by result (each kubelet restart causes one), restarted daemon "
+            "tasks and configuration reloads. All should be rare.",
             {
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_registrations_total{{{OURS}}}[5m]))",
@@ -314,8 +312,8 @@ KUBELET = Row(
         ),
         Panel(
             "timeseries",
-            "Memory of a daemon",
-            "Resident. The chart's limit is 256 MiB.",
+            "Daemon memory",
+            "Resident memory. The chart's limit is 256 MiB.",
             {
                 "largest": f"max(process_resident_memory_bytes{{{HERE}}})",
                 "average": f"avg(process_resident_memory_bytes{{{HERE}}})",
@@ -324,7 +322,7 @@ KUBELET = Row(
         ),
         Panel(
             "timeseries",
-            "CPU of a daemon",
+            "Daemon CPU",
             "In cores. Idle daemons use less than 0.005.",
             {
                 "largest": f"max(rate(process_cpu_seconds_total{{{HERE}}}[{RATE}]))",
@@ -340,8 +338,8 @@ API_SERVER = Row(
     (
         Panel(
             "timeseries",
-            "Watches of the nodes' own pods",
-            "Daemons that use the API server. Without a connection they place with less knowledge and "
+            "Pod watches",
+            "Daemons that use the API server. Without a connection, they know less about pod requests and "
             "send no Events.",
             {
                 "connected": f"sum({by_node('numaplace_cluster_watch_connected')})",
@@ -349,28 +347,29 @@ API_SERVER = Row(
             },
             stacked=True,
             decimals=0,
+            width=6,
         ),
         Panel(
             "timeseries",
             "Lists and watches",
-            "By HTTP status, or UNAVAILABLE, DECODE, CREDENTIALS. Watches end by themselves every few "
-            "minutes; lists "
+            "By HTTP status, or UNAVAILABLE, DECODE, CREDENTIALS. Watches expire every few minutes; lists "
             "should be rare. 403: RBAC lacks list and watch of pods.",
             {
                 "{{call}} {{code}}": "sum by (call, code) "
                 f"(rate(numaplace_cluster_watch_calls_total{{{HERE}}}[{RATE}]))"
             },
             "reqps",
+            width=6,
         ),
         Panel(
             "timeseries",
             "Events on pods",
-            "sent, duplicate (the API server has it already), failed (refused, or given up after 10 "
-            "minutes), dropped "
-            "(more than 256 were waiting).",
+            "sent. duplicate: the API server already has it. failed: rejected, or abandoned after 10 "
+            "minutes. dropped: more than 256 were queued.",
             {"{{result}}": per_second("numaplace_events_total", "result")},
             "reqps",
             stacked=True,
+            width=6,
         ),
         Panel(
             "timeseries",
@@ -380,6 +379,7 @@ API_SERVER = Row(
             {"{{result}}": per_second("numaplace_rejections_total", "result")},
             "reqps",
             stacked=True,
+            width=6,
         ),
         Panel(
             "timeseries",
@@ -397,9 +397,9 @@ API_SERVER = Row(
         ),
         Panel(
             "timeseries",
-            "What schedulers are told",
-            "Writes of NodeResourceTopology objects. failed: the log says why. other-producer: somebody else "
-            "writes the object, so numaplace has stopped.",
+            "NodeResourceTopology writes",
+            "Writes of the objects for topology-aware schedulers. failed: the daemon's log has the cause. "
+            "other-producer: another component writes the object, so numaplace has stopped.",
             {"{{result}}": per_second("numaplace_node_resource_topology_writes_total", "result")},
             "reqps",
             stacked=True,

@@ -52,13 +52,13 @@ FLEET = Row(
     (
         _stat(
             "Daemons",
-            "Daemons that are scraped, one a node.",
+            "Scraped daemons, one per node.",
             how_many(by_node("numaplace_build_info")),
             ((None, BLUE),),
         ),
         _stat(
             "Not registered",
-            "Nodes whose kubelet does not know one of the resources: pods that ask for it stay pending.",
+            "Nodes where a resource is not registered with the kubelet. Pods that request it stay pending.",
             how_many(NOT_REGISTERED),
             BAD_FROM_ONE,
         ),
@@ -70,20 +70,20 @@ FLEET = Row(
         ),
         _stat(
             "Unhealthy devices",
-            "Devices that are offered as unhealthy. The kubelet gives them to no pod.",
+            "Devices that are reported as unhealthy. The kubelet does not allocate them.",
             f"sum({UNHEALTHY}) or vector(0)",
             ODD_FROM_ONE,
         ),
         _stat(
             "Fallbacks, last hour",
-            "Answers with less than full knowledge, or without a decision. The row Decisions has their "
+            "Responses based on incomplete state, or sent without a decision. The Decisions row shows the "
             "reasons.",
             f"sum({FELL_BACK}) or vector(0)",
             ODD_FROM_ONE,
         ),
         _stat(
             "Split, last hour",
-            "Share of the answers whose devices are on several NUMA nodes.",
+            "Share of the decisions whose devices are on several NUMA nodes.",
             f'sum(increase(numaplace_alignments_total{{{OURS},alignment="split"}}[1h]))'
             f" / (sum(increase(numaplace_alignments_total{{{OURS}}}[1h])) > 0) or vector(0)",
             ((None, GREEN), (0.05, YELLOW), (0.25, RED)),
@@ -91,26 +91,25 @@ FLEET = Row(
         ),
         _stat(
             "Fragmented for $size",
-            "Nodes where that many devices of a resource are free, but on no single NUMA node, although one "
-            "has that many.",
+            "Nodes where that many devices of a resource are free, but not on one NUMA node, although a "
+            "NUMA node is large enough.",
             how_many(f"max by (node) ({FRAGMENTED})"),
             ODD_FROM_ONE,
         ),
         _stat(
             "Pod watch down",
-            "Nodes whose pods are not watched at the API server: decisions know less, and pods get no "
-            "Events.",
+            "Nodes whose pods are not watched through the API server. Decisions know less about pod "
+            "requests, and pods get no Events.",
             how_many(WATCH_DOWN),
             ODD_FROM_ONE,
         ),
         Panel(
             "table",
             "Nodes that need attention",
-            "Nodes with a problem now or in the last hour; empty otherwise. The log of the node's "
-            "daemon has details.",
+            "Nodes with a problem now or in the last hour; empty otherwise. The daemon's log has details.",
             {
                 "Resources not registered": f"count by (node) ({REGISTERED} == 0)",
-                "State is old (s)": STALE,
+                "State age (s)": STALE,
                 "State never read": WITHOUT_STATE,
                 "Unhealthy devices": UNHEALTHY,
                 "Resources without devices": NO_DEVICES,
@@ -127,8 +126,8 @@ FLEET = Row(
         Panel(
             "timeseries",
             "Daemons by version",
-            "A drop is a node that is gone, or a daemon that is not scraped. An upgrade replaces one "
-            "version by the next.",
+            "A drop means that a node was removed or a daemon is not scraped. During an upgrade, one "
+            "version replaces another.",
             {"{{version}}": f"count by (version) ({by_node('numaplace_build_info', 'version')})"},
             height=9,
             stacked=True,
@@ -144,16 +143,16 @@ CAPACITY = Row(
         Panel(
             "timeseries",
             "Allocated",
-            "Share of the allocatable amounts that pods have: devices, exclusive CPUs, memory of the Static "
-            "memory manager.",
+            "Share of the allocatable amounts that is allocated to pods: devices, exclusive CPUs, memory of "
+            "the Static memory manager.",
             {"{{resource}}": share_allocated("resource")},
             "percentunit",
         ),
         Panel(
             "bargauge",
             "Allocated by NUMA node",
-            "The same by NUMA node, now, over all nodes. With most-allocated low ids are full first, with "
-            "least-allocated all are about equal.",
+            "The current allocated share by NUMA node, over all nodes. With most-allocated, low ids fill "
+            "first; with least-allocated, all are about equal.",
             {"{{resource}} NUMA {{numa_node}}": share_allocated("resource", "numa_node")},
             "percentunit",
             steps=((None, GREEN), (0.8, YELLOW), (0.95, RED)),
@@ -161,7 +160,7 @@ CAPACITY = Row(
         Panel(
             "timeseries",
             "Free devices",
-            "Healthy devices that no pod has.",
+            "Healthy devices that are not allocated.",
             {"{{resource}}": free("resource")},
             decimals=0,
         ),
@@ -170,13 +169,13 @@ CAPACITY = Row(
 
 
 FRAGMENTATION = Row(
-    "Fragmentation: can a request of $size still be on one NUMA node?",
+    "Fragmentation: does a request of $size fit one NUMA node?",
     (
         Panel(
             "timeseries",
-            "What a request of $size finds",
-            "Nodes by what a container that asks for that many devices finds there: room on one NUMA node, "
-            "only room on several (a split, or a refusal by the Topology Manager), too few devices.",
+            "Nodes by fit for a request of $size",
+            "Nodes where that many devices fit on one NUMA node, fit only across several (a split, or a "
+            "rejection by the Topology Manager), or are not free.",
             {
                 "{{resource}}: one NUMA node": f"count by (resource) ({FITS})",
                 "{{resource}}: only split": f"count by (resource) ({ONLY_SPLIT})",
@@ -186,8 +185,8 @@ FRAGMENTATION = Row(
         ),
         Panel(
             "bargauge",
-            "Nodes with room on one NUMA node, by size of the request",
-            "How many nodes can still take a request of 1, 2, 4 and 8 devices on one NUMA node.",
+            "Nodes with a fit on one NUMA node, by request size",
+            "The number of nodes where a request of 1, 2, 4 or 8 devices fits one NUMA node.",
             {f"{size} {{{{resource}}}}": f"sum by (resource) ({FIT} >= bool {size})" for size in SIZES},
             decimals=0,
             steps=((None, BLUE),),
@@ -195,8 +194,7 @@ FRAGMENTATION = Row(
         Panel(
             "table",
             "Fragmented nodes",
-            "Up to 20 nodes where $size devices are free, but on no single NUMA node, most free devices "
-            "first.",
+            "Up to 20 nodes where $size devices are free, but not on one NUMA node, most free devices first.",
             {
                 "Free": f"topk(20, {FRAGMENTED})",
                 "Fit one NUMA node": f"{FIT} and on (node, resource) topk(20, {FRAGMENTED})",
@@ -209,12 +207,12 @@ FRAGMENTATION = Row(
 
 
 ONE_NODE = Row(
-    "Single nodes: choose a few in `node` before you open this",
+    "Single nodes: select a few in `node` before you open this row",
     (
         Panel(
             "bargauge",
             "Free devices by NUMA node",
-            "Now. What the strategy sees, except for the devices of pods that are being admitted.",
+            "The current state that the strategy uses, without the devices of pods under admission.",
             {"{{node}} NUMA {{numa_node}} {{resource}}": free("node", "numa_node", "resource")},
             width=12,
             height=10,

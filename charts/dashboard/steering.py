@@ -15,8 +15,8 @@ STEERING = Row(
         Panel(
             "stat",
             "Nodes that steer",
-            "Nodes that withhold the topology of some free devices now: the Topology Manager then follows "
-            "the strategy.",
+            "Nodes that currently withhold the topology of some free devices, so that the Topology Manager "
+            "follows the strategy.",
             {"Nodes that steer": how_many(f"sum by (node) ({WITHHELD}) > 0")},
             width=4,
             decimals=0,
@@ -24,7 +24,8 @@ STEERING = Row(
         Panel(
             "stat",
             "Held off",
-            "Nodes that publish everything for a while: a pod was refused while something was withheld.",
+            "Nodes whose circuit breaker is open: they publish all topology because a pod was rejected "
+            "while some was withheld.",
             {"Held off": how_many(f"{BREAKER} == 1")},
             width=4,
             steps=((None, GREEN), (1, YELLOW)),
@@ -40,9 +41,9 @@ STEERING = Row(
         ),
         Panel(
             "timeseries",
-            "What steering changed",
-            "Grants (answers to Allocate) while topology of the resource was withheld. changed: the kubelet "
-            "alone would have taken other NUMA nodes.",
+            "Effect of steering",
+            "Allocate responses while topology of the resource was withheld. changed: the kubelet alone "
+            "would have chosen other NUMA nodes.",
             {
                 "{{resource}}: {{effect}}": "sum by (resource, effect) "
                 f"(rate(numaplace_steering_grants_total{{{OURS}}}[{RATE}]))"
@@ -51,35 +52,35 @@ STEERING = Row(
         ),
         Panel(
             "timeseries",
-            "Decisions on what to withhold",
-            "withheld, or why nothing is, of some resources or of all. The log of a node's daemon "
-            "has details.",
+            "Steering decisions",
+            "withheld, or the reason why no topology is withheld for some or all resources. The daemon's "
+            "log has details.",
             {"{{outcome}}": per_second("numaplace_steering_decisions_total", "outcome")},
             "ops",
         ),
         Panel(
             "timeseries",
-            "Refusals and failures",
-            "In 5 minutes: pods refused while something was withheld, and times that everything was "
-            "published instead, by reason.",
+            "Rejections and failures",
+            "Per 5 minutes: pods rejected while topology was withheld, and failures after which all "
+            "topology was published, by reason.",
             {
-                "pods refused": f"sum(increase(numaplace_steering_breaker_trips_total{{{HERE}}}[5m]))",
+                "pods rejected": f"sum(increase(numaplace_steering_breaker_trips_total{{{HERE}}}[5m]))",
                 "{{reason}}": f"sum by (reason) (increase(numaplace_steering_failures_total{{{HERE}}}[5m]))",
             },
             stacked=True,
         ),
         Panel(
             "timeseries",
-            "Time to predict and decide, p99",
-            "The kubelet does not wait for this, but for the device list that follows.",
+            "Steering latency, p99",
+            "The time to predict the kubelet's choice and to decide which topology to withhold.",
             {"p99": f"histogram_quantile(0.99, sum by (le) ({PREDICTION}))"},
             "s",
             width=4,
         ),
         Panel(
             "timeseries",
-            "Lists sent",
-            "Device lists sent to the kubelets because what is withheld changed.",
+            "Device lists sent",
+            "Device lists sent to the kubelets because the withheld topology changed.",
             {"{{resource}}": per_second("numaplace_steering_lists_total", "resource", where=OURS)},
             "ops",
             width=4,
@@ -87,7 +88,7 @@ STEERING = Row(
         Panel(
             "timeseries",
             "Requests of the binding gate",
-            "Pods that the gate announced, by the daemon's answer. No data without the gate.",
+            "Pods that the gate announced, by the daemon's response. No data without the gate.",
             {"{{outcome}}": per_second("numaplace_turn_requests_total", "outcome")},
             "ops",
             width=12,

@@ -90,7 +90,7 @@ def test_only_nodes_in_trouble_need_a_look(answers: dict[str, Answer]) -> None:
 
 
 def test_what_a_request_finds_adds_up(answers: dict[str, Answer]) -> None:
-    prefix = "What a request of $size finds / {{resource}}: "
+    prefix = "Nodes by fit for a request of $size / {{resource}}: "
     found = {
         name: {one["labels"]["resource"]: one["value"] for one in answers[prefix + name].samples}
         for name in ("one NUMA node", "only split", "too few")

@@ -587,7 +587,7 @@ def test_notes_name_the_daemonsets_and_what_they_serve(file: Path) -> None:
 def test_notes_say_which_vendors_plugins_to_stop_and_what_the_others_have_to_mount() -> None:
     notes = notes_of(CASES / "values/relay.yaml")
     assert "On the nodes of np-numaplace: stop the vendor's device plugin for intel.com/sriov_vf.\n" in notes
-    assert re.search(r"plugin stays for amd.com/gpu, .*, example.com/plain, .*mellanox.com/\*\. It", notes)
+    assert re.search(r"plugin for amd.com/gpu, .*, example.com/plain, .*mellanox.com/\*\. It", notes)
     assert re.search(r"/kubelet/device-plugins +becomes +/var/lib/numaplace/device-plugins\n", notes)
     assert re.search(r"/kubelet/plugins_registry +becomes +/var/lib/numaplace/plugins_registry ", notes)
     (patch,) = re.findall(r"patch daemonset NAME --patch '(.*)'", notes)
@@ -606,7 +606,7 @@ def test_notes_offer_the_recipe_for_one_node_before_changes_for_all() -> None:
 def test_notes_say_what_to_mount_per_daemonset_and_nothing_without_a_relay() -> None:
     notes = notes_of(CASES / "values/relay-only.yaml")
     assert "stop the vendor's" not in notes
-    assert re.search(r"np-numaplace-gpus: the vendor's device plugin stays for nvidia.com/gpu\.", notes)
+    assert re.search(r"np-numaplace-gpus: keep the vendor's device plugin for nvidia.com/gpu\.", notes)
     assert re.search(r"device-plugins +becomes +/data/numaplace/plugins\n", notes)
     assert re.search(r"plugins_registry +becomes +/data/numaplace/plugins_registry ", notes)
     assert "becomes" not in notes_of(CASES / "values/minimal.yaml")

@@ -24,15 +24,15 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 2m
   labels: {severity: critical}
   annotations:
-    summary: The kubelet of {{ "{{ $labels.node }}" }} does not know {{ "{{ $labels.resource }}" }}
+    summary: The resource {{ "{{ $labels.resource }}" }} is not registered with the kubelet of {{ "{{ $labels.node }}" }}
     description: Pods that request it stay pending. /readyz and the log of the numaplace pod give the reason.
 - alert: NumaplaceFallingBack
   expr: sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason!~"error|invalid-answer"}[10m])) > 0
   for: 10m
   labels: {severity: warning}
   annotations:
-    summary: numaplace on {{ "{{ $labels.node }}" }} decides about {{ "{{ $labels.resource }}" }} without full knowledge ({{ "{{ $labels.reason }}" }})
-    description: Pods run, but their devices may not be where the strategy wants them. The log has an entry for each.
+    summary: numaplace on {{ "{{ $labels.node }}" }} places {{ "{{ $labels.resource }}" }} with incomplete state ({{ "{{ $labels.reason }}" }})
+    description: Pods run, but their devices may not follow the strategy. The log has an entry for each such decision.
 - alert: NumaplaceBug
   # A counter that begins with 1 has not increased in Prometheus's eyes.
   expr: |-
@@ -66,7 +66,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: warning}
   annotations:
     summary: The allocation state on {{ "{{ $labels.node }}" }} has never been read
-    description: The kubelet's PodResources API has not responded since the daemon started. Decisions use structure alone.
+    description: The kubelet's PodResources API has not responded since the daemon started. Decisions use only the offered devices.
 - alert: NumaplaceDevicesUnhealthy
   expr: max by (node, resource) (numaplace_devices{health="unhealthy"}) > 0
   for: 5m
@@ -93,8 +93,8 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 15m
   labels: {severity: warning}
   annotations:
-    summary: numaplace on {{ "{{ $labels.node }}" }} cannot watch its pods at the API server
-    description: Placement goes on with less knowledge, and pods get no Events. numaplace_cluster_watch_calls_total has the reason as its code.
+    summary: numaplace on {{ "{{ $labels.node }}" }} cannot watch its pods through the API server
+    description: Placement continues with less information about pod requests, and pods get no Events. numaplace_cluster_watch_calls_total has the reason as its code.
 - alert: NumaplaceRuntimeDisconnected
   expr: max by (node) (numaplace_nri_connected) == 0
   for: 15m
@@ -114,7 +114,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 15m
   labels: {severity: info}
   annotations:
-    summary: Events of numaplace on {{ "{{ $labels.node }}" }} do not arrive ({{ "{{ $labels.result }}" }})
+    summary: Events of numaplace on {{ "{{ $labels.node }}" }} are not delivered ({{ "{{ $labels.result }}" }})
     description: Placement is not affected. The log of the numaplace pod has the API server's response.
 - alert: NumaplaceRestarting
   expr: sum by (node, task) (increase(numaplace_task_restarts_total[30m])) >= 3
@@ -183,7 +183,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 15m
   labels: {severity: info, size: {{ .size | quote }}}
   annotations:
-    summary: {{ .size }} devices of {{ .resource }} are free on {{ "{{ $labels.node }}" }}, but on no single NUMA node
+    summary: {{ .size }} devices of {{ .resource }} are free on {{ "{{ $labels.node }}" }}, but not on one NUMA node
     description: Pods that request {{ .size }} are split there, or rejected by the Topology Manager.
 {{- end }}
 {{- end -}}

@@ -18,7 +18,7 @@
   quiet: 7m
   fires: 9m
   labels: {node: n1, resource: nvidia.com/gpu, severity: critical}
-  summary: The kubelet of n1 does not know nvidia.com/gpu
+  summary: The resource nvidia.com/gpu is not registered with the kubelet of n1
 - alert: NumaplaceNotRegistered
   id: though its pod was replaced
   series:
@@ -27,13 +27,13 @@
   quiet: 1m
   fires: 2m
   labels: {node: n1, resource: nvidia.com/gpu, severity: critical}
-  summary: The kubelet of n1 does not know nvidia.com/gpu
+  summary: The resource nvidia.com/gpu is not registered with the kubelet of n1
 - alert: NumaplaceFallingBack
   series: {'numaplace_fallbacks_total{node="n1",resource="nvidia.com/gpu",reason="stale"}': "1x5 2x29 2+1x40"}
   quiet: 45m
   fires: 49m
   labels: {node: n1, resource: nvidia.com/gpu, reason: stale, severity: warning}
-  summary: numaplace on n1 decides about nvidia.com/gpu without full knowledge (stale)
+  summary: numaplace on n1 places nvidia.com/gpu with incomplete state (stale)
 - alert: NumaplaceBug
   id: the first one
   series: {'numaplace_fallbacks_total{node="n1",resource="nvidia.com/gpu",reason="error"}': "_x20 1x40"}
@@ -97,7 +97,7 @@
   quiet: 20m
   fires: 22m
   labels: {node: n1, severity: warning}
-  summary: numaplace on n1 cannot watch its pods at the API server
+  summary: numaplace on n1 cannot watch its pods through the API server
 - alert: NumaplaceRuntimeDisconnected
   series: {'numaplace_nri_connected{node="n1"}': "1x5 0x20"}
   quiet: 20m
@@ -120,7 +120,7 @@
   quiet: 50m
   fires: 54m
   labels: {node: n1, result: failed, severity: info}
-  summary: Events of numaplace on n1 do not arrive (failed)
+  summary: Events of numaplace on n1 are not delivered (failed)
 - alert: NumaplaceRestarting
   series: {'numaplace_task_restarts_total{node="n1",task="poller"}': "1x30 2x4 3x4 4x20"}
   quiet: 40m
@@ -157,7 +157,7 @@
   quiet: 20m
   fires: 22m
   labels: {node: n1, resource: nvidia.com/gpu, size: "4", severity: info}
-  summary: 4 devices of nvidia.com/gpu are free on n1, but on no single NUMA node
+  summary: 4 devices of nvidia.com/gpu are free on n1, but not on one NUMA node
 - alert: NumaplaceGateDown
   series:
     'up{job="numa/np-numaplace-gate",pod="a"}': "0x40"
