@@ -112,4 +112,4 @@ def test_a_scenario_of_the_node_begins_as_the_node_is(site: EquippedNode, tmp_pa
         if (name, node["id"]) in real or amount
     }
     assert "not known" not in written, written
-    assert "does not begin" not in written, written
+    assert "starts in a different state" not in written, written

@@ -23,8 +23,8 @@ spec:
   shortDescription: Shows and checks device placement on NUMA nodes
   description: |
     Runs inspect, doctor and config check of the numaplace device plugin in its
-    pod on a node: which pod holds which devices, CPUs and memory on which NUMA
-    node, what is wrong with a node, and what its configuration is.
+    pod on a node: each pod's devices, CPUs and memory by NUMA node, the node's
+    problems, and the effective configuration.
   platforms:
     - selector:
         matchExpressions:

@@ -32,7 +32,7 @@ def test_shellcheck_finds_nothing(shell: Shell) -> None:
 
 def test_kubectl_knows_the_plugin(shell: Shell) -> None:
     assert "kubectl-numaplace" in shell("kubectl plugin list").out
-    assert "who holds what" in shell("kubectl numaplace --help").out
+    assert "Commands for a node:" in shell("kubectl numaplace --help").out
 
 
 def test_one_daemon_shows_all_nodes(site: Site, shell: Shell) -> None:
@@ -122,7 +122,8 @@ def test_what_is_wrong_is_said(site: Site, shell: Shell) -> None:
     names = " ".join(node.name for node in site.nodes)
     _refused(shell("kubectl numaplace inspect", fails=2), f"several nodes have a daemon: {names}")
     _refused(
-        shell("kubectl numaplace inspect --node n9", fails=1), f"no node n9; these have a daemon: {names}"
+        shell("kubectl numaplace inspect --node n9", fails=1),
+        f"node n9 not found; these have a daemon: {names}",
     )
     _refused(shell("kubectl numaplace inspect -n default", fails=1), "in namespace default")
     refused = shell("kubectl numaplace inspect --node n1 --as nobody", fails=1)
@@ -198,4 +199,4 @@ def test_a_scenario_of_a_node_begins_as_the_node_is(site: Site, shell: Shell, tm
             amounts = [begins[key][resource["name"]] for key in ("allocatable", "allocated")]
             assert amounts == [node["allocatable"], node["allocated"]], resource["name"]
     # It is from the Pods API, or from the API server.
-    assert "What pods request is not known" not in scenario
+    assert "Pod requests are not known" not in scenario

@@ -101,7 +101,7 @@ def test_restarts_in_random_order(
             if not start.had_devices(plugin.resource, pod.name):
                 event = TOO_SOON
         if refusal:
-            if plugin.exits and "its device plugin is away" in refusal.message:
+            if plugin.exits and "its device plugin has been unavailable" in refusal.message:
                 # Intel's is away for some 6 s, up to 5 s after numaplace's restart.
                 event = "a plugin that exits with its stream"
             refused[event] += 1

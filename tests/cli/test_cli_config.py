@@ -69,10 +69,10 @@ def test_what_the_vendors_plugins_supply_is_shown_as_that(run, file):
     lines = [line.split(maxsplit=3) for line in result.out.splitlines()]
     assert (result.code, result.err) == (0, "")
     for shown in (
-        ["amd.com/gpu", "relay", "none", "what the vendor's plugin lists"],
+        ["amd.com/gpu", "relay", "none", "listed by the vendor plugin"],
         ["intel.com/vf", "relay", "none", "numaFrom pciAddress"],
-        ["nvidia.com/*", "relay", "none", "what the vendor's plugin lists"],
-        ["*/npu", "relay", "none", "what the vendor's plugin lists"],
+        ["nvidia.com/*", "relay", "none", "listed by the vendor plugin"],
+        ["*/npu", "relay", "none", "listed by the vendor plugin"],
     ):
         assert shown in lines
     assert ["relay.accept", "nvidia.com/*", "*/npu"] in lines

@@ -39,7 +39,7 @@ def test_one_of_the_operators_nodes_is_chosen_where_they_differ(tmp_path: Path) 
     file.write_text(BY_NODE)
     refused = Runner()("config", "convert", str(file))
     assert refused.code == 2
-    assert "--key says which: worker-0, worker-1" in refused.err
+    assert "select one with --key: worker-0, worker-1" in refused.err
     chosen = Runner()("config", "convert", str(file), "--key", "worker-1", "--resource-prefix", "example.com")
     assert read_yaml(chosen.out)["resources"] == [{"name": "example.com/b", "sriov": {}}]
     absent = Runner()("config", "convert", str(file), "--key", "worker-9")
@@ -67,7 +67,7 @@ config.json:
         ("data: {a: 'x: 1'}", 'has no list "resourceList"'),
         ("resourceList: 1", "resourceList must be a list, it is one value"),
         ("data: {worker-1: '{\"resourceList\": null}'}", "data.worker-1:1: resourceList is empty"),
-        (DESCRIBED, "take kubectl get configmap sriovdp-config -n kube-system -o yaml"),
+        (DESCRIBED, "use kubectl get configmap sriovdp-config -n kube-system -o yaml"),
     ],
 )
 def test_another_file_is_refused(text: str, why: str, run: Runner, tmp_path: Path) -> None:

@@ -181,7 +181,7 @@ def test_a_kubelet_that_does_not_answer(run, tmp_path):
     assert result.code == 1
     assert result.out == ""
     assert "UNAVAILABLE" in result.err
-    assert "is the kubelet running" in result.err
+    assert "check that the kubelet is running" in result.err
     assert "Traceback" not in result.err
 
 

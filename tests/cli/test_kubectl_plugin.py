@@ -275,7 +275,7 @@ def test_the_log_of_the_only_node_can_be_followed(plugin):
 )
 def test_a_flag_does_not_consume_the_node(plugin, arguments, node):
     plugin.site(ONE, nodes=())
-    assert f"there is no node {node};" in plugin(*arguments.split(), node).err
+    assert f"node {node} not found;" in plugin(*arguments.split(), node).err
 
 
 KUBELET = "/var/lib/kubelet/device-plugins"
@@ -321,7 +321,7 @@ def test_one_of_several_has_to_be_named(plugin: Plugin) -> None:
     plugin.site(TWO)
     done = plugin("inspect")
     assert (done.code, done.out) == (2, "")
-    assert "several nodes have a daemon: worker-1 worker-2. Name one, or take --all-nodes" in done.err
+    assert "several nodes have a daemon: worker-1 worker-2. Name one, or use --all-nodes" in done.err
 
 
 def test_the_pod_that_runs_is_asked_and_not_the_one_that_ends(plugin: Plugin) -> None:
@@ -341,22 +341,22 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
 @pytest.mark.parametrize(
     ("arguments", "site", "code", "text"),
     [
-        case("there is no node nowhere; these have a daemon: worker-1 worker-2", "doctor", "--node=nowhere"),
+        case("node nowhere not found; these have a daemon: worker-1 worker-2", "doctor", "--node=nowhere"),
         case("node worker-3 has no daemon in namespace numaplace", "doctor", "--node", "worker-3"),
         case(
             "node nowhere has no daemon in namespace numaplace",
             "doctor", "--node", "nowhere", refused=["get nodes"],
         ),
-        case("there is no pod with app.kubernetes.io/name=numaplace", "doctor", pods=()),
-        case("Another namespace: --namespace NAME", "doctor", "--node", "worker-1", pods=()),
-        case("Another namespace: --namespace", "nodes", pods=()),
+        case("no pod with app.kubernetes.io/name=numaplace found", "doctor", pods=()),
+        case("another namespace, use --namespace NAME", "doctor", "--node", "worker-1", pods=()),
+        case("another namespace, use --namespace", "nodes", pods=()),
         case(
             "is not running (pod np-1: being deleted, Running)",
             "doctor", "--node", "worker-1", pods=(pod("worker-1", "np-1", deleted="2026-11-30T00:00:00Z"),),
         ),
         case("this user may not list pods in namespace numaplace", "doctor", refused=["list pods"]),
         case(
-            "this user may not exec there; it takes: get and list on pods, get and create on pods/exec",
+            "this user may not exec there; required permissions: get and list on pods, get and create",
             "doctor", "--node", "worker-1", refused=["create pods exec"],
         ),
         case(
@@ -383,8 +383,8 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
         case("cannot follow several nodes", "logs", "-pf", "worker-1", "worker-2", code=2),
         case("cannot follow several nodes", "logs", "-A", "--follow=true", code=2),
         case("--tail needs a value", "logs", "--tail", code=2),
-        case("there is no node nowhere; these have a daemon", "nodes", "nowhere"),
-        case("there is no pod with app.kubernetes.io/name=numaplace in any", "nodes", "-A", pods=()),
+        case("node nowhere not found; these have a daemon", "nodes", "nowhere"),
+        case("no pod with app.kubernetes.io/name=numaplace found in any", "nodes", "-A", pods=()),
         case("no daemon is ready", "report", pods=(pod("worker-1", "np-1", ready="false"),)),
     ],
 )  # fmt: skip
@@ -408,7 +408,7 @@ def test_nothing_runs_in_a_pod_that_is_not_a_question(plugin: Plugin) -> None:
 def test_no_kubectl(plugin: Plugin) -> None:
     plugin.env["KUBECTL"] = "kubectl-of-nowhere"
     done = plugin("inspect")
-    assert (done.code, done.err) == (1, "kubectl numaplace: there is no kubectl-of-nowhere on the PATH\n")
+    assert (done.code, done.err) == (1, "kubectl numaplace: kubectl-of-nowhere not found in PATH\n")
 
 
 @pytest.mark.parametrize(

@@ -107,18 +107,18 @@ async def test_what_has_no_end_is_not_read_to_it(pieces: Iterator[bytes]) -> Non
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "the answer cannot be read: "),
+        (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "the response cannot be read: "),
         (HEAD, "connection in mid-response"),
         (b"", "connection in mid-response"),
         (HEAD + b"Content-Length: 5\r\n\r\n{}", "connection in mid-response"),
-        (HEAD + b"Content-Length: -1\r\n\r\n", "the answer cannot be read: "),
-        (HEAD + b"Content-Length: " + b"9" * 5000 + b"\r\n\r\n", "the answer cannot be read: "),
-        (HEAD + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\n{}", "the answer cannot be read: "),
-        (HEAD + b"X" * 65536 + b": y\r\n\r\n", "the answer cannot be read: "),
-        (CHUNKED + b"nonsense\r\n", "the answer cannot be read: "),
-        (CHUNKED + b"-5\r\nhello\r\n", "the answer cannot be read: "),
-        (CHUNKED + b"f" * 1000 + b"\r\n", "the answer cannot be read: "),
-        (CHUNKED + b"2\r\nhello\r\n0\r\n\r\n", "the answer cannot be read: "),
+        (HEAD + b"Content-Length: -1\r\n\r\n", "the response cannot be read: "),
+        (HEAD + b"Content-Length: " + b"9" * 5000 + b"\r\n\r\n", "the response cannot be read: "),
+        (HEAD + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\n{}", "the response cannot be read: "),
+        (HEAD + b"X" * 65536 + b": y\r\n\r\n", "the response cannot be read: "),
+        (CHUNKED + b"nonsense\r\n", "the response cannot be read: "),
+        (CHUNKED + b"-5\r\nhello\r\n", "the response cannot be read: "),
+        (CHUNKED + b"f" * 1000 + b"\r\n", "the response cannot be read: "),
+        (CHUNKED + b"2\r\nhello\r\n0\r\n\r\n", "the response cannot be read: "),
         (CHUNKED + b"5\r\nhello\r\n", "connection in mid-response"),
     ],
 )
@@ -134,7 +134,7 @@ async def test_what_is_no_http_is_a_failure_with_a_short_reason(text: bytes, rea
 )
 async def test_what_stalls_is_given_up(text: bytes) -> None:
     outcome = await asked(iter([text]), IMPATIENT, hang=True)
-    assert (outcome.error.code, str(outcome.error)) == ("UNAVAILABLE", "the server did not answer in time")
+    assert (outcome.error.code, str(outcome.error)) == ("UNAVAILABLE", "the server did not respond in time")
 
 
 @pytest.mark.parametrize(
@@ -182,9 +182,9 @@ def watched(text: bytes) -> Iterator[bytes]:
     [
         (endless(HEAD + b"\r\n{}\n", b"x" * 65536), 10.0, "a line of more than"),
         (watched(b"{}\n"), 10.0, "connection in mid-response"),
-        (endless(HEAD + b"\r\n{}\n", b""), 0.2, "did not answer in time"),
-        (endless(HEAD + b"\r\n{}\n", b"\n"), 0.2, "did not answer in time"),
-        (endless(HEAD + b"\r\n{}\n", b"x"), 0.2, "did not answer in time"),
+        (endless(HEAD + b"\r\n{}\n", b""), 0.2, "did not respond in time"),
+        (endless(HEAD + b"\r\n{}\n", b"\n"), 0.2, "did not respond in time"),
+        (endless(HEAD + b"\r\n{}\n", b"x"), 0.2, "did not respond in time"),
     ],
     ids=["endless line", "cut off", "silent", "empty lines", "slow line"],
 )

@@ -78,7 +78,7 @@ def test_a_merged_key_is_reported_at_the_line_where_it_is_written(tmp_path):
         ("c:\n  <<:", ("file:4: c: the merge key", "found nothing")),
         ("c:\n  <<: [*a, [*b]]", ("file:4: c: the merge key", "found a list")),
         ("c: &c\n  <<: *c", ("file:3: c: an alias", "itself")),
-        ("c:\n  <<: *a\n  x: 1\n  x: 2", ("file:6: c.x: is given twice", "first at file:5")),
+        ("c:\n  <<: *a\n  x: 1\n  x: 2", ("file:6: c.x: duplicate key", "first at file:5")),
     ],
 )
 def test_a_bad_merge_is_one_problem(text, expected):

@@ -108,7 +108,7 @@ async def test_errors_of_a_list(site: Site, code: str) -> None:
         assert {line["code"] for line in served.log.troubles} == {code}
         site.kubelet.faults = NO_FAULTS
         await site.admit("afterwards", {VF: 1})
-        assert served.log.lines[-2]["event"] == "PodResources answers again"
+        assert served.log.lines[-2]["event"] == "PodResources responds again"
         assert served.log.lines[-1]["degraded"] is None
 
 

@@ -88,7 +88,7 @@ async def test_another_producer(site: Site, api: FakeApiServer) -> None:
         created(api, "p", {}, phase="Running")
         await site.nodes("p", {VF: 1})
         (line,) = await until(lambda: served.log.troubles)
-        assert line["reason"] == "an unknown client writes it, too"
+        assert line["reason"] == "an unknown client also writes it"
         assert "stop the other producer" in line["advice"]
         assert served.count("numaplace_node_resource_topology_writes_total", result="other-producer") == 1
         assert json.loads((await served.page("/node-resource-topology"))[1])["otherProducer"]

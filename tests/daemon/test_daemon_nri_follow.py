@@ -133,7 +133,7 @@ async def test_memory_is_pinned_beside_cpus_that_the_kubelet_gives(node: Node) -
         ("0-8,11-15", ""),
         ("9-10", "1"),
     ]
-    assert line["why"] == "which the kubelet has given it"
+    assert line["why"] == "which the kubelet assigned"
     async with node.serving(nri=memory) as served:
         await node.run("later", {VF: 1})
         assert [one["pod"] for one in served.log.events("pinned")] == ["default/later"]

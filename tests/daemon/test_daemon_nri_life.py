@@ -208,7 +208,7 @@ async def test_changed_settings_leave_exclusive_cpus_available(node, settings, r
 async def test_containers_of_the_last_release_and_of_static_keep_their_cpus(node):
     """The annotation is that of a8285d8. Containers that an update or the kubelet has pinned have none."""
     released = '{"cpus":"1-2","memory":[{"type":"memory","size":1073741824,"numa":[0]}],'
-    released += '"why":"as it requests whole CPUs"}'
+    released += '"why":"because it requests whole CPUs"}'
     annotated = await run(node, "annotated", 2, cpus="1-2", mems="0")
     node.runtime.containers[annotated.id] = replace(annotated, annotations={ANNOTATION: released})
     updated = await run(node, "updated", 8, cpus="8-15", mems="1")
@@ -301,7 +301,7 @@ async def test_a_daemon_connects_only_when_the_other_one_has_gone(node):
         await other.enter_async_context(locked(node.runtime.socket.parent, on_wait=pytest.fail))
         async with node.serving("exclusive", connected=False) as served:
             await until(lambda: served.log.troubles)
-            assert "another daemon" in (await page(served))["reason"]
+            assert "another numaplace daemon" in (await page(served))["reason"]
             assert node.runtime.plugin is None
             await other.aclose()
             await node.runtime.until_connected()

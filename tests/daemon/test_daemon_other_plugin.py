@@ -43,7 +43,7 @@ async def test_the_other_plugin_keeps_the_resource(site: Site) -> None:
         await noticed(served)
         status, text = await served.page("/readyz")
         assert status == 503
-        assert text.startswith(f"another device plugin serves {GPU}: numaplace waits until it has gone")
+        assert text.startswith(f"another device plugin serves {GPU}: numaplace waits until it exits")
         await served.shows(1, "numaplace_served_by_other_plugin", resource=GPU)
         await served.shows(0, "numaplace_served_by_other_plugin", resource=VF)
         await served.shows(0, "numaplace_registered", resource=GPU)

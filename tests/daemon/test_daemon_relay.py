@@ -314,7 +314,7 @@ async def test_a_living_vendor_keeps_its_resource(relay: RelaySite) -> None:
         await relay.at_kubelet(SQUAT.resource)
         second = await relay.vendor(SQUAT, started=1_800_000_000)
         (parked,) = await _parked(relay)
-        assert "once that has gone" in parked["reason"]
+        assert "when the other exits" in parked["reason"]
         await relay.site.admit("p", {name(SQUAT): 1})
         assert first.asked("Allocate")
         await first.terminate()

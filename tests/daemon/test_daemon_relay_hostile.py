@@ -157,11 +157,11 @@ def wrong(name: str, shown: str, **request: object) -> Case:
 
 CASES = (
     Case(floods, Trouble.FLOOD.value, Trouble.FLOOD.value),
-    Case(sends_20_mib, Trouble.LIST_REFUSED.value, "the kubelet takes 4194304"),
-    Case(repeats_ids, Trouble.LIST_REPAIRED.value, "ids given twice"),
+    Case(sends_20_mib, Trouble.LIST_REFUSED.value, "the kubelet's limit is 4194304"),
+    Case(repeats_ids, Trouble.LIST_REPAIRED.value, "duplicate ids"),
     Case(hangs, Trouble.HANGS.value, "does not respond"),
     Case(never_answers_allocate, Trouble.SLOW.value, Trouble.SLOW.value),
-    Case(takes_another_ones_name, "is parked", "once that has gone"),
+    Case(takes_another_ones_name, "is parked", "when the other exits"),
     Case(changes_its_options, Trouble.OPTIONS.value, "other options"),
     Case(belongs_to_another_user, Trouble.UNREACHABLE.value, "user 65534 listens there"),
     wrong("has_another_version", "version 'v1alpha1'", version="v1alpha1"),

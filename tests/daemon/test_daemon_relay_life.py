@@ -331,7 +331,7 @@ async def test_a_failed_write_is_retried_and_follows_no_link(relay):
     victim.write_text("untouched")
     async with relay.serving(NVIDIA, relay_times=RelayTimes(write_retry=0.05)) as served:
         await relay.vendor(NVIDIA)
-        await soon(lambda: served.log.events("cannot remember the vendors' device plugins"))
+        await soon(lambda: served.log.events("cannot write the relay's state file"))
         draft.rmdir()
         draft.symlink_to(victim)
         await remembered(relay)

@@ -125,7 +125,7 @@ async def test_a_kubelet_that_has_not_answered_yet_is_not_judged(site: Site) -> 
     changes["kubelet"]["podResourcesSocket"] = str(site.root / "not-there.sock")
     async with site.serving(**changes) as served:
         refusals = (await page_of(served))["refusals"]
-        while "PodResources has not answered yet" not in refusals[0]["text"]:
+        while "PodResources has not responded yet" not in refusals[0]["text"]:
             await asyncio.sleep(0.02)
             refusals = (await page_of(served))["refusals"]
     assert [one["reason"] for one in refusals] == ["state-unknown"]

@@ -63,7 +63,7 @@ async def test_fit_counts_pinned_memory(node):
     assert answer["leaving"][0]["holds"]["memory"] == 20 * GIB
     held = [entry["holds"][0]["memory"] for entry in yaml.safe_load(text)["running"]]
     assert held == [[{"numa": 0, "memory": "20Gi"}], [{"numa": 1, "memory": "20Gi"}]]
-    assert "does not begin" not in text
+    assert "starts in a different state" not in text
 
 
 async def test_fit_follows_the_placement_policy_and_counts_planned_pods(node):

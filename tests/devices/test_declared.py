@@ -91,7 +91,7 @@ def test_a_bad_file_is_a_failed_scan_and_a_good_one_mends_it(host: Any, source: 
     scan = declared.scan()
     assert not scan.failed
     assert [(device.id, device.nodes) for device in scan.devices] == [("a", (1,)), ("b", ())]
-    assert scan.warnings == ("b: NUMA node 5 does not exist here (there are: 0, 1); published without it",)
+    assert scan.warnings == ("b: NUMA node 5 does not exist (available: 0, 1); published without it",)
     file.write_text("devices: [{id: a, x: 1}, {id: a}]")
     scan = declared.scan()
     assert (scan.failed, scan.devices, len(scan.warnings)) == (True, (), 2)

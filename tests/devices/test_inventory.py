@@ -149,8 +149,8 @@ def test_doubles_and_impossible_ids_are_left_out_with_a_reason() -> None:
     change = fresh.see(found)
     assert change.added == (A,)
     assert [entry.id for entry in change.inventory.left_out] == ["pf", long, A, ""]
-    assert change.inventory.left_out[1].reason == "the id has 64 characters; allowed: 1 to 63"
-    assert "second device" in change.inventory.left_out[2].reason
+    assert change.inventory.left_out[1].reason == "the id has 64 characters: must have 1 to 63"
+    assert "duplicate id" in change.inventory.left_out[2].reason
     assert fresh.see(found).inventory is change.inventory
 
 

@@ -111,7 +111,7 @@ def test_a_bad_topology_file_is_said_and_changes_nothing(host: FakeHost, source:
     [
         ("", "is not XML"),
         ("<system/>", "has no <pci busid=...> below a <cpu>"),
-        ('<!DOCTYPE a [<!ENTITY b "c">]><system/>', "has entities"),
+        ('<!DOCTYPE a [<!ENTITY b "c">]><system/>', "XML entities"),
         (None, "cannot be read"),
     ],
 )

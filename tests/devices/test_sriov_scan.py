@@ -197,7 +197,7 @@ def test_without_the_hosts_routes_only_vfs_are_offered(host: Any, source: Any) -
     (vf,) = host.pf("0000:3b:00.1", "ens1f1", vfs=1)
     scan = source("sriov", vendors=("8086",)).scan()
     assert offered(scan) == [vf]
-    assert "show /proc/1/net" in reason(scan, PF)
+    assert "mount /proc/1/net" in reason(scan, PF)
 
 
 def test_vfs_that_are_no_network_cards_are_named(host: Any, source: Any) -> None:
@@ -222,7 +222,7 @@ def test_a_vf_without_driver_is_left_out_until_it_has_one(host: Any, source: Any
 @pytest.mark.parametrize(
     ("driver", "gone", "expected"),
     [
-        ("vfio-pci", "iommu_group", "bound to vfio-pci without an IOMMU group: switch the IOMMU on"),
+        ("vfio-pci", "iommu_group", "bound to vfio-pci without an IOMMU group: enable the IOMMU"),
         ("uio_pci_generic", "uio", "bound to uio_pci_generic without a userspace I/O device"),
     ],
 )
@@ -285,9 +285,7 @@ def test_a_numa_node_that_the_host_lacks_is_warned_of_and_not_published(host: An
     (vf,) = host.pf(PF, "ens1f0", numa=7, vfs=1)
     scan = source("sriov").scan()
     assert [device.nodes for device in scan.devices] == [()]
-    assert scan.warnings == (
-        f"{vf}: NUMA node 7 does not exist here (there are: 0, 1); published without it",
-    )
+    assert scan.warnings == (f"{vf}: NUMA node 7 does not exist (available: 0, 1); published without it",)
 
 
 def test_a_missing_pci_bus_is_a_failed_scan(host: Any, source: Any) -> None:

@@ -122,7 +122,7 @@ def test_a_node_that_the_host_does_not_have_is_said(rule: str, host: FakeHost) -
     lookup = make_numa_lookup(NumaFromSpec(rule), host.roots)
     assert lookup.nodes_of([id_]) == {}
     (problem,) = lookup.problems
-    assert "NUMA node 5 does not exist here (there are: 0, 1)" in problem
+    assert "NUMA node 5 does not exist (available: 0, 1)" in problem
     assert problem.isprintable()
     host.set_numa(GPU, 1)
     host.set_numa("0000:03:00.0", 1)
@@ -201,7 +201,7 @@ def test_all_that_is_wrong_in_a_file_is_said(file: Path, lookup: NumaLookup) -> 
         f'{file}:3: "c": invalid value "64": must be {allowed}',
         f'{file}:4: "d": expected {allowed}, got a mapping',
         f'{file}:5: "e": expected {allowed}, got nothing',
-        f"{file}:6: a: is given twice, first at {file}:1",
+        f"{file}:6: a: duplicate key, first at {file}:1",
         f'{file}:7: "f": expected {allowed}, got a list',
     ]
 

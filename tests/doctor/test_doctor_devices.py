@@ -160,7 +160,7 @@ async def test_devices_left_out(running: Patient, name: str) -> None:
     spoil_host: Callable[[FakeHost], object] = spoil
     spoil_host(running.host)
     report = await running.examine(resources=resources)
-    found = report.warning("devices", "left out", reason)
+    found = report.warning("devices", "excluded", reason)
     assert advice in found.advice
 
 

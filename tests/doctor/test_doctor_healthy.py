@@ -71,7 +71,7 @@ def test_without_a_kubelet_the_command_says_what_to_do(patient: Patient) -> None
     assert "problem the PodResources API cannot be reached" in shown
     assert "unknown the kubelet's configuration cannot be read" in shown
     assert "unknown whether steering can work is not known" in shown
-    assert shown.endswith("there is something to fix")
+    assert shown.endswith("action needed")
 
 
 def test_a_refused_configuration_is_bad_input(patient: Patient) -> None:

@@ -154,17 +154,17 @@ async def test_a_policy_that_no_kubelet_has(running: Patient) -> None:
             "CPU reservation",
             "kubeReserved",
         ),
-        ({"cpuManagerPolicy": "Static"}, '"Static" is not allowed', "correct cpuManagerPolicy"),
+        ({"cpuManagerPolicy": "Static"}, 'invalid value "Static"', "correct cpuManagerPolicy"),
         (
             {
                 "cpuManagerPolicy": "static",
                 "reservedSystemCPUs": "0",
                 "cpuManagerPolicyOptions": {"strict-cpu-reservation": "yes"},
             },
-            "bad value 'yes'",
+            "invalid value 'yes'",
             "correct or remove the option",
         ),
-        ({"memoryManagerPolicy": "static"}, '"static" is not allowed', "correct memoryManagerPolicy"),
+        ({"memoryManagerPolicy": "static"}, 'invalid value "static"', "correct memoryManagerPolicy"),
         ({"memoryManagerPolicy": "Static"}, "reservedMemory: memory adds up to 0", "evictionHard"),
         (
             {**ALIGNED, "topologyManagerPolicyOptions": {"prefer-far": "true"}},

@@ -109,7 +109,7 @@ async def test_a_pods_device_that_is_gone(running: Patient) -> None:
         (gone,) = admission.containers["main"][ResourceName(VF)]
         running.host.remove(gone)
         report = await running.examine(resources=VF_ONLY)
-    found = report.warning("other-plugins", "pods hold devices that are not found any more", gone)
+    found = report.warning("other-plugins", "pods hold devices that no longer exist", gone)
     assert "VFs that were created again" in found.advice
 
 
@@ -202,7 +202,12 @@ def scraped(**values: float) -> tuple[Sample, ...]:
     ("values", "level", "word", "advice"),
     [
         ({"numaplace_snapshot_age_seconds": 300}, Level.WARNING, "its state is 300 s old", "pod-resources"),
-        ({"numaplace_registered": 0}, Level.PROBLEM, f"does not know {VF}", "daemon's log"),
+        (
+            {"numaplace_registered": 0},
+            Level.PROBLEM,
+            f"not registered with the kubelet: {VF}",
+            "daemon's log",
+        ),
         ({"numaplace_podresources_calls_total": 3}, Level.WARNING, "rate limit", "too often"),
         ({"numaplace_inotify_available": 0}, Level.WARNING, "no inotify", "max_user_instances"),
         ({"process_open_fds": 900, "process_max_fds": 1024}, Level.WARNING, "open files", "LimitNOFILE"),
@@ -250,7 +255,7 @@ async def test_the_api_server(
         (None, Level.WARNING, "not published"),
         ('{"problem": ""}', Level.OK, "up to date"),
         ('{"problem": "403", "advice": "allow it"}', Level.WARNING, "do not know"),
-        ('{"problem": "nfd writes it, too", "otherProducer": "nfd"}', Level.WARNING, "another producer"),
+        ('{"problem": "nfd also writes it", "otherProducer": "nfd"}', Level.WARNING, "another producer"),
     ],
 )
 async def test_what_schedulers_are_told(

@@ -115,7 +115,7 @@ async def test_an_old_kubelet(running: Patient) -> None:
     async with running.site.serving(wait=True):
         await running.site.admit("holder", {"intel.com/vf": 1})
         report = await running.examine()
-    assert "1.23" in report.problem("pod-resources", "GetAllocatableResources", "does not have").advice
+    assert "1.23" in report.problem("pod-resources", "GetAllocatableResources", "does not implement").advice
     report.one("pod-resources", Level.OK, "Get is not served")
 
 
@@ -139,7 +139,7 @@ async def test_a_kubelet_without_the_pods_api_is_a_normal_one(running: Patient) 
     (await running.examine()).one("pods-api", Level.OK, "from the API server", "kubelet.podsSocket is empty")
     running.site.pods_api = True
     running.kubelet.faults = Faults(errors={"ListPods": "UNIMPLEMENTED"})
-    (await running.examine()).one("pods-api", Level.OK, "not used", "another version")
+    (await running.examine()).one("pods-api", Level.OK, "not used", "a version other than")
     running.kubelet.faults = Faults(errors={"ListPods": "INTERNAL"})
     (await running.examine()).warning("pods-api", "INTERNAL")
     await running.kubelet.stop()

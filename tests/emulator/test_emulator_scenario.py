@@ -117,8 +117,8 @@ async def test_the_scenario_begins_as_the_node_is(
     node = in_use(await run("inspect", "--config", str(config), "-o", "json"))
     assert node[VF, 1][1] == 1
     assert in_scenario(await run("simulate", str(file), "-o", "json")) == node
-    assert "does not begin" not in written
-    for text in ("What pods request is not known", "The kubelet's configuration is not known"):
+    assert "starts in a different state" not in written
+    for text in ("Pod requests are not known", "The kubelet's configuration is not known"):
         assert (text in written) is not known
     found = read_yaml(written)
     assert found["kubelet"].get("topologyManagerPolicy") == ("restricted" if known else None)
@@ -167,7 +167,7 @@ async def test_what_is_missing_is_read_from_the_api_server(
     assert ("From configz of node n1." in written) is (refused != "configz")
     web = next(one for one in read_yaml(written)["running"] if one["name"] == "web")
     assert web["containers"][0].get("cpu") == (None if refused == "list" else "500m")
-    assert "does not begin" not in written
+    assert "starts in a different state" not in written
 
 
 async def test_reservations_that_do_not_fit_are_replaced(
@@ -175,7 +175,7 @@ async def test_reservations_that_do_not_fit_are_replaced(
 ) -> None:
     (root / "kubelet.yaml").write_text(KUBELET.replace('"0"', '"0,1"'))
     written = await run("simulate", "--from-node", "--config", str(config))
-    assert "What the node reserves is not as in that configuration" in written
+    assert "reservations differ from that configuration" in written
     assert read_yaml(written)["kubelet"]["reservedSystemCPUs"] == "0"
 
 

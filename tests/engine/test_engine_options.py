@@ -87,7 +87,7 @@ def test_weights_mapping(case: Case) -> None:
 def test_every_bad_weight_is_named_in_one_message(refused: Callable[[], object]) -> None:
     with pytest.raises(OptionError) as caught:
         refused()
-    words = ('"many" is not', '"memory', '"gpu" is named twice', "-1 is negative", '"-1" is negative')
+    words = ('"many" is not', '"memory', 'duplicate resource "gpu"', "-1 is negative", '"-1" is negative')
     message = str(caught.value)
     assert [word for word in words if word not in message] in (["-1 is negative"], ['"-1" is negative'])
     assert message.count("0 to 100") == 1, "what is allowed is said once"

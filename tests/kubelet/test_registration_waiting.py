@@ -55,7 +55,7 @@ async def test_a_dead_socket_of_the_kubelet_is_said_once_and_waited_for(short_di
     plugin = Plugin(short_dir)
     async with running(plugin):
         await until(lambda: plugin.refusals)
-        assert "nobody listens" in plugin.refusals[0]
+        assert "no listener" in plugin.refusals[0]
         assert not plugin.registrar.registered
         await kubelet.start()
         await settled(kubelet, plugin, registrations=1)

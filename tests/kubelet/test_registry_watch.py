@@ -292,8 +292,8 @@ REFUSED = [
     ("csi", {"type": "CSIPlugin"}, "CSIPlugin"),
     ("dra", {"type": "DRAPlugin", "supported_versions": ["v1.DRAPlugin"]}, "DRAPlugin"),
     ("no-type", {"type": ""}, "type ''"),
-    ("version", {"supported_versions": ["v1alpha1", "v1"]}, "'v1alpha1', 'v1'; supported is v1beta1"),
-    ("no-version", {"supported_versions": []}, "none; supported is v1beta1"),
+    ("version", {"supported_versions": ["v1alpha1", "v1"]}, "'v1alpha1', 'v1': expected v1beta1"),
+    ("no-version", {"supported_versions": []}, "none: expected v1beta1"),
     ("no-name", {"name": ""}, "''"),
     ("space", {"name": "intel.com/sriov vf"}, "'intel.com/sriov vf'"),
     ("path", {"name": "../etc/passwd"}, "'../etc/passwd'"),
@@ -489,7 +489,7 @@ async def test_of_200_sockets_64_are_called_the_newest_first(make_site):
     await until(lambda: plugin.statuses)
     assert called_now(silent, called) == newest
     [reason] = site.said_of(str(site.directory))
-    assert reason == "more than 64 sockets: 135 are left out"
+    assert reason == "more than 64 sockets: 135 are ignored"
     for number, one in enumerate(silent):
         one.close()
         (site.directory / f"{number:03}.sock").unlink()
@@ -543,7 +543,7 @@ async def test_sockets_that_are_made_without_end_are_called_at_a_limited_rate(ma
 async def test_more_files_and_folders_than_are_looked_at_are_said_once(site):
     for number in range(40):
         (site.directory / f"f{number}").mkdir()
-    await until(lambda: any("folders" in reason for _, reason in site.troubles))
+    await until(lambda: any("directories" in reason for _, reason in site.troubles))
     for number in range(1100):
         (site.directory / f"{number}").write_text("")
     await until(lambda: any("files" in reason for _, reason in site.troubles))

@@ -110,7 +110,7 @@ async def test_an_answer_that_is_made_to_take_memory(
 ) -> None:
     raw, connection = plugin
     raw.says = says
-    with pytest.raises(PeerError, match=r"Allocate: the answer of vendor\.sock has") as refused:
+    with pytest.raises(PeerError, match=r"Allocate: the response of vendor\.sock has") as refused:
         await CALLS["Allocate"](connection)
     assert refused.value.code == TOO_LARGE
 

@@ -30,13 +30,13 @@ def test_ids_of_any_kind_pass():
 def test_an_id_given_twice_is_the_last_device_and_an_empty_one_is_none():
     found = read_list(message(("a", [0]), ("", [0]), ("a", [1])), known_nodes=(0, 1))
     assert [(device.id, device.nodes) for device in found.devices] == [("a", (1,))]
-    assert found.repairs == ("1 empty ids", "1 ids given twice")
+    assert found.repairs == ("1 empty ids", "1 duplicate ids")
 
 
 def test_numa_nodes_that_are_not_there_are_left_out():
     found = read_list(message(("a", [-1]), ("b", [0, 9]), ("c", [1, 0])), known_nodes=(0, 1))
     assert [device.nodes for device in found.devices] == [(), (0,), (0, 1)]
-    assert found.repairs == ("2 NUMA nodes that are not there",)
+    assert found.repairs == ("2 unknown NUMA nodes",)
 
 
 def test_health_is_the_word_that_the_kubelet_takes():
@@ -46,7 +46,7 @@ def test_health_is_the_word_that_the_kubelet_takes():
 
 
 def test_a_list_above_the_kubelets_limit_and_one_that_is_none_are_not_taken():
-    assert "the kubelet takes" in read_list(b"x" * (LIST_LIMIT_BYTES + 1), known_nodes=())
+    assert "the kubelet's limit is" in read_list(b"x" * (LIST_LIMIT_BYTES + 1), known_nodes=())
     assert "cannot be decoded" in read_list(b"\xff\xff\xff", known_nodes=())
 
 

@@ -66,7 +66,7 @@ def test_an_unknown_option_is_answered_with_the_known_ones() -> None:
 )
 def test_options_that_exclude_each_other(names: tuple[str, str]) -> None:
     one, other = names
-    with pytest.raises(OptionError, match="exclude each other") as refused:
+    with pytest.raises(OptionError, match="mutually exclusive") as refused:
         parse_cpu_options({one: "true", other: "true"}, alpha=True)
     assert one in str(refused.value)
     assert other in str(refused.value)

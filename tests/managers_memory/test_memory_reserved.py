@@ -82,7 +82,7 @@ def test_accepted(
                 MemoryReservation(1, {MEMORY: 1}),
                 MemoryReservation(1, {MEMORY: 2}),
             ],
-            ["memory must be more than 0", "cpu cannot be reserved", "memory is given twice"],
+            ["memory must be more than 0", "cpu cannot be reserved", "memory is set twice"],
             id="TestValidateReservedMemoryConfiguration",
         ),
         pytest.param(

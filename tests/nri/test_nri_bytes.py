@@ -136,7 +136,7 @@ async def test_more_than_any_node_has_is_not_listed() -> None:
     plugin, observer = NotingPlugin(), NotingObserver()
     request = pb.SynchronizeRequest(pods=[pb.PodSandbox()] * (MAX_LISTED + 1), containers=[CONTAINER])
     answers = Answers(plugin, observer)
-    with pytest.raises(PeerError, match="not taken up"):
+    with pytest.raises(PeerError, match="not processed"):
         await answers.answer(Call(PLUGIN_SERVICE, "Synchronize", request.SerializeToString(), 2.0))
     assert plugin.calls == []
     assert observer.errors == [f"Synchronize: the runtime lists more than {MAX_LISTED} pods and containers"]

@@ -166,7 +166,7 @@ def test_the_containers_own_request_is_given_as_the_reason():
     )
     assert nodes_of(placement.choice.mask) == (1,)
     assert why(placement).startswith(
-        "NUMA 1 alone has 1 nvidia.com/gpu free too, which the container also asks for"
+        "NUMA 1 alone has 1 nvidia.com/gpu free too, which the container also requests"
     )
 
 
@@ -206,7 +206,7 @@ def test_a_node_without_room_for_the_known_cpus_and_memory_is_passed_over(full, 
     )
     assert nodes_of(placement.choice.mask) == (1,)
     assert why(placement).startswith(
-        f"NUMA 1 alone has {lacking} free too, which the container also asks for"
+        f"NUMA 1 alone has {lacking} free too, which the container also requests"
     )
 
 
@@ -355,7 +355,7 @@ def test_without_a_snapshot_the_structural_rule_decides():
         ("least-allocated", 1, "least-allocated: NUMA 0 scores 31, NUMA 1 66"),
         ("none", 1, "lowest id: NUMA 0"),
         ("most-allocated", 3, "only NUMA 0 can hold the request"),
-        ("most-allocated", 4, "as many were asked for as are offered"),
+        ("most-allocated", 4, "all offered devices were requested"),
     ],
 )
 def test_it_says_why(strategy, size, text):

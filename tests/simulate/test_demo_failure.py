@@ -42,7 +42,7 @@ def test_nothing_but_the_message() -> None:
         check=True,
         env=ENV,
     )
-    assert done.stdout.startswith("the daemon ended: ")
+    assert done.stdout.startswith("the daemon exited: ")
     assert 'strategy: invalid value "bogus"' in done.stdout
     assert done.stderr == ""
 

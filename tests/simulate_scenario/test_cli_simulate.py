@@ -76,7 +76,7 @@ def test_a_scenario_without_steps_shows_the_node(tmp_path):
     file.write_text("node: {numaNodes: [{id: 0}, {id: 1}]}\n")
     assert call("simulate", str(file)) == (
         0,
-        "NUMA nodes 0-1; nothing that a manager could allocate.\n",
+        "NUMA nodes 0-1; no resource manager has allocatable resources.\n",
         "",
     )
     code, _, err = call("explain", str(file))
@@ -212,8 +212,8 @@ def unaligned(tmp_path):
 
 def test_what_the_kubelet_leaves_to_chance_is_said(unaligned):
     _, out, _ = call("simulate", unaligned)
-    assert "a.com/gpu: gpu-0-0 gpu-0-1  by chance" in out
-    assert "--runs 100 shows how often it comes out well" in out
+    assert "a.com/gpu: gpu-0-0 gpu-0-1  random" in out
+    assert "--runs 100 shows the frequency of each outcome" in out
     first, again = (call("simulate", unaligned, "--seed", "3")[1] for _ in range(2))
     assert first == again
     assert first != out
@@ -246,7 +246,7 @@ steps:
   - create: {name: p2, containers: [{name: main, cpu: 6, memory: 50Mi}]}
 """)
     _, out, _ = call("explain", str(file))
-    assert "CPU 4: held by p1's init container init, which has exited, until p1 ends." in out
+    assert "CPU 4: held by p1's init container init, which has exited, until p1 terminates." in out
     _, out, _ = call("explain", str(file), "-o", "json")
     left = {"pod": "p1", "container": "init", "cpus": "4"}
     assert json.loads(out)["heldByEndedInitContainers"] == [left]
@@ -377,9 +377,11 @@ steps:
 """)
     _, out, _ = call("explain", str(file))
     lines = out.splitlines()
-    assert lines[0] == "Pod kube-mgrr-2: refused, UnexpectedAdmissionError"
+    assert lines[0] == "Pod kube-mgrr-2: rejected, UnexpectedAdmissionError"
     assert "Container main: 1 CPU, 9 GiB memory" in lines
-    assert "No set of NUMA nodes can give that much memory: the Topology Manager decides without it." in lines
+    assert (
+        "No set of NUMA nodes can provide that much memory: the Topology Manager decides without it." in lines
+    )
     assert "0       preferred  chosen" in lines
     _, out, _ = call("explain", str(file), "-o", "json")
     assert json.loads(out)["decisions"][0]["unheard"] == {"memory": 9 << 30}

@@ -55,7 +55,7 @@ def test_devices_of_several_numa_nodes_of_none_and_unhealthy_ones():
     }
     first, second = first_state(found.document)
     assert (first.allocated[A], second.allocated[A]) == (1, 2)
-    assert not any("does not begin" in note for notes in found.notes.values() for note in notes)
+    assert not any("starts in a different state" in note for notes in found.notes.values() for note in notes)
 
 
 def test_devices_that_share_hardware_are_together():

@@ -123,7 +123,7 @@ def test_a_kubelet_with_managers_of_its_own_is_refused():
         **scenario(),
         "kubelet": {"cpuManagerPolicy": "static", "topologyManagerPolicy": "restricted"},
     }
-    with pytest.raises(ScenarioError, match="leave out topologyManagerPolicy, cpuManagerPolicy"):
+    with pytest.raises(ScenarioError, match="remove topologyManagerPolicy, cpuManagerPolicy"):
         simulate(parse(document))
 
 

@@ -120,8 +120,8 @@ def test_several_sizes_in_words():
     decision = choose(HARDWARE.steering_node(), used().states(), requests, settings=SETTINGS)
     assert list(decision_lines(decision)) == [
         "nothing withheld",
-        "example.com/gpu: several sizes, {example.com/gpu: 1} and {example.com/gpu: 2}: where one goes "
-        "decides what else fits",
+        "example.com/gpu: several sizes, {example.com/gpu: 1} and {example.com/gpu: 2}: the placement of "
+        "one pod decides which others fit",
     ]
 
 

@@ -114,7 +114,7 @@ def allocator_for(
     """
     if settings.policy not in PLACEMENT_POLICIES:
         allowed = ", ".join(PLACEMENT_POLICIES)
-        raise InputError(f"unknown placement policy {settings.policy.value!r} (allowed: {allowed})")
+        raise InputError(f"invalid placement policy {settings.policy.value!r}: must be one of {allowed}")
     topology = _within_limit(topology, cpus.numa.keys(), settings.max_numa_nodes)
     policy = _cpu_policy(cpus, settings, limits, reserved_millicores)
     usable = cpus.all_bits & ~bits_of(limits.excluded)

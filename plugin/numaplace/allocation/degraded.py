@@ -51,7 +51,7 @@ def placement_faults(
     for other in ledger.holdings.values():
         foreign |= other.cpu_bits if other.foreign else 0
     if reserved := bits & allocator.cpu.reserved_bits:
-        yield Degraded.OVERLAP, f"keeps CPUs {cpu_list(reserved)}, which the present settings reserve"
+        yield Degraded.OVERLAP, f"keeps CPUs {cpu_list(reserved)}, which the current settings reserve"
     elif bits & foreign:
         yield (
             Degraded.OVERLAP,

@@ -54,7 +54,7 @@ def _not_steered(compared: Compared) -> str:
 
 
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
-    headings = ("POD", "ASKED FOR", *(one.setting.title.replace(", ", ",\n") for one in found))
+    headings = ("POD", "REQUEST", *(one.setting.title.replace(", ", ",\n") for one in found))
     columns = [{(one.step, one.container): one for one in compared.spreads} for compared in found]
     rows = []
     for number, step in enumerate(scenario.steps):

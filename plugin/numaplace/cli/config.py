@@ -24,7 +24,7 @@ from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.model.names import Chooser, Strategy, is_memory
 from numaplace.model.quantity import binary_text
 
-_VENDORS = "what the vendor's plugin lists"
+_VENDORS = "listed by the vendor plugin"
 
 
 def parser() -> ArgumentParser:

@@ -117,7 +117,7 @@ def _told() -> Iterator[None]:
     except BrokenPipeError:
         raise
     except OSError as error:
-        raise OutputError(f"the output cannot be written: {error.strerror}") from error
+        raise OutputError(f"cannot write the output: {error.strerror}") from error
 
 
 def _nowhere() -> TextIO:
@@ -152,5 +152,5 @@ def add_output_option(parser: ArgumentParser, *, people: str = "table") -> None:
         "--output",
         choices=dict.fromkeys((people, "json", "yaml")),
         default=people,
-        help=f"{people} for people (the default), json or yaml for programs",
+        help=f"output format: {people} (the default), json or yaml",
     )

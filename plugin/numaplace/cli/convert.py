@@ -22,9 +22,9 @@ from numaplace.reading.document import parse_document, read_text
 DESCRIPTION = """\
 Prints a numaplace configuration for the resources of the SR-IOV network device plugin. FILE is its JSON, or
 the ConfigMap with it, also that of the SR-IOV network operator, or the NicClusterPolicy of NVIDIA's network
-operator. What cannot be converted is named line by line."""
+operator. Each setting that cannot be converted is reported with its line."""
 EPILOG = """\
-exit codes: 0 all is converted, 1 something is not, 2 the file is no such configuration
+exit codes: 0 fully converted, 1 partly converted, 2 bad input
 example: kubectl get configmap sriovdp-config -n kube-system -o yaml >old.yaml
          numaplace config convert old.yaml >config.yaml"""
 
@@ -35,14 +35,14 @@ def add_options(parser: ArgumentParser) -> None:
         "--key",
         metavar="KEY",
         default="",
-        help="which of a ConfigMap's data keys; the operator has one for each node",
+        help="the ConfigMap's data key to convert; the operator has one for each node",
     )
     parser.add_argument(
         "--resource-prefix",
         metavar="DOMAIN",
         default="",
-        help="for names without one, as the plugin's own flag "
-        f"(default: {DEFAULT_PREFIX}, or {OPERATOR_PREFIX} in the operator's files)",
+        help=f"domain for resource names without one, as the plugin's flag (default: {DEFAULT_PREFIX}, or "
+        f"{OPERATOR_PREFIX} in the operator's files)",
     )
 
 

@@ -26,8 +26,8 @@ def parser() -> ArgumentParser:
     made = command_parser(
         "demo",
         "Starts a simulated NUMA node (a kubelet emulator on real gRPC sockets in a temporary\n"
-        "directory) and the real daemon against it, admits a handful of pods under each strategy,\n"
-        "and shows where each landed and why, next to what the kubelet does alone.\n"
+        "directory) and the real daemon against it, admits a few pods under each strategy,\n"
+        "and shows where each pod was placed and why, compared with the kubelet alone.\n"
         "Needs no cluster and no root.",
         epilog="example: numaplace demo",
     )
@@ -68,12 +68,12 @@ def run_table(run: DemoRun, *, colour: bool) -> str:
             rows.append((*first, f"{short}: {reason}" if len(landing.why) > 1 else reason))
             first = ("", "", "")
     title = run.setting.title if run.setting.strategy is None else f"strategy: {run.setting.title}"
-    table = render_table(("POD", "ASKED FOR", "NUMA", "WHY"), rows, colour=colour)
+    table = render_table(("POD", "REQUEST", "NUMA", "REASON"), rows, colour=colour)
     return f"{paint(title, BOLD, colour=colour)}\n{table}\n"
 
 
 def summary(runs: Sequence[DemoRun], *, colour: bool) -> str:
-    headings = ("POD", "ASKED FOR", *(run.setting.title.replace(", ", ",\n") for run in runs))
+    headings = ("POD", "REQUEST", *(run.setting.title.replace(", ", ",\n") for run in runs))
     rows = [
         (column[0].pod.name, _request(column[0]), *(_nodes(landing) for landing in column))
         for column in zip(*(run.landings for run in runs), strict=True)

@@ -67,7 +67,7 @@ def _wrapped(text: str) -> list[str]:
 def _sum(findings: Sequence[Finding]) -> str:
     counts = {level: sum(one.level is level for one in findings) for level in reversed(Level)}
     shown = ", ".join(_counted(count, level) for level, count in counts.items() if count)
-    return f"{shown}: {'no problem found' if is_ok(findings) else 'there is something to fix'}"
+    return f"{shown}: {'no problem found' if is_ok(findings) else 'action needed'}"
 
 
 def _counted(count: int, level: Level) -> str:

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 def parser() -> ArgumentParser:
     made = command_parser(
         "doctor",
-        "Checks this node: sockets, permissions, the kubelet's configuration, NUMA nodes,\n"
-        "devices, other plugins, the running daemon. Each finding says how it was seen and what to\n"
-        "do. Changes nothing. Run it as root on the node, or in the daemon's pod (it sees less).",
+        "Checks this node: sockets, permissions, the kubelet's configuration, NUMA nodes, devices,\n"
+        "other plugins and the running daemon. Each finding shows its evidence and a remedy.\n"
+        "Changes nothing. Run it as root on the node, or in the daemon's pod, where it sees less.",
         epilog=f"checks: {', '.join(CHECKS)}\n"
         "exit codes: 0 no problem (warnings and unknowns may be shown), 1 a problem, 2 bad input\n"
         "example: numaplace doctor --config /etc/numaplace/config.yaml",
@@ -47,8 +47,8 @@ def add_kubelet_option(made: ArgumentParser | _ArgumentGroup) -> None:
         "--kubelet-config",
         metavar="FILE",
         type=Path,
-        help="the kubelet's configuration file (default: kubelet.configFile, then what the running kubelet's "
-        f"command line names, then {USUAL_FILE})",
+        help="the kubelet's configuration file (default: kubelet.configFile, then the running kubelet's "
+        f"--config, then {USUAL_FILE})",
     )
 
 

@@ -25,7 +25,7 @@ from numaplace.simulate.simulator.explain import explain
 def parser() -> ArgumentParser:
     made = command_parser(
         "explain",
-        "Shows why a pod is admitted or rejected: the container, the resources, the pods in the way, and\n"
+        "Shows why a pod is admitted or rejected: the container, the resources, the blocking pods, and\n"
         "the smallest changes that would help. With FILE, runs a scenario up to one pod and also shows\n"
         "each resource's hints and scores. With -f, explains manifests on live nodes.",
         epilog="exit codes: 0 success, 1 no node would admit a new pod of -f, 2 bad input\n"

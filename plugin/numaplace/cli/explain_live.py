@@ -70,7 +70,7 @@ def explain_live(
         return LivePod(workload, ENDED)
     view = None
     if workload.node:
-        missing = FleetNode(workload.node, problem="no daemon of this node was read")
+        missing = FleetNode(workload.node, problem="this node's daemon was not read")
         own = next((node for node in nodes if node.name == workload.node), missing)
         nodes, view = [own], own.view if phase else None
     verdicts = tuple(_verdicts(nodes, pod))
@@ -105,7 +105,7 @@ def _cause(node: FleetNode, pod: Pod, *, advise: bool) -> Cause:
 def _as_it_runs(verdict: Verdict, containers: Sequence[ContainerUse]) -> Verdict:
     """Keep only why containers have no exclusive CPUs: the pod's admission is over."""
     cause = verdict.cause
-    other = "it is entitled to them, but the node shows none; see the pod's Events and numaplace doctor"
+    other = "it is eligible for them, but the node shows none; see the pod's Events and numaplace doctor"
     shared = {one.name: cause.shared.get(one.name, other) for one in containers if not one.cpus}
     return Verdict(verdict.node, Cause(cause.pod, shared=shared, unknown="" if containers else cause.unknown))
 
@@ -164,7 +164,7 @@ def _headline(found: LivePod) -> str:
     if found.state == REJECTED:
         return f"rejected by node {workload.node}, {reason}"
     if found.state == ENDED:
-        return f"ended{f', {reason}' if reason else ''}; no resource manager rejected it"
+        return f"terminated{f', {reason}' if reason else ''}; no resource manager rejected it"
     if found.state == RUNNING:
         return f"admitted by node {workload.node}"
     count = sum(verdict.admits for verdict in found.verdicts)
@@ -200,7 +200,10 @@ def _rejected(found: LivePod) -> Iterator[str]:
     elif record.changed is None:
         yield "The daemon has no record of the rejection, so the node may have changed since. Now:"
     elif verdict.cause.prediction and verdict.cause.prediction.reason != _status(found.workload, "reason"):
-        yield "The cause is not known: the node has not changed, and numaplace's model has another result:"
+        yield (
+            "The cause is not known: the node has not changed, and numaplace's model predicts a different "
+            "result:"
+        )
     yield from _lines(verdict)
 
 

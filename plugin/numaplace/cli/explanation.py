@@ -25,11 +25,11 @@ from numaplace.steering.text import decision_lines
 MOST_ROWS = 24
 
 RULES = {
-    Rule.NO_CANDIDATE: "no NUMA nodes suit every resource",
+    Rule.NO_CANDIDATE: "no set of NUMA nodes satisfies every resource",
     Rule.ONLY_CANDIDATE: "the only choice",
-    Rule.EMPTY: "the other one has no NUMA node",
+    Rule.EMPTY: "the other candidate has no NUMA node",
     Rule.PREFERRED: "preferred beats not preferred",
-    Rule.BEST_NON_PREFERRED: "none is preferred: as wide as the most demanding resource needs",
+    Rule.BEST_NON_PREFERRED: "no candidate is preferred; as wide as the most demanding resource needs",
     Rule.SAME_MASK: "the same NUMA nodes",
     Rule.NARROWEST: "fewer NUMA nodes",
     Rule.CLOSEST: "closer NUMA nodes",
@@ -155,7 +155,8 @@ def _leftover_text(one: Leftover) -> str:
     """Return a sentence on what the kubelet does not give back (kubernetes/kubernetes#112228)."""
     what = f"CPU{'' if len(one.cpus) == 1 else 's'} {ranges(one.cpus)}"
     return (
-        f"{what}: held by {one.pod}'s init container {one.container}, which has exited, until {one.pod} ends."
+        f"{what}: held by {one.pod}'s init container {one.container}, which has exited, until {one.pod} "
+        "terminates."
     )
 
 
@@ -173,7 +174,9 @@ def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]
     weights = _strategist(explanation).weights
     for container in explanation.created.containers:
         for resource, placement in container.placements.items():
-            lines = [f"Container {container.name}, {resource}: the plugin is asked which devices it prefers"]
+            lines = [
+                f"Container {container.name}, {resource}: the kubelet requests the plugin's preferred devices"
+            ]
             names = sorted({name for one in placement.choice.candidates for name in one.scores})
             rows = [["", *(f"weight {weights.of(name)}" for name in names), "", ""]] if names else []
             for one in placement.choice.candidates:
@@ -197,7 +200,7 @@ def _heading(explanation: Explanation, *, colour: bool) -> str:
             settings.append(f"weights {options.weights.text}")
     if explanation.options.prefer_closest:
         settings.append("prefer-closest-numa-nodes")
-    verdict = "admitted" if explanation.created.admitted else f"refused, {explanation.created.reason}"
+    verdict = "admitted" if explanation.created.admitted else f"rejected, {explanation.created.reason}"
     title = paint(f"Pod {explanation.pod.name}: {verdict}", BOLD, colour=colour)
     return f"{title}\n{', '.join(settings)}; {explanation.pod.qos} pod"
 
@@ -205,14 +208,14 @@ def _heading(explanation: Explanation, *, colour: bool) -> str:
 def _decision_text(explanation: Explanation, decision: DecisionView, *, colour: bool) -> str:
     who = f"Container {decision.container}" if decision.container else "All containers together"
     asked = request_text({**decision.needs, **decision.unheard}.items())
-    lines = [f"{who}: {asked or 'nothing that depends on NUMA nodes'}"]
+    lines = [f"{who}: {asked or 'no request that depends on NUMA nodes'}"]
     if decision.unheard:
         names = ", ".join(decision.unheard)
         lines.append(
-            f"No set of NUMA nodes can give that much {names}: the Topology Manager decides without it."
+            f"No set of NUMA nodes can provide that much {names}: the Topology Manager decides without it."
         )
     if decision.indifferent:
-        lines.append(f"Without topology, so any NUMA node suits: {', '.join(decision.indifferent)}")
+        lines.append(f"No topology, so any NUMA node fits: {', '.join(decision.indifferent)}")
     if len(decision.needs) > len(decision.indifferent):
         lines.append(_mask_table(explanation, decision, colour=colour))
     lines.append(_sentence(explanation, decision))
@@ -264,7 +267,7 @@ def _cell(mask: MaskView, resource: ResourceName, *, scored: bool) -> str:
 
 def _outcome(explanation: Explanation, decision: DecisionView, mask: MaskView) -> str:
     if mask.chosen:
-        return "chosen" if decision.admitted else "best, but not good enough"
+        return "chosen" if decision.admitted else "best, but rejected"
     if mask.lost_by is not None:
         return f"loses: {RULES[mask.lost_by]}"
     if mask.vetoes:
@@ -279,10 +282,10 @@ def _outcome(explanation: Explanation, decision: DecisionView, mask: MaskView) -
 def _sentence(explanation: Explanation, decision: DecisionView) -> str:
     if not decision.admitted:
         if decision.hint.mask is None or decision.rule is Rule.NO_CANDIDATE:
-            return f"Refused: {RULES[Rule.NO_CANDIDATE]}."
-        return f"Refused: NUMA {numa(decision.hint.mask)} is the best candidate, but not preferred."
+            return f"Rejected: {RULES[Rule.NO_CANDIDATE]}."
+        return f"Rejected: NUMA {numa(decision.hint.mask)} is the best candidate, but not preferred."
     if decision.hint.mask is None:
-        return "No preference: every NUMA node suits."
+        return "No preference: any NUMA node fits."
     text = f"NUMA {numa(decision.hint.mask)}, decided by: {RULES[decision.rule]}"
     if decision.rule is Rule.SCORE:
         text += f" ({explanation.options.strategy})"

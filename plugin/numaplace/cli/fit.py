@@ -95,7 +95,7 @@ def parse_request(text: str) -> dict[ResourceName, int]:
                 f'REQUEST: {name}: invalid amount "{number}": must be a whole number, at least 1'
             )
         if name in request:
-            raise InputError(f"REQUEST: {name} is named twice")
+            raise InputError(f"REQUEST: duplicate resource {name}")
         request[ResourceName(name)] = int(quantity)
     request.pop(MARKER, None)
     if not request:
@@ -158,7 +158,7 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
         )
         for answer in answers
     ]
-    table = render_table(("NODE", "ALIGNS IT", "NUMA NODES", "IN THE WAY"), rows, colour=colour)
+    table = render_table(("NODE", "CAN ALIGN", "NUMA NODES", "PODS TO EVICT"), rows, colour=colour)
     asked = ", ".join(f"{name}: {quantity_text(name, number)}" for name, number in request.items())
     ready = sum(answer.aligns == NOW for answer in answers)
     lines = [f"{ready} of {len(answers)} nodes could align {{{asked}}} now."]

@@ -50,8 +50,20 @@ def parser() -> ArgumentParser:
         "example: numaplace gate --namespace numaplace --daemon-selector app=numaplace --tls-dir /tls",
     )
     add = made.add_argument
-    add("--namespace", type=_NAME, metavar="NAME", required=True, help="of the daemons, Service and Secret")
-    add("--daemon-selector", type=_SELECTOR, metavar="LABELS", required=True, help="the daemons' pods")
+    add(
+        "--namespace",
+        type=_NAME,
+        metavar="NAME",
+        required=True,
+        help="namespace of the daemons, Service and Secret",
+    )
+    add(
+        "--daemon-selector",
+        type=_SELECTOR,
+        metavar="LABELS",
+        required=True,
+        help="label selector of the daemons' pods",
+    )
     add(
         "--daemon-port",
         type=_PORT,
@@ -62,7 +74,9 @@ def parser() -> ArgumentParser:
     for flag, default, text in (("--listen", ":10250", "webhook"), ("--metrics-listen", ":9402", "metrics")):
         add(flag, type=_address, default=default, metavar="ADDRESS", help=f"{text} (default: {default})")
     tls = made.add_mutually_exclusive_group(required=True)
-    tls.add_argument("--tls-dir", type=Path, metavar="DIR", help="read tls.crt and tls.key from here")
+    tls.add_argument(
+        "--tls-dir", type=Path, metavar="DIR", help="read tls.crt and tls.key from this directory"
+    )
     tls.add_argument("--tls-secret", type=_NAME, metavar="NAME", help="keep a certificate in this Secret")
     add("--service", type=_NAME, metavar="NAME", help="with --tls-secret: the gate's Service")
     add(

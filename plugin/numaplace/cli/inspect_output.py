@@ -159,7 +159,9 @@ def pairs_section(topology: PciTopology, *, colour: bool = False) -> str:
         for paired in topology.containers
         for pair in paired.pairs
     ]
-    return render_table(("PAIRED POD", "CONTAINER", "DEVICE", "WITH", "PCIE LEVEL"), rows, colour=colour)
+    return render_table(
+        ("PAIRED POD", "CONTAINER", "DEVICE", "PAIRED WITH", "PCIE LEVEL"), rows, colour=colour
+    )
 
 
 def relay_section(relay: RelayStatus, *, colour: bool = False) -> str:

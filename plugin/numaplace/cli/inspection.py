@@ -38,9 +38,9 @@ _SCHEMES = ("unix:", "fake:")
 def parser() -> ArgumentParser:
     made = command_parser(
         "inspect",
-        "Shows the NUMA nodes with each resource's allocatable and allocated amounts, score and\n"
-        "largest request that still fits one node; and what each container holds. Reads the\n"
-        "kubelet's PodResources API: run it on the node as root, or in the daemon's pod.",
+        "Shows each resource's allocatable and allocated amounts and score by NUMA node, the largest\n"
+        "request that fits one NUMA node, and each container's allocation. Reads the kubelet's\n"
+        "PodResources API: run it on the node as root, or in the daemon's pod.",
         epilog="example: numaplace inspect -o json | jq '.resources[] | {name, largestSingleNodeFit}'",
     )
     add_node_options(made)
@@ -63,7 +63,7 @@ def add_node_options(made: ArgumentParser | _ArgumentGroup) -> None:
     made.add_argument(
         "--socket",
         metavar="PATH",
-        help="the kubelet's PodResources socket, or fake:DIR with recorded replies (default: "
+        help="the kubelet's PodResources socket, or fake:DIR with recorded responses (default: "
         f"kubelet.podResourcesSocket, {default.kubelet.pod_resources_socket})",
     )
     made.add_argument(
@@ -146,7 +146,7 @@ async def read_node(
     address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
     sysfs = arguments.sysfs or config.host.sysfs
     if not (sysfs / "devices/system").is_dir():
-        raise InputError(f"--sysfs {sysfs}: is not a mounted sysfs: it has no devices/system")
+        raise InputError(f"--sysfs {sysfs}: not a mounted sysfs: devices/system is missing")
     client = daemon_client(arguments.daemon, config, elsewhere=arguments.socket is not None)
     steering = await client.read(Steering) if client else None
     if steering is None:
@@ -192,7 +192,7 @@ async def _read_kubelet(address: str) -> tuple[Allocatable, tuple[PodUse, ...]]:
         allocatable = await client.allocatable(timeout_seconds=TIMEOUT_SECONDS)
         pods = await client.list(timeout_seconds=TIMEOUT_SECONDS)
     except PeerError as error:
-        advice = "is the kubelet running, and may this user open its socket (root may)?"
+        advice = "check that the kubelet is running, and run this command as root"
         raise PeerError(f"{error} ({error.code}): {advice}", code=error.code) from error
     finally:
         await client.close()

@@ -81,7 +81,7 @@ class _Reader:
 
     def _kubelet(self, steering: Steering | None) -> KubeletFacts:
         known = KubeletFacts(
-            problem="it is another node's",
+            problem="it belongs to another node",
             policy=(steering and steering.kubelet.policy) or "",
             scope=(steering and steering.kubelet.scope) or "",
             version=(steering and steering.kubelet.version) or self._own_version(),

@@ -39,11 +39,9 @@ COMMANDS = {
     "run": Command("numaplace.cli.run", "run the daemon: the device plugin of this node"),
     "gate": Command("numaplace.cli.gate", "run the binding gate: the admission webhook of the cluster"),
     "demo": Command("numaplace.cli.demo", "show the strategies on a simulated node; no cluster, no root"),
-    "simulate": Command(
-        "numaplace.cli.simulate", "run a scenario file: what a kubelet would do with these pods"
-    ),
+    "simulate": Command("numaplace.cli.simulate", "run a scenario file on a simulated kubelet"),
     "explain": Command("numaplace.cli.explain", "show why a pod is admitted or rejected"),
-    "inspect": Command("numaplace.cli.inspection", "show what is allocated on which NUMA node, live"),
+    "inspect": Command("numaplace.cli.inspection", "show this node's allocations by NUMA node"),
     "nodes": Command("numaplace.cli.nodes", "list nodes with their free resources and inactive features"),
     "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
     "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),

@@ -78,7 +78,7 @@ def as_document(matrix: Matrix) -> dict[str, Any]:
 
 def as_text(matrix: Matrix, *, colour: bool = False) -> str:
     if not matrix.devices:
-        return "There is no GPU and no NIC whose place on the PCI bus is known."
+        return "No GPU or NIC with a known PCI path was found."
     names = list(matrix.devices)
     rows = []
     for name, one in matrix.devices.items():

@@ -14,9 +14,8 @@ from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, un
 def parser() -> ArgumentParser:
     made = command_parser(
         "nodes",
-        "Shows nodes at a glance: what is free of each resource, the largest request that still\n"
-        "fits one NUMA node, the strategy, and what is off. kubectl numaplace nodes shows all nodes\n"
-        "of a cluster.",
+        "Shows each node's free resources, the largest request that fits one NUMA node, the strategy\n"
+        "and the inactive features. kubectl numaplace nodes shows all nodes of a cluster.",
         epilog="example: numaplace nodes",
     )
     add_fleet_options(made)

@@ -25,7 +25,7 @@ from numaplace.simulate.simulator.results import (
 from numaplace.steering.text import refusal_text
 
 MOST_SETS = 4
-_HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY", "DEVICES", "WHY")
+_HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY", "DEVICES", "REASON")
 
 Row = tuple[str, ...]
 
@@ -43,12 +43,12 @@ def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
             case Created():
                 rows.extend(_created(step, colour=colour))
             case Deleted():
-                note = "deleted" if step.held else "deleted (it had been refused)"
+                note = "deleted" if step.held else "deleted (was rejected)"
                 rows.append((str(step.step), step.pod, "", "", "", "", "", "", note))
             case HealthChanged():
                 health = "healthy" if step.healthy else "unhealthy"
                 what = f"{step.resource}: {' '.join(step.ids)}"
-                rows.append((str(step.step), "", "", "", "", "", "", what, f"turned {health}"))
+                rows.append((str(step.step), "", "", "", "", "", "", what, f"became {health}"))
     return render_table(_HEADINGS, rows, right=("STEP",), colour=colour)
 
 
@@ -57,7 +57,7 @@ def summary(steps: Iterable[StepResult]) -> str:
     refused = [step.reason for step in created if not step.admitted]
     text = f"{len(created) - len(refused)} of {len(created)} pods admitted"
     reasons = ", ".join(f"{refused.count(reason)} {reason}" for reason in sorted(set(refused)))
-    return f"{text}; refused: {reasons}" if reasons else text
+    return f"{text}; rejected: {reasons}" if reasons else text
 
 
 def _created(step: Created, *, colour: bool) -> Iterator[Row]:
@@ -145,7 +145,7 @@ def _why(container: ContainerResult) -> str:
     if by_plugin:
         return by_plugin
     if by_chance(container):
-        return "by chance"
+        return "random"
     if container.rule is None or not container.candidates:
         return NOTHING
     if len(container.candidates) == 1:
@@ -187,7 +187,7 @@ def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
     rows = []
     resources = sorted({resource for one in node for resource in one.allocatable})
     if not resources:
-        return f"NUMA nodes {ranges(one.id for one in node)}; nothing that a manager could allocate."
+        return f"NUMA nodes {ranges(one.id for one in node)}; no resource manager has allocatable resources."
     for resource in resources:
         label: str = resource
         for one in node:

@@ -105,11 +105,11 @@ def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
             ranges(nodes_of(case.found.mask)),
             str(case.found.needed),
             age_text(now_seconds - case.created_seconds) if case.created_seconds else NOTHING,
-            case.room.problem or pods_text(case.held, case.amounts) or "nothing: a restart would do",
+            case.room.problem or pods_text(case.held, case.amounts) or "none: a restart is enough",
         )
         for case in cases
     ]
-    headings = ("NODE", "POD", "CONTAINER", "NUMA NODES", "NEEDS", "AGE", "IN THE WAY")
+    headings = ("NODE", "POD", "CONTAINER", "NUMA NODES", "NEEDS", "AGE", "PODS TO EVICT")
     return render_table(headings, rows, right=("NEEDS", "AGE"), colour=colour)
 
 

@@ -30,10 +30,10 @@ COMPARED_RUNS = 100
 def parser() -> ArgumentParser:
     made = command_parser(
         "simulate",
-        "Runs a scenario file (a machine, a kubelet's configuration, pods that come and go) on\n"
-        "a reimplementation of the kubelet's managers: which NUMA nodes, CPUs, memory and devices each pod\n"
-        "gets, or why it is rejected. Needs no cluster and no hardware.\n"
-        "With --from-node it prints a scenario instead, which begins as this node is now.",
+        "Runs a scenario file (a machine, a kubelet configuration, and pods to create and delete) on\n"
+        "a reimplementation of the kubelet's managers. Shows each pod's NUMA nodes, CPUs, memory and\n"
+        "devices, or why it is rejected. Needs no cluster and no hardware.\n"
+        "With --from-node, prints a scenario that starts from this node's current state.",
         epilog="the scenario file is described in docs/simulate.md\n"
         f"example: numaplace simulate {example_scenario()}\n"
         "example: numaplace simulate --from-node >node.yaml",
@@ -49,11 +49,14 @@ def parser() -> ArgumentParser:
         "--runs",
         metavar="N",
         type=int,
-        help="run it N times, each with other random picks, and show how often each outcome comes; with "
-        f"--compare for the kubelet alone (default there: {COMPARED_RUNS})",
+        help="run it N times with different random choices, and show the frequency of each outcome; with "
+        f"--compare, applies to the kubelet alone (default there: {COMPARED_RUNS})",
     )
     made.add_argument(
-        "--seed", metavar="N", type=int, help="the random picks of one run, or of the first of --runs"
+        "--seed",
+        metavar="N",
+        type=int,
+        help="seed for the random choices of one run, or of the first of --runs",
     )
     add_output_option(made)
     node = made.add_argument_group("a scenario of this node")
@@ -69,8 +72,8 @@ def parser() -> ArgumentParser:
 
 
 CHANCE = (
-    "By chance: a kubelet takes any free devices there, and here the lowest ids stand for them. "
-    "--runs 100 shows how often it comes out well."
+    "Random: the kubelet takes arbitrary free devices, shown here as the lowest ids. --runs 100 shows the "
+    "frequency of each outcome."
 )
 
 
@@ -120,7 +123,7 @@ def _from_node(arguments: Namespace, console: Console) -> int:
 
     if arguments.file is not None or arguments.compare or arguments.runs is not None:
         raise InputError(
-            "--from-node prints a scenario and runs none: save it to a file, then: numaplace simulate FILE"
+            "--from-node only prints a scenario: save it to a file, then run numaplace simulate FILE"
         )
     return write_scenario(arguments, console)
 

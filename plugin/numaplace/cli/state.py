@@ -18,8 +18,8 @@ TIMEOUT_SECONDS = 5.0
 def parser() -> ArgumentParser:
     made = command_parser(
         "state",
-        "Prints what the daemon on this machine knows about its node, as one line of JSON. The\n"
-        "commands nodes, fit and report read it (--daemons).",
+        "Prints the state of this machine's daemon as one line of JSON. The commands nodes, fit and\n"
+        "report read it with --daemons.",
         epilog="example: numaplace state >worker-1.json",
     )
     add_config_option(made)

@@ -29,11 +29,11 @@ CLASSES = ("02", "03", "12")
 def parser() -> ArgumentParser:
     made = command_parser(
         "topology",
-        "Shows how near GPUs and NICs are to each other on the PCI bus, in the words of\n"
-        "`nvidia-smi topo -m`: PIX (one PCIe switch), PXB (one root port), PHB (one host bridge), NODE\n"
-        "(one NUMA node), SYS (none of these). GPUDirect RDMA works up to PXB by default.\n"
-        "With a running daemon, the devices of all resources of the node; otherwise every GPU and\n"
-        "network card of this machine. Needs no root.",
+        "Shows the PCIe distance between GPUs and NICs, with the levels of `nvidia-smi topo -m`:\n"
+        "PIX (one PCIe switch), PXB (one root port), PHB (one host bridge), NODE (one NUMA node),\n"
+        "SYS (none of these). GPUDirect RDMA works up to PXB by default.\n"
+        "With a running daemon, lists the devices of all resources of the node; otherwise every GPU\n"
+        "and network card of this machine. Needs no root.",
         epilog="example: numaplace topology -o json | jq '.devices[] | {name, ids, levels}'",
     )
     add_config_option(made)

@@ -197,7 +197,7 @@ class ApiClient:
                     async with asyncio.timeout(seconds):
                         self._session = await in_thread(self._new_session, name="API credentials")
                 except TimeoutError as exc:
-                    problem = f"not read within {seconds:.0f} s: a program that it names may hang"
+                    problem = f"not read within {seconds:.0f} s: a credential plugin may be hanging"
                     raise PeerError(f"{self._credentials.source}: {problem}", code=CREDENTIALS) from exc
                 self._renew_at = clock() + self._limits.renew_seconds
             return self._session

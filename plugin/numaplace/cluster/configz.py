@@ -48,10 +48,10 @@ async def fetch_configz(client: ApiClient, node_name: str) -> Mapping[str, Any]:
     try:
         found = decode(body, object)
     except ValueError as exc:
-        raise PeerError(f"GET {path}: the answer is not JSON") from exc
+        raise PeerError(f"GET {path}: the response is not JSON") from exc
     section = found.get(_SECTION) if isinstance(found, dict) else None
     if not isinstance(section, dict):
-        raise PeerError(f"GET {path}: the answer has no {_SECTION}")
+        raise PeerError(f"GET {path}: the response has no {_SECTION}")
     return section
 
 
@@ -62,7 +62,7 @@ async def fetch_kubelet_version(client: ApiClient, node_name: str) -> str:
     try:
         return decode(body, _Node).status.node_info.kubelet_version
     except ValueError as exc:
-        raise PeerError(f"GET {path}: the answer is not a node with a kubelet's version") from exc
+        raise PeerError(f"GET {path}: the response is not a node with a kubelet version") from exc
 
 
 async def fetch_node_uid(client: ApiClient, node_name: str) -> str:

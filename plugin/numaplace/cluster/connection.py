@@ -142,7 +142,7 @@ async def read_body(response: aiohttp.ClientResponse, *, limit_bytes: int) -> by
         cost += max(len(piece), LEAST_PIECE_BYTES)
         if cost > limit_bytes:
             raise PeerError(
-                f"the answer is too large: a body of more than {limit_bytes} bytes", code=TOO_LARGE
+                f"the response is too large: a body of more than {limit_bytes} bytes", code=TOO_LARGE
             )
     return body
 
@@ -186,7 +186,7 @@ class Lines:
 
 
 def _unreadable(reason: object) -> PeerError:
-    return PeerError(f"the answer cannot be read: {' '.join(str(reason).split())[:100]}", code=UNAVAILABLE)
+    return PeerError(f"the response cannot be read: {' '.join(str(reason).split())[:100]}", code=UNAVAILABLE)
 
 
 @contextmanager
@@ -195,7 +195,7 @@ def failures() -> Iterator[None]:
     try:
         yield
     except TimeoutError as exc:
-        raise PeerError("the server did not answer in time", code=UNAVAILABLE) from exc
+        raise PeerError("the server did not respond in time", code=UNAVAILABLE) from exc
     except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError) as exc:
         raise PeerError(_CUT_OFF, code=UNAVAILABLE) from exc
     except aiohttp.ClientConnectorError as exc:
@@ -204,6 +204,6 @@ def failures() -> Iterator[None]:
     except (aiohttp.ClientResponseError, HttpProcessingError) as exc:
         raise _unreadable(exc.message) from exc
     except UnicodeError as exc:
-        raise PeerError("the host name is not valid", code=UNAVAILABLE) from exc
+        raise PeerError("invalid host name", code=UNAVAILABLE) from exc
     except (aiohttp.ClientError, OSError) as exc:
         raise PeerError(str(exc)[:200] or type(exc).__name__, code=UNAVAILABLE) from exc

@@ -24,7 +24,7 @@ from numaplace.reading.files import read_regular
 HOST_SOURCES = ("sriov", "gpu", "declared")
 """Those that numaplace itself scans."""
 SOURCES = (*HOST_SOURCES, "relay")
-NO_RESOURCES = "resources: none are given, so no devices are served"
+NO_RESOURCES = "resources: none are configured, so no devices are served"
 _USUAL_NUMA_NODES = 8
 MOST_BYTES = 1 << 26
 """Of a file that the configuration names."""
@@ -56,8 +56,8 @@ def _name_problems(entry: Section, *, place: str, first: dict[str, str]) -> Iter
         yield f'{place}.name: "{MARKER}" is reserved for the marker: set gate.marker, or choose another name'
     if name.text in first:
         yield (
-            f'{place}.name: "{name.text}" is given twice, first at {first[name.text]}: names have to differ. '
-            "One resource takes several sets of selectors as a list: sriov: [{...}, {...}]"
+            f'{place}.name: duplicate name "{name.text}", first at {first[name.text]}. To give one resource '
+            "several sets of selectors, use a list: sriov: [{...}, {...}]"
         )
     first.setdefault(name.text, entry.where)
 
@@ -94,7 +94,7 @@ def _numa_files(config: Config, top: Section) -> Iterator[str]:
             continue
         place = where(top, "resources", number, "relay", "numaFile" if relay.numa_file else "numaFrom")
         if relay.numa_file is None:
-            yield f'{place}: {key}: "numaFile" is missing: it is the file that numaFrom: file needs'
+            yield f'{place}: {key}: "numaFile" is missing: required with numaFrom: file'
         else:
             yield f"{place}: {key}.numaFile: is only allowed with numaFrom: file"
 
@@ -133,8 +133,9 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
         )
     elif relay.parent in (Path("/"), kubelet.parent):
         yield (
-            f"{place} lies in {relay.parent}: must be inside a directory of numaplace's own, which keeps "
-            "relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /"
+            f"{place} is in {relay.parent}: the parent directory must belong to numaplace alone, because it "
+            "holds relay.json and plugins_registry; it must not be / or the parent of "
+            "kubelet.devicePluginDirectory"
         )
 
 

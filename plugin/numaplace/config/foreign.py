@@ -6,7 +6,7 @@ from numaplace.config.fields import fields_of
 from numaplace.config.schema import Config
 from numaplace.reading.document import Scalar, Section
 
-_CONVERT = "`numaplace config convert` makes one for numaplace of it"
+_CONVERT = "convert it with `numaplace config convert`"
 
 
 def foreign_file(top: Section) -> str:
@@ -17,7 +17,7 @@ def foreign_file(top: Section) -> str:
         return f"is a configuration of the SR-IOV network device plugin: {_CONVERT}"
     if isinstance(kind, Scalar) and "apiVersion" in keys:
         if kind.text == "KubeletConfiguration":
-            return "is the kubelet's configuration: name it in numaplace's, as kubelet.configFile"
+            return "is the kubelet's configuration: set kubelet.configFile to its path"
         if kind.text == "ConfigMap":
             return (
                 "is a ConfigMap: the configuration is the text under one of its data keys. "
@@ -25,8 +25,8 @@ def foreign_file(top: Section) -> str:
             )
         if kind.text == "SriovNetworkNodePolicy":
             return (
-                "is a policy of the SR-IOV network operator, which makes the device plugin's configuration "
-                f"of it, the ConfigMap device-plugin-config: {_CONVERT}"
+                "is a policy of the SR-IOV network operator, from which the operator generates the "
+                f"ConfigMap device-plugin-config: {_CONVERT}"
             )
         return f"is a Kubernetes object of kind {kind.text}, not numaplace's configuration"
     if "version" in keys and keys & {"flags", "sharing", "imex"}:
@@ -40,9 +40,11 @@ def foreign_file(top: Section) -> str:
             "register with numaplace (relay)"
         )
     if isinstance(top.entries.get("config"), Section) and not keys & {one.key for one in fields_of(Config)}:
-        return "is a values file of numaplace's Helm chart: the daemon's configuration is its part `config`"
+        return (
+            "is a values file of numaplace's Helm chart: the daemon's configuration is under its key `config`"
+        )
     if keys & {"node", "steps", "allocated"}:
         return "is a scenario: `numaplace simulate` runs it"
     if "devices" in keys:
-        return "is a list of declared devices: name it in the configuration, as resources[].declared.file"
+        return "is a list of declared devices: set resources[].declared.file to its path"
     return ""

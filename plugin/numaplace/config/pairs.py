@@ -94,9 +94,7 @@ def _pairs(node: Items, *, key: str, problems: Problems) -> Iterator[StatedPair]
             continue
         names = frozenset(pair.resources)
         if names in first:
-            problems.append(
-                f"{item.where}: {key}[{number}]: this pair is given twice, first at {first[names]}"
-            )
+            problems.append(f"{item.where}: {key}[{number}]: duplicate pair, first at {first[names]}")
         first.setdefault(names, f"{key}[{number}]")
         yield pair
 

@@ -119,10 +119,12 @@ class SriovConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Which VFs belong to the resource: all selectors given have to match; within one, any item."""
 
     pf_names: Annotated[
-        tuple[PfSelector, ...], ListOf(PF_NAME, "PF's network name, with VF indexes after # if wanted")
+        tuple[PfSelector, ...],
+        ListOf(PF_NAME, "interface name of the PF, optionally with VF indexes after #"),
     ] = msgspec.field(default=(), name="pfNames")
     root_devices: Annotated[
-        tuple[PfSelector, ...], ListOf(ROOT_DEVICE, "PF's PCI address, with VF indexes after # if wanted")
+        tuple[PfSelector, ...],
+        ListOf(ROOT_DEVICE, "PCI address of the PF, optionally with VF indexes after #"),
     ] = msgspec.field(default=(), name="rootDevices")
     vendors: Annotated[tuple[str, ...], ListOf(_PCI_ID, "PCI vendor id")] = ()
     devices: Annotated[tuple[str, ...], ListOf(_PCI_ID, "PCI device id of the VF")] = ()
@@ -163,11 +165,13 @@ class RelayConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The vendor's own plugin registers this name with numaplace."""
 
     chooser: Annotated[
-        Chooser, Leaf(choice(Chooser), "who chooses the devices; the other party only breaks ties")
+        Chooser, Leaf(choice(Chooser), "the party that chooses the devices; the other party only breaks ties")
     ] = Chooser.VENDOR
     numa_from: Annotated[
         NumaFrom | None,
-        Leaf(choice(NumaFrom), "where the NUMA nodes of devices come from whose vendor publishes none"),
+        Leaf(
+            choice(NumaFrom), "source of NUMA nodes for devices that the vendor plugin lists without topology"
+        ),
     ] = msgspec.field(default=None, name="numaFrom")
     numa_file: Annotated[
         Path | None, Leaf(path(), "file that lists NUMA nodes by device id, for numaFrom file")
@@ -186,7 +190,7 @@ class ResourceConfig(msgspec.Struct, frozen=True, kw_only=True):
     declared: DeclaredConfig | None = None
     relay: RelayConfig | None = None
     strategy: Annotated[
-        Strategy | None, Leaf(_STRATEGY, "strategy of this resource, instead of the top one")
+        Strategy | None, Leaf(_STRATEGY, "strategy of this resource; overrides the top-level strategy")
     ] = None
     exclude_topology: Annotated[
         bool, Leaf(BOOL, "whether the devices are published without their NUMA nodes")
@@ -197,10 +201,15 @@ class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Where vendors' plugins register with numaplace, and what may register."""
 
     directory: Annotated[
-        Path, Leaf(_SOCKET_FOLDER, "the vendor's view of the kubelet's device-plugins directory")
+        Path,
+        Leaf(
+            _SOCKET_FOLDER,
+            "directory in which vendor plugins register, in place of the kubelet's device-plugins directory",
+        ),
     ] = Path("/var/lib/numaplace/device-plugins")
     accept: Annotated[
-        tuple[str, ...], ListOf(NAME_PATTERN, "which resources may register besides those named with relay")
+        tuple[str, ...],
+        ListOf(NAME_PATTERN, "name patterns of further resources that may register with the relay"),
     ] = ()
 
 
@@ -208,14 +217,14 @@ class PlacementConfig(msgspec.Struct, frozen=True, kw_only=True):
     """How numaplace places whole containers or pods where it pins their CPUs, too."""
 
     policy: Annotated[
-        PolicyName, Leaf(choice(PLACEMENT_POLICIES), "what happens to containers that cannot be aligned")
+        PolicyName, Leaf(choice(PLACEMENT_POLICIES), "alignment policy, as the Topology Manager's")
     ] = PolicyName.BEST_EFFORT
     scope: Annotated[
         Scope, Leaf(choice(Scope), "whether each container is placed by itself, or the pod as a whole")
     ] = Scope.CONTAINER
     pod_overrides: Annotated[
         tuple[PodOverride, ...],
-        ListOf(choice(PodOverride), "what pods may choose for themselves by annotations"),
+        ListOf(choice(PodOverride), "settings that pods may override with annotations"),
     ] = msgspec.field(default=(), name="podOverrides")
 
 
@@ -226,23 +235,23 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
         NriMode,
         Leaf(
             choice(NriMode, also={"false": NriMode.OFF}),
-            "whether numaplace tells the container runtime on which CPUs containers run",
+            "how containers are pinned to CPUs through the container runtime",
         ),
     ] = NriMode.OFF
     socket: Annotated[Path, Leaf(_SOCKET, "the container runtime's NRI socket")] = Path(
         "/var/run/nri/nri.sock"
     )
     memory: Annotated[
-        bool, Leaf(BOOL, "whether their memory has to come from these NUMA nodes, too, if it fits")
+        bool, Leaf(BOOL, "whether a pinned container's memory is bound to its NUMA nodes, if it fits")
     ] = False
     reserved_cpus: Annotated[
-        str, Leaf(CPU_LIST, "CPUs that no container gets alone; the kubelet's reservation if empty")
+        str, Leaf(CPU_LIST, "CPUs that are never assigned exclusively; the kubelet's reservation if empty")
     ] = msgspec.field(default="", name="reservedCPUs")
     policy_options: Annotated[
         Mapping[str, str], CpuOptionsReader("how exclusive CPUs are chosen: cpuManagerPolicyOptions")
     ] = msgspec.field(default_factory=dict, name="policyOptions")
     shared_min: Annotated[
-        int | None, Leaf(integer(0, 64), "how many CPUs of each NUMA node are always left to be shared")
+        int | None, Leaf(integer(0, 64), "number of CPUs per NUMA node that stay in the shared pool")
     ] = msgspec.field(default=None, name="sharedMin")
     require_exclusive_cpus: Annotated[
         bool, Leaf(BOOL, "whether a container that gets no exclusive CPUs fails instead of sharing")
@@ -252,8 +261,8 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
 class HeadroomConfig(msgspec.Struct, frozen=True, kw_only=True):
     """What has to stay free on the NUMA node that keeps its topology."""
 
-    cpu: Annotated[int, Leaf(integer(0, 4096), "CPUs to keep free on the wanted NUMA node")] = 0
-    memory_bytes: Annotated[int, Leaf(QUANTITY, "memory to keep free on the wanted NUMA node")] = (
+    cpu: Annotated[int, Leaf(integer(0, 4096), "CPUs to keep free on the target NUMA node")] = 0
+    memory_bytes: Annotated[int, Leaf(QUANTITY, "memory to keep free on the target NUMA node")] = (
         msgspec.field(default=0, name="memory")
     )
 
@@ -269,10 +278,10 @@ class SteeringConfig(msgspec.Struct, frozen=True, kw_only=True):
         ),
     ] = SteeringMode.AUTO
     requests: Annotated[
-        tuple[Mapping[ResourceName, int], ...], RequestsReader("requests that may arrive")
+        tuple[Mapping[ResourceName, int], ...], RequestsReader("expected container requests")
     ] = ()
     trust_requests: Annotated[
-        bool, Leaf(BOOL, "whether no other requests than those of steering.requests may arrive")
+        bool, Leaf(BOOL, "whether steering.requests lists every request that can occur")
     ] = msgspec.field(default=False, name="trustRequests")
     kubelet_versions: Annotated[
         tuple[str, ...],
@@ -302,12 +311,13 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         ClusterMode,
         Leaf(
             choice(ClusterMode, also={"on": ClusterMode.ON, "off": ClusterMode.OFF}),
-            "whether this node's pods are watched at the API server",
+            "whether this node's pods are watched through the API server",
         ),
     ] = ClusterMode.AUTO
-    events: Annotated[bool, Leaf(BOOL, "whether pods get an Event that says where they were placed")] = True
+    events: Annotated[bool, Leaf(BOOL, "whether pods get an Event with their placement")] = True
     node_resource_topology: Annotated[
-        bool, Leaf(BOOL, "whether schedulers are told what each NUMA node has free (NodeResourceTopology)")
+        bool,
+        Leaf(BOOL, "whether free resources per NUMA node are published to schedulers (NodeResourceTopology)"),
     ] = msgspec.field(default=False, name="nodeResourceTopology")
     pods_fingerprint: Annotated[
         FingerprintMethod,
@@ -388,11 +398,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     ] = msgspec.field(default=True, name="followCPUs")
     closeness: Annotated[
         Closeness,
-        ClosenessReader("which resources form pairs whose devices are to be under one PCIe switch"),
+        ClosenessReader("pairs of resources whose devices should share a PCIe switch"),
     ] = CLOSENESS_AUTO
-    max_allowable_numa_nodes: Annotated[
-        int, Leaf(integer(8, 64), "largest number of NUMA nodes that is accepted")
-    ] = msgspec.field(default=8, name="maxAllowableNUMANodes")
+    max_allowable_numa_nodes: Annotated[int, Leaf(integer(8, 64), "maximum number of NUMA nodes")] = (
+        msgspec.field(default=8, name="maxAllowableNUMANodes")
+    )
     deadline_seconds: Annotated[
         float, Leaf(duration("10ms", "10s"), "time limit for one GetPreferredAllocation")
     ] = msgspec.field(default=0.2, name="deadline")

@@ -118,7 +118,7 @@ def unknown_environment(env: Mapping[str, str]) -> tuple[str, ...]:
     known = {setting.env for setting in settings() if setting.env} | {CONFIG_FILE_ENV}
     accepted = known | set(map(_env_of_flag, DEPRECATED_FLAGS))
     return tuple(
-        f"{name}: no setting has this environment variable, it has no effect{did_you_mean(name, known)}"
+        f"{name}: ignoring unknown environment variable{did_you_mean(name, known)}"
         for name in sorted(env)
         if name.startswith(ENV_PREFIX) and name not in accepted and not _SERVICE_ENV.fullmatch(name)
     )

@@ -92,7 +92,7 @@ def described(text: str) -> str:
     match = _DESCRIBED.match(text)
     if match is None:
         return ""
-    return f"is made by kubectl describe: take kubectl get configmap {match[1]} -n {match[2]} -o yaml"
+    return f"is the output of kubectl describe: use kubectl get configmap {match[1]} -n {match[2]} -o yaml"
 
 
 def _why_not(top: Section) -> str:
@@ -124,7 +124,7 @@ def convert(top: Section, *, prefix: str) -> Converted:
         if resource is None:
             continue
         if resource.name in resources:
-            keys.problem(f"{resource.name} is given twice: the plugin does not start with that")
+            keys.problem(f"{resource.name} is defined twice: the plugin would not start")
         else:
             resources[resource.name] = resource
     found = (as_document(one, defaults=False) for one in resources.values())
@@ -139,7 +139,7 @@ def _listed(top: Section) -> Section:
     found = [one for one in items.items if isinstance(one, Section) and next(_lists_in(one), None)]
     if len(found) > 1:
         places = ", ".join(one.where for one in found)
-        raise ConfigError((f"{top.where}: has several configurations, give one of them: {places}",))
+        raise ConfigError((f"{top.where}: has several configurations, keep one of them: {places}",))
     return found[0] if found else top
 
 
@@ -176,7 +176,7 @@ def _chosen(data: Section, key: str) -> str:
     if not texts:
         raise ConfigError((f"{data.where}: data has no configuration",))
     if not key and len(set(texts.values())) > 1:
-        raise ConfigError((f"{data.where}: data has several configurations, --key says which: {names}",))
+        raise ConfigError((f"{data.where}: data has several configurations, select one with --key: {names}",))
     return key or next(iter(texts))
 
 
@@ -187,7 +187,7 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
     before = keys.problems.total
     kind = keys.take("deviceType")
     if isinstance(kind, Scalar) and kind.text.casefold() not in ("", "netdevice"):
-        keys.problem(f"{kind.text}: only netDevice is converted, cards on the PCI bus", name="deviceType")
+        keys.problem(f"{kind.text}: only netDevice (PCI network cards) is converted", name="deviceType")
         return None
     selectors = _selector_sets(keys)
     selects = _says(entry.entries.get("selectors"))
@@ -197,9 +197,9 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
             keys.problem("belongs under selectors: here the plugin ignores it", name=name)
         return None
     for name in misplaced:
-        keys.problem("is left out: the plugin reads it only under selectors", name=name)
+        keys.problem("is ignored: the plugin reads it only under selectors", name=name)
     if _says(keys.take("additionalInfo")):
-        keys.problem("is left out: containers do not get it from numaplace", name="additionalInfo")
+        keys.problem("is ignored: numaplace does not pass it to containers", name="additionalInfo")
     domain, name = (_text(keys.take(one)) for one in ("resourcePrefix", "resourceName"))
     ours: dict[str, Node] = {
         "name": Scalar(keys.place("resourceName"), f"{domain or prefix}/{name}"),
@@ -246,7 +246,7 @@ def _selectors(keys: Keys) -> Section:
     section = _spelt(keys.section, _SELECTORS)
     for name, node in section.entries.items():
         if name not in _SELECTORS and _says(node):
-            keys.problem("numaplace has no such selector: without it, there would be more devices", name=name)
+            keys.problem("numaplace has no such selector: omitting it would select more devices", name=name)
     given = {name: node for name, node in section.entries.items() if name in _SELECTORS and _says(node)}
     return Section(section.where, {_SELECTORS[name]: node for name, node in given.items()})
 

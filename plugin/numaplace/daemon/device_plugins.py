@@ -186,7 +186,9 @@ class DevicePlugins:
 
     def _inotify_failed(self, reason: str) -> None:
         self._metrics.set_inotify(available=False)
-        self._log.warning("inotify is not available; sockets and device folders are polled", reason=reason)
+        self._log.warning(
+            "inotify is not available; sockets and device directories are polled", reason=reason
+        )
 
     def _inotify_restored(self) -> None:
         self._metrics.set_inotify(available=True)

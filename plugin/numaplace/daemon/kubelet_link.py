@@ -39,9 +39,9 @@ class KubeletLink:
     ) -> None:
         self._metrics = metrics
         self._outage = TroubleLog(
-            log, OUTAGE, over="PodResources answers again", clock=clock, quiet_seconds=OUTAGE_QUIET_SECONDS
+            log, OUTAGE, over="PodResources responds again", clock=clock, quiet_seconds=OUTAGE_QUIET_SECONDS
         )
-        self._too_large = TroubleLog(log, "an answer of the kubelet is too large: not used", clock=clock)
+        self._too_large = TroubleLog(log, "ignoring an oversized response of the kubelet", clock=clock)
         self._latest: SocketIdentity | None = None
         self.checkpoint = Checkpoint(config.kubelet.device_plugin_directory)
         self._watch = watch
@@ -64,7 +64,7 @@ class KubeletLink:
     def _called(self, method: str, code: str) -> None:
         self._metrics.podresources_call(method, code)
         if code == TOO_LARGE:
-            self._too_large.happened(method, method=method, advice="no node has so many pods or devices")
+            self._too_large.happened(method, method=method, advice="it exceeds the limits on pods or devices")
         if method == "List":
             if code == "OK":
                 self._outage.ended()

@@ -248,7 +248,7 @@ async def find_kubelet(config: Config, cluster: ApiServer | None) -> KnownKubele
     except PeerError as error:
         return KnownKubelet(problem=f"{problem}; {_unanswered(error)}", passing=error.code not in _REFUSED)
     except TimeoutError:
-        what = f"no answer from the node's configz within {CONFIGZ_SECONDS:.0f} s"
+        what = f"no response from the node's configz within {CONFIGZ_SECONDS:.0f} s"
         return KnownKubelet(problem=f"{problem}; {what}", passing=True)
     return KnownKubelet(settings_of(document), f"configz of node {cluster.node_name}")
 
@@ -267,7 +267,7 @@ async def find_version(config: Config, cluster: ApiServer | None) -> str:
         async with asyncio.timeout(CONFIGZ_SECONDS):
             return await cluster.kubelet_version()
     except TimeoutError:
-        what = f"no answer from the API server within {CONFIGZ_SECONDS:.0f} s"
+        what = f"no response from the API server within {CONFIGZ_SECONDS:.0f} s"
         raise PeerError(what, code="DEADLINE_EXCEEDED") from None
     except PeerError as error:
         if error.code in (*_REFUSED, "404"):
@@ -278,7 +278,7 @@ async def find_version(config: Config, cluster: ApiServer | None) -> str:
 def _unanswered(error: PeerError) -> str:
     if error.code in _REFUSED:
         return (
-            f"the API server does not let the daemon read the node's configz ({error.code}): "
-            "set kubelet.configFile, or allow get of nodes/proxy"
+            f"the daemon has no permission to read the node's configz ({error.code}): set "
+            "kubelet.configFile, or allow get of nodes/proxy"
         )
     return f"the node's configz cannot be read ({error})"

@@ -475,7 +475,7 @@ class Node:
         if len(topology.nodes) > self._config.max_allowable_numa_nodes:
             self._log.warning(
                 "more NUMA nodes than maxAllowableNUMANodes: a kubelet with a Topology Manager policy would "
-                "refuse to start",
+                "not start",
                 numa_nodes=len(topology.nodes),
                 allowed=self._config.max_allowable_numa_nodes,
             )

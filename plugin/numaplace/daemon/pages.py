@@ -176,7 +176,7 @@ class NodePages:
         return render
 
     def _failed(self, exc: Exception) -> None:
-        self.log.error("page failed", exc=exc)
+        self.log.error("endpoint failed", exc=exc)
 
     def _refresh(self) -> None:
         """Update the gauges that are computed only for a scrape."""
@@ -205,11 +205,11 @@ class NodePages:
             if name in elsewhere:
                 yield InactiveFeature("registration", f"another device plugin serves {name}")
             elif not registered:
-                yield InactiveFeature("registration", f"the kubelet does not know {name}")
+                yield InactiveFeature("registration", f"{name} is not registered with the kubelet")
         for name in self.resources.awaited:
             yield InactiveFeature("relay", f"no device plugin has registered {name} yet")
         if self.poller.latest is None:
-            yield InactiveFeature("podresources", "PodResources has not answered yet")
+            yield InactiveFeature("podresources", "PodResources has not responded yet")
         view = self.steering()
         if view.status is not None:
             for refusal in view.status.decision.refusals:
@@ -233,13 +233,13 @@ class NodePages:
             for name, registered in self.resources.registered.items()
             if not registered and name not in elsewhere
         ]
-        state = "" if self.poller.latest else "; PodResources has not answered yet"
+        state = "" if self.poller.latest else "; PodResources has not responded yet"
         if awaited := self.resources.awaited:
             state += f"; no device plugin has registered {', '.join(awaited)} yet"
         reasons = []
         if elsewhere:
             reasons.append(
-                f"another device plugin serves {', '.join(elsewhere)}: numaplace waits until it has gone"
+                f"another device plugin serves {', '.join(elsewhere)}: numaplace waits until it exits"
             )
         if missing:
             reasons.append(f"not registered with the kubelet: {', '.join(missing)}")

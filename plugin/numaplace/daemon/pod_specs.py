@@ -20,7 +20,7 @@ from numaplace.process.trouble_log import TroubleLog
 from numaplace.state.attribution import NO_SPECS, Specs
 from numaplace.state.list_change import ListChange
 
-_TROUBLE = "the kubelet's Pods API fails; will retry, decisions use what else is known of pods"
+_TROUBLE = "the kubelet's Pods API fails; will retry, decisions use other sources of pod requests"
 _QUIET_SECONDS = 600.0
 
 
@@ -56,7 +56,7 @@ class PodSpecs:
         """Called when the Pods API has responded."""
         self._log = log
         self._trouble = TroubleLog(
-            log, _TROUBLE, over="the kubelet's Pods API answers", clock=clock, quiet_seconds=_QUIET_SECONDS
+            log, _TROUBLE, over="the kubelet's Pods API responds", clock=clock, quiet_seconds=_QUIET_SECONDS
         )
         self._served: bool | None = None
         self._api = None if socket is None else PodsApi(socket, observe=observe)

@@ -149,9 +149,9 @@ def _acceptable(scan: Scan) -> tuple[dict[DeviceId, Device], tuple[LeftOut, ...]
     refused = []
     for device in scan.devices:
         if device.id in seen:
-            refused.append(LeftOut(device.id, "a second device has this id; the first one is offered"))
+            refused.append(LeftOut(device.id, "duplicate id; the first device with it is offered"))
         elif not 0 < len(device.id) <= MAX_DEVICE_ID_LENGTH:
-            reason = f"the id has {len(device.id)} characters; allowed: 1 to {MAX_DEVICE_ID_LENGTH}"
+            reason = f"the id has {len(device.id)} characters: must have 1 to {MAX_DEVICE_ID_LENGTH}"
             refused.append(LeftOut(device.id, reason))
         elif all(0 <= node <= MAX_NODE for node in device.nodes):
             seen[device.id] = device

@@ -35,7 +35,6 @@ class NumaCheck:
             else:
                 known = ", ".join(map(str, sorted(self._known)))
                 self.warnings.append(
-                    f"{device_id}: NUMA node {node} does not exist here (there are: {known}); "
-                    "published without it"
+                    f"{device_id}: NUMA node {node} does not exist (available: {known}); published without it"
                 )
         return tuple(sorted(valid))

@@ -27,7 +27,7 @@ def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, 
     """Return the devices' paths and NUMA nodes (``numaid``) by PCI address. Raises ``ConfigError``."""
     text = read_given(file, max_bytes=MAX_FILE_BYTES)
     if b"<!ENTITY" in text:
-        raise ConfigError((f"{file}: has entities, which are not allowed",))
+        raise ConfigError((f"{file}: must not contain XML entities",))
     try:
         top = fromstring(text)  # noqa: S314 - without entities, of bounded size
     except (ParseError, ValueError, LookupError) as error:

@@ -176,4 +176,4 @@ def size_warnings(max_allowable_numa_nodes: int) -> tuple[str, ...]:
 
 
 def _bad_value(name: str, text: str, allowed: str) -> OptionError:
-    return OptionError(f"Topology Manager policy option {name!r}: bad value {text!r} (allowed: {allowed})")
+    return OptionError(f"Topology Manager policy option {name!r}: invalid value {text!r}: must be {allowed}")

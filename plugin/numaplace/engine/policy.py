@@ -136,7 +136,7 @@ def policy_for(name: str, *, topology: NumaTopology, options: PolicyOptions) -> 
     """
     policy = POLICIES.get(name)
     if policy is None:
-        raise InputError(f"unknown Topology Manager policy {name!r} (allowed: {', '.join(POLICIES)})")
+        raise InputError(f"invalid Topology Manager policy {name!r}: must be one of {', '.join(POLICIES)}")
     limit = options.max_allowable_numa_nodes
     if policy.name != PolicyName.NONE and len(topology.nodes) > limit:
         raise InputError(

@@ -86,7 +86,7 @@ class _EntryError(Exception):
     """One entry, and what is wrong with it."""
 
     def __init__(self, entry: str, reason: str) -> None:
-        super().__init__(f'"{entry}" is not allowed ({reason})')
+        super().__init__(f'invalid entry "{entry}" ({reason})')
 
 
 def _collect(entries: Iterable[Callable[[], tuple[str, int]]]) -> Weights:
@@ -100,7 +100,7 @@ def _collect(entries: Iterable[Callable[[], tuple[str, int]]]) -> Weights:
             continue
         resource = ResourceName(name)
         if resource in found:
-            problems.append(str(_EntryError(f"{name}={weight}", f'resource "{name}" is named twice')))
+            problems.append(str(_EntryError(f"{name}={weight}", f'duplicate resource "{name}"')))
         found[resource] = weight
     if problems:
         raise OptionError(f"{', '.join(problems)}: expected {ALLOWED}")
@@ -131,7 +131,7 @@ def _entry(name: object, value: object) -> tuple[str, int]:
     if not name:
         raise _EntryError(entry, "the resource name is empty")
     if "=" in name or "," in name:
-        raise _EntryError(entry, f'the resource name "{name}" holds "=" or ","')
+        raise _EntryError(entry, f'the resource name "{name}" contains "=" or ","')
     if isinstance(value, float):
         raise _EntryError(entry, f'weight "{value}" is fractional')
     if isinstance(value, bool) or not isinstance(value, int):

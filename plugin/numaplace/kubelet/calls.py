@@ -118,7 +118,7 @@ class SocketCalls:
             task.add_done_callback(self._closing.discard)
 
 
-def parsed(message: _M, raw: bytes, *, what: str = "the kubelet's reply") -> _M:
+def parsed(message: _M, raw: bytes, *, what: str = "the kubelet's response") -> _M:
     """Return the message, read from the bytes; ``PeerError`` if they are something else, or hold too much."""
     if has_too_many_fields(raw, type(message)):
         raise too_large(f"more than {MAX_FIELDS} fields", what=what)
@@ -132,7 +132,7 @@ def parsed(message: _M, raw: bytes, *, what: str = "the kubelet's reply") -> _M:
     return message
 
 
-def too_large(has: str, *, what: str = "the kubelet's reply") -> PeerError:
+def too_large(has: str, *, what: str = "the kubelet's response") -> PeerError:
     return PeerError(f"{what} has {has}", code=TOO_LARGE)
 
 

@@ -129,5 +129,5 @@ async def answer_of(call: Awaitable[_T], *, what: str) -> _T:
             raise
         raise PeerError(f"{what}: the channel was closed", code="CANCELLED") from None
     if answer is None:
-        raise PeerError(f"{what}: the answer is not of the expected type", code="DECODE")
+        raise PeerError(f"{what}: the response has an unexpected type", code="DECODE")
     return answer

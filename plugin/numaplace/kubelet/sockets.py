@@ -92,7 +92,7 @@ def foreign_listener(path: Path) -> str:
     try:
         uid = _listener(path).uid
     except BlockingIOError:
-        return "its queue of connections is full"
+        return "its connection backlog is full"
     except OSError as error:
         return error.strerror or str(error)
     return "" if _is_trusted(uid) else f"user {uid} listens there, not root"

@@ -158,7 +158,7 @@ def devices_to_allocate(
     """
     if request.held is not None and len(request.held) != request.size:
         raise AllocationError(
-            f"the container holds {len(request.held)} of {request.resource} and now asks for {request.size}",
+            f"the container holds {len(request.held)} of {request.resource} and now requests {request.size}",
             reason=Refusal.REQUEST_CHANGED,
         )
     if request.already_running:

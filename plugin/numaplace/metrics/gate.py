@@ -61,11 +61,11 @@ class GateMetrics:
             for value in values:
                 family.at(value)
         self.invalid = families.counter("gate_invalid_requests", "Malformed or oversized requests.").at()
-        self.waiting = families.gauge("gate_waiting_bindings", "Bindings that wait for a turn.").at()
+        self.waiting = families.gauge("gate_waiting_bindings", "Bindings waiting for a turn.").at()
         self.daemons = families.gauge("gate_daemons", "Nodes with a running daemon.").at()
         self.failing = families.gauge("gate_failing_daemons", "Daemons whose last request failed.").at()
         self.expiry = families.gauge(
-            "gate_certificate_expiry_timestamp_seconds", "End of the serving certificate's validity."
+            "gate_certificate_expiry_timestamp_seconds", "Expiry time of the serving certificate."
         ).at()
         self.duration = Histogram(
             f"{PREFIX}_gate_binding_duration_seconds",

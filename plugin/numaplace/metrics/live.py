@@ -15,8 +15,8 @@ from numaplace.state.misaligned import misaligned_containers
 from numaplace.state.snapshot import Snapshot
 
 _PER_NODE = (
-    ("allocatable", "What can be allocated to pods: exclusive CPUs, bytes or healthy devices."),
-    ("allocated", "What is allocated to pods: exclusive CPUs, bytes or healthy devices."),
+    ("allocatable", "Allocatable amount: exclusive CPUs, bytes or healthy devices."),
+    ("allocated", "Allocated amount: exclusive CPUs, bytes or healthy devices."),
     ("score", "Score of KEP-6007: percent allocated, at least 1; 0 without capacity."),
 )
 
@@ -48,7 +48,7 @@ class SnapshotCollector(Collector):
         )
         misaligned = _gauge("misaligned_containers", "Running containers on more NUMA nodes than they need.")
         connected = _gauge(
-            "cluster_watch_connected", "1 while this node's pods are watched at the API server."
+            "cluster_watch_connected", "1 while this node's pods are watched through the API server."
         )
         if self.cluster_connected is not None:
             connected.add_metric((), float(self.cluster_connected))

@@ -46,13 +46,16 @@ class Metrics:
         self._registry.register(self._live)
         ProcessCollector(registry=self._registry)
         self._decisions = families.counter(
-            "decisions", "Answers to GetPreferredAllocation.", "resource", "strategy", "outcome"
+            "decisions", "Responses to GetPreferredAllocation.", "resource", "strategy", "outcome"
         )
         self._fallbacks = families.counter(
-            "fallbacks", "Answers with less than full knowledge, or without a decision.", "resource", "reason"
+            "fallbacks",
+            "Responses based on incomplete state, or sent without a decision.",
+            "resource",
+            "reason",
         )
         self._alignments = families.counter(
-            "alignments", "Answers by whether one NUMA node has all their devices.", "resource", "alignment"
+            "alignments", "Responses by whether one NUMA node has all their devices.", "resource", "alignment"
         )
         self._paired = families.gauge(
             "paired_containers",
@@ -60,7 +63,7 @@ class Metrics:
             "level",
         )
         self._durations = families.histogram(
-            "decision_duration_seconds", "Time from a request to its answer.", "resource"
+            "decision_duration_seconds", "Time from a request to its response.", "resource"
         )
         self._score_selections = families.counter(
             "numa_score_selection",
@@ -69,21 +72,21 @@ class Metrics:
         )
         self._vendor_choices = families.counter(
             "vendor_choices",
-            "Decisions for which the preference of a vendor's plugin was requested, by result.",
+            "Decisions for which the preference of a vendor plugin was requested, by result.",
             "resource",
             "result",
         )
         self._vendor_registrations = families.counter(
-            "vendor_registrations", "Registrations of vendors' device plugins.", "resource", "result"
+            "vendor_registrations", "Registrations of vendor plugins.", "resource", "result"
         )
         self._vendor_connected = families.gauge(
-            "vendor_connected", "1 while the vendor's device plugin of the resource is connected.", "resource"
+            "vendor_connected", "1 while the resource's vendor plugin is connected.", "resource"
         )
         self._vendor_outages = families.counter(
-            "vendor_outages", "Times that a vendor's device plugin has gone.", "resource"
+            "vendor_outages", "Disconnections of a vendor plugin.", "resource"
         )
         self._vendor_lists_refused = families.counter(
-            "vendor_lists_refused", "Lists of a vendor's device plugin that were not taken.", "resource"
+            "vendor_lists_refused", "Device lists of a vendor plugin that were rejected.", "resource"
         )
         self._devices = families.gauge("devices", "Devices that are offered.", "resource", "health")
         self._left_out = families.gauge(
@@ -102,23 +105,28 @@ class Metrics:
         self._registrations = families.counter(
             "registrations", "Registrations with the kubelet.", "resource", "result"
         )
-        self._registered = families.gauge("registered", "1 while the kubelet knows the resource.", "resource")
+        self._registered = families.gauge(
+            "registered", "1 while the resource is registered with the kubelet.", "resource"
+        )
         self._served_elsewhere = families.gauge(
             "served_by_other_plugin",
-            "1 while another device plugin serves the resource, and numaplace waits for it to go.",
+            "1 while another device plugin serves the resource, and numaplace waits for it to exit.",
             "resource",
         )
         self._podresources = families.counter(
             "podresources_calls", "Calls of the kubelet's PodResources and Pods APIs.", "method", "code"
         )
         self._restarts = families.counter(
-            "task_restarts", "Tasks of the daemon that ended and were started again.", "task"
+            "task_restarts", "Daemon tasks that exited and were restarted.", "task"
         )
         self._reloads = families.counter("reloads", "Reloads of the configuration.", "result")
         for result in ReloadResult:
             self._reloads.at(result)
         self._cluster_calls = families.counter(
-            "cluster_watch_calls", "Lists and watches of this node's pods at the API server.", "call", "code"
+            "cluster_watch_calls",
+            "Lists and watches of this node's pods through the API server.",
+            "call",
+            "code",
         )
         self._dra_calls = families.counter(
             "dra_calls", "Requests for DRA objects at the API server.", "kind", "call", "code"
@@ -128,7 +136,10 @@ class Metrics:
         )
         self._events = families.counter("events", "Events on pods.", "result")
         self._rejections = families.counter(
-            "rejections", "Pods that the kubelet's managers rejected, by what was found.", "reason", "result"
+            "rejections",
+            "Pods that the kubelet's managers rejected, by the result of the analysis.",
+            "reason",
+            "result",
         )
         self._topology_writes = families.counter(
             "node_resource_topology_writes", "Writes of the node's NodeResourceTopology object.", "result"

@@ -28,22 +28,20 @@ class NriMetrics:
         self._live = _LiveCollector()
         families.registry.register(self._live)
         self._answers = families.counter(
-            "nri_answers", "Answers to calls of the container runtime.", "method", "outcome"
+            "nri_answers", "Responses to calls of the container runtime.", "method", "outcome"
         )
         self._durations = families.histogram(
             "nri_answer_duration_seconds",
-            "Time for an answer: the runtime starts no container meanwhile.",
+            "Response time, during which the runtime starts no container.",
             "method",
         )
         self._losses = families.counter(
-            "nri_disconnections", "Connections to the container runtime that ended."
+            "nri_disconnections", "Disconnections from the container runtime."
         ).at()
         self._fallbacks = families.counter(
             "nri_fallbacks", "Containers that got their CPUs without a plan, because it took too long."
         ).at()
-        self._containers = families.counter(
-            "nri_containers", "Containers that are to be pinned, by what became of that.", "result"
-        )
+        self._containers = families.counter("nri_containers", "Containers to be pinned, by result.", "result")
 
     def set_degraded(self, counts: Mapping[str, int]) -> None:
         self._live.degraded = counts
@@ -88,7 +86,7 @@ class _LiveCollector(Collector):
             connected.add_metric((), float(self.connected))
         cpus = GaugeMetricFamily(
             f"{PREFIX}_nri_cpus",
-            "CPUs that containers share, and those that one container has alone.",
+            "Shared and exclusive CPUs.",
             labels=("numa_node", "use"),
         )
         for node, (shared, exclusive) in self.cpus.items():

@@ -26,17 +26,19 @@ class SteeringMetrics:
         self._live = _WithheldCollector()
         families.registry.register(self._live)
         self._decisions = families.counter(
-            "steering_decisions", "Decisions on what topology to withhold.", "outcome"
+            "steering_decisions", "Decisions on which topology to withhold.", "outcome"
         )
         self._durations = families.histogram(
             "steering_prediction_duration_seconds", "Time to predict and decide what to withhold."
         )
         self._lists = families.counter(
-            "steering_lists", "Device lists sent to the kubelet because what is withheld changed.", "resource"
+            "steering_lists",
+            "Device lists sent to the kubelet because the withheld topology changed.",
+            "resource",
         )
         self._grants = families.counter(
             "steering_grants",
-            "Grants (answers to Allocate) while topology of the resource was withheld.",
+            "Allocate responses while topology of the resource was withheld.",
             "resource",
             "effect",
         )
@@ -46,7 +48,7 @@ class SteeringMetrics:
         for reason in SteeringFailure:
             self._failures.at(reason)
         self._trips = families.counter(
-            "steering_breaker_trips", "Pods refused while topology was withheld."
+            "steering_breaker_trips", "Pods rejected while topology was withheld."
         ).at()
         self._turn_requests = families.counter(
             "turn_requests", "Requests of the binding gate for a turn.", "outcome", "reason"
@@ -98,7 +100,7 @@ class _WithheldCollector(Collector):
             for node, count in nodes.items():
                 devices.add_metric((resource, str(node)), count)
         breaker = GaugeMetricFamily(
-            f"{PREFIX}_steering_breaker_open", "1 while nothing is withheld because a pod was refused."
+            f"{PREFIX}_steering_breaker_open", "1 while nothing is withheld because a pod was rejected."
         )
         if self.breaker_open is not None:
             breaker.add_metric((), float(self.breaker_open))

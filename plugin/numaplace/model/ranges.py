@@ -26,5 +26,5 @@ def parse_range(text: str, *, highest: int) -> range:
         raise ValueError(f"not a range: {text!r}")
     first, last = int(match[1]), int(match[2] or match[1])
     if not first <= last <= highest:
-        raise ValueError(f"{text} runs backwards, or beyond {highest}")
+        raise ValueError(f"{text} is descending, or exceeds {highest}")
     return range(first, last + 1)

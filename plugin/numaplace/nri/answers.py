@@ -77,7 +77,7 @@ class Answers:
         self._observer.answered(call.method, outcome, clock() - began)
         if call.method == "Synchronize" and outcome != "ok":
             # The plugin would take for free what others have. Only a new connection brings another list.
-            raise PeerError(f"the list of containers was not taken up: {outcome}", code="ABORTED")
+            raise PeerError(f"the list of containers was not processed: {outcome}", code="ABORTED")
         return answer
 
     async def _in_time(

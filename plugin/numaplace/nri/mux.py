@@ -59,7 +59,7 @@ async def read_frames(reader: asyncio.StreamReader, receivers: Mapping[int, Rece
             stream, length = HEADER.unpack(await reader.readexactly(HEADER.size))
             if length > MAX_PAYLOAD_BYTES:
                 raise PeerError(
-                    f"a frame of {length} bytes; at most {MAX_PAYLOAD_BYTES} are allowed", code="PROTOCOL"
+                    f"a frame of {length} bytes: the limit is {MAX_PAYLOAD_BYTES}", code="PROTOCOL"
                 )
             payload = await reader.readexactly(length)
             if (receive := receivers.get(stream)) is not None:

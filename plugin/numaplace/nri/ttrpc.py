@@ -53,7 +53,7 @@ class Client:
                 answer = await self._waiting[call]
         except TimeoutError as error:
             raise PeerError(
-                f"{method}: no answer in {timeout_seconds:g} s", code="DEADLINE_EXCEEDED"
+                f"{method}: no response in {timeout_seconds:g} s", code="DEADLINE_EXCEEDED"
             ) from error
         finally:
             del self._waiting[call]
@@ -63,12 +63,12 @@ class Client:
 def _payload_of(answer: Message, method: str) -> bytes:
     if answer.data is None:
         raise PeerError(
-            f"{method}: the answer is longer than {MAX_DATA_BYTES} bytes", code=str(RESOURCE_EXHAUSTED)
+            f"{method}: the response is longer than {MAX_DATA_BYTES} bytes", code=str(RESOURCE_EXHAUSTED)
         )
     try:
         response = pb.Response.FromString(answer.data)
     except DecodeError as error:
-        raise PeerError(f"{method}: the answer is no ttrpc response", code="DECODE") from error
+        raise PeerError(f"{method}: invalid ttrpc response", code="DECODE") from error
     if response.status.code:
         raise PeerError(f"{method}: {response.status.message}", code=str(response.status.code))
     return response.payload

@@ -13,15 +13,15 @@ from numaplace.placement.pairs import Pair, worst_level
 from numaplace.placement.reasons import MaskChoice, Outcome, Placement, VendorChoice
 
 MAX_PAIRS = 4
-VENDORS_CHOICE = "; among the devices there, the vendor's plugin chose"
+VENDORS_CHOICE = "; the vendor plugin chose among the devices there"
 VENDOR_FAILED = {
-    VendorChoice.LATE: "; numaplace chose because the vendor's plugin did not respond in time",
-    VendorChoice.FAILED: "; numaplace chose because the vendor's plugin returned an error",
-    VendorChoice.INVALID: "; numaplace chose because the vendor's plugin named no offered device",
+    VendorChoice.LATE: "; numaplace chose because the vendor plugin did not respond in time",
+    VendorChoice.FAILED: "; numaplace chose because the vendor plugin returned an error",
+    VendorChoice.INVALID: "; numaplace chose because the vendor plugin returned no offered device",
 }
 NEAR = {
-    Near.PARTNERS: "; of the devices there, the nearest to its others",
-    Near.FREE_PARTNERS: "; of the devices there, those near free ones that it also needs",
+    Near.PARTNERS: "; of the devices there, those nearest to the container's other devices",
+    Near.FREE_PARTNERS: "; of the devices there, those near free devices that the container also needs",
     Near.OTHERS_PAIRS: "; devices that form pairs are left to containers that need both",
 }
 
@@ -48,7 +48,7 @@ def why(placement: Placement) -> str:
     """Return one sentence on why these devices, naming the losers and the scores that mattered."""
     sentence = _why(placement) + ("" if placement.near is None else NEAR[placement.near])
     if placement.moved_to is not None:
-        cause = "the vendor's plugin chose" if placement.by_vendor else "the least busy cards are on"
+        cause = "the vendor plugin chose" if placement.by_vendor else "the least busy cards are on"
         preferred = numa_text(placement.choice.mask)
         sentence = f"{cause} {numa_text(placement.mask)}; numaplace preferred {preferred} ({sentence})"
     elif placement.by_vendor:
@@ -69,7 +69,7 @@ def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
 def _why(placement: Placement) -> str:
     choice, asker = placement.choice, placement.asker
     if placement.outcome is Outcome.ALL:
-        return "as many were asked for as are offered"
+        return "all offered devices were requested"
     if placement.outcome is Outcome.NO_TOPOLOGY or choice.mask is None:
         return "the offered devices have no NUMA node"
     chosen = numa_text(choice.mask)
@@ -85,7 +85,7 @@ def _why(placement: Placement) -> str:
     elif choice.rule is Rule.PREFERRED and asker.rest:
         wanted = " and ".join(amount_text(name, amount) for name, amount in asker.rest.items())
         known = asker.requested is not None
-        whose = "the container also asks for" if known else "such containers also held"
+        whose = "the container also requests" if known else "such containers also held"
         sentence = f"{chosen} alone has {wanted} free too, which {whose}"
     elif choice.rule is Rule.PREFERRED and asker.pairs:
         sentence = f"{chosen} alone can hold the pairs that closeness requires"

@@ -93,7 +93,7 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
     for leaving in evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
-    return Room(0, problem="no eviction was found that would make room")
+    return Room(0, problem="no eviction was found that would help")
 
 
 class _UnknownError(Exception):

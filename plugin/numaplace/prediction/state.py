@@ -207,6 +207,4 @@ def _check_capacity(snapshot: Snapshot, policy: StaticMemoryPolicy) -> None:
         reported = {mask: allocatable for mask, allocatable, _ in groups if allocatable}
         expected = {mask: size for mask, size in sums.items() if size and width(mask) == 1}
         if reported != expected:
-            raise _UnknownError(
-                f"the kubelet reports other allocatable {type_} than its configuration leaves"
-            )
+            raise _UnknownError(f"the kubelet's allocatable {type_} does not match its configuration")

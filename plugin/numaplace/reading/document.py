@@ -258,7 +258,7 @@ class _Converter:
 
     def _by_kind(self, node: yaml.Node, *, where: str, path: str) -> Node:
         if node.tag not in _TAGS:
-            self.problems.append(f"{where}: {path or 'the file'}: the tag {node.tag} is not allowed")
+            self.problems.append(f"{where}: {path or 'the file'}: unsupported tag {node.tag}")
         if isinstance(node, yaml.MappingNode):
             return self._section(node, where=where, path=path)
         if isinstance(node, yaml.SequenceNode):
@@ -273,7 +273,7 @@ class _Converter:
         for key_node, value_node in node.value:
             line = f"{self._source}:{key_node.start_mark.line + 1}"
             if not isinstance(key_node, yaml.ScalarNode):
-                self.problems.append(f"{line}: {path or 'the file'}: a key must be text")
+                self.problems.append(f"{line}: {path or 'the file'}: a key must be a string")
                 continue
             key = str(key_node.value)
             if len(key) > MAX_KEY_LENGTH:
@@ -285,7 +285,7 @@ class _Converter:
                     if name not in own_keys:
                         entries[name], key_where[name] = merged.entries[name], merged.key_where[name]
             elif key in own_keys:
-                self.problems.append(f"{line}: {full}: is given twice, first at {key_where[key]}")
+                self.problems.append(f"{line}: {full}: duplicate key, first at {key_where[key]}")
             else:
                 own_keys.add(key)
                 entries[key], key_where[key] = self.convert(value_node, path=full), line

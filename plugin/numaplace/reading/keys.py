@@ -58,7 +58,7 @@ class Keys:
         if node is not None and not (isinstance(node, Scalar) and node.null):
             return node
         if required:
-            self.problem(f'"{name}" is missing: it is {required}')
+            self.problem(f'"{name}" is missing: expected {required}')
         return None
 
     def value(self, name: str, kind: Kind[T], default: T) -> T:

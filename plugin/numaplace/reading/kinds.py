@@ -146,4 +146,4 @@ def path(*, empty: bool = False, longest_bytes: int = 4095) -> Kind[Path | None]
     )
 
 
-TEXT = Kind("a text", str)
+TEXT = Kind("a string", str)

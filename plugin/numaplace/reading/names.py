@@ -32,7 +32,7 @@ _NAME_PATTERN = f"{_LABELS}/{_LOCAL_NAME.pattern}"
 _NATIVE = {"pattern": r"^requests\.|^([^/]*\.)?kubernetes\.io/"}
 
 RESOURCE_NAME = Kind(
-    "a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io",
+    "a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io",
     _parse_resource_name,
     schema={"type": "string", "pattern": f"^{_NAME_PATTERN}$", "not": _NATIVE},
 )
@@ -148,13 +148,13 @@ def _pf_schema(pattern: re.Pattern[str]) -> Mapping[str, Any]:
 
 
 PF_NAME = Kind(
-    "a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9",
+    "a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9",
     _parse_pf_name,
     attrgetter("text"),
     schema=_pf_schema(_NETDEV),
 )
 ROOT_DEVICE = Kind(
-    "a PF's PCI address, with VF indexes if wanted, such as 0000:18:00.0#0,2-7,9",
+    "a PF's PCI address, optionally with VF indexes, such as 0000:18:00.0#0,2-7,9",
     _parse_root_device,
     attrgetter("text"),
     schema=_pf_schema(_PCI),

@@ -54,7 +54,7 @@ def _parse_whole_quantity(text: str) -> int:
 
 
 QUANTITY = Kind(
-    "a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi",
+    "a whole number, optionally with a Kubernetes suffix, such as 8 or 32Gi",
     _parse_whole_quantity,
     schema={
         "anyOf": [

@@ -14,7 +14,7 @@ from numaplace.reading.kinds import Kind
 T = TypeVar("T")
 
 MAX_SHOWN = 80
-IN_QUOTES = "; numbers and words such as off have to be in quotes"
+IN_QUOTES = "; numbers and words such as off must be quoted"
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:

@@ -58,7 +58,7 @@ class DaemonProcess:
                             return line
                     seen = len(self.lines)
                     if self._ended:
-                        raise PeerError("the daemon ended: " + "\n".join(self.noise or ["without output"]))
+                        raise PeerError("the daemon exited: " + "\n".join(self.noise or ["without output"]))
                     await self._grown.wait()
 
         try:

@@ -82,10 +82,10 @@ def _off(
         return Refusal(Reason.STATE_UNKNOWN, what=states.what)
     if not states:
         return Refusal(
-            Reason.STATE_UNKNOWN, what="it is not known what the container under admission will be allocated"
+            Reason.STATE_UNKNOWN, what="the allocation of the container under admission is not known"
         )
     if node.policy == PolicyName.BEST_EFFORT and any(_has_memory_group(state) for state in states):
-        what = "how memory is split over several NUMA nodes is not shown, and best-effort may depend on it"
+        what = "the split of memory over NUMA nodes is not reported, and best-effort may depend on it"
         return Refusal(Reason.STATE_UNKNOWN, what=what)
     if not node.steerable & states[0].devices.keys():
         return Refusal(Reason.NOTHING_STEERABLE)

@@ -40,7 +40,7 @@ def forecast_text(forecast: RequestForecast) -> str:
     if stock != steered:
         beside.append(f"without steering {stock}")
     if wanted != steered:
-        beside.append(f"the strategy wants {wanted}")
+        beside.append(f"the strategy prefers {wanted}")
     if beside and forecast.scores:
         beside.append(scores_text(forecast.scores))
     return f"{text} ({'; '.join(beside)})" if beside else text
@@ -48,25 +48,26 @@ def forecast_text(forecast: RequestForecast) -> str:
 
 def _where(prediction: Prediction) -> str:
     if not prediction.admitted:
-        return f"refused ({prediction.reason})"
+        return f"rejected ({prediction.reason})"
     return numa_text(prediction.mask)
 
 
 _HARMS: Mapping[Harm, str] = {
-    Harm.REFUSED: "would be refused",
-    Harm.ADMITTED: "would be admitted although the policy refuses it",
+    Harm.REFUSED: "would be rejected",
+    Harm.ADMITTED: "would be admitted although the policy rejects it",
     Harm.WIDER: "would be spread over more NUMA nodes",
     Harm.NOT_PREFERRED: "would not be as narrow as the hardware allows",
-    Harm.LESS_ALIGNED: "would get less from its NUMA nodes",
+    Harm.LESS_ALIGNED: "would have fewer resources aligned",
 }
 
 
 def _conflict(refusal: Refusal) -> str:
     one = _request(refusal.request)
     if refusal.other is None:
-        return f"no withheld set sends {one} where the strategy wants it"
+        return f"no withheld set sends {one} to the NUMA nodes that the strategy prefers"
     return (
-        f"{one} should be on other NUMA nodes than {_request(refusal.other)}, and one exposed set serves both"
+        f"{one} and {_request(refusal.other)} need different NUMA nodes, but one published topology serves "
+        "both"
     )
 
 
@@ -74,7 +75,7 @@ def _several_sizes(refusal: Refusal) -> str:
     requests = dict.fromkeys(request_text(one) for one in (refusal.request, refusal.other) if one is not None)
     sizes = " and ".join(requests)
     what = f"{sizes} takes parts of several NUMA nodes" if len(requests) == 1 else f"several sizes, {sizes}"
-    return f"{what}: where one goes decides what else fits"
+    return f"{what}: the placement of one pod decides which others fit"
 
 
 def _request(request: Request | None) -> str:
@@ -82,7 +83,7 @@ def _request(request: Request | None) -> str:
 
 
 def _node(refusal: Refusal) -> str:
-    return numa_text(refusal.mask) if refusal.mask else "the wanted NUMA node"
+    return numa_text(refusal.mask) if refusal.mask else "the target NUMA node"
 
 
 _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
@@ -102,18 +103,18 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.SEVERAL_SIZES: _several_sizes,
     Reason.REQUESTS_UNKNOWN: lambda _: "no request is known: declare steering.requests",
     Reason.OTHERS_MAY_COME: lambda _: (
-        "a pod with another request could be refused: if steering.requests names all, set "
+        "a pod with another request could be rejected: if steering.requests is complete, set "
         "steering.trustRequests"
     ),
-    Reason.NOTHING_TO_GAIN: lambda _: "the kubelet already picks what the strategy wants",
+    Reason.NOTHING_TO_GAIN: lambda _: "the kubelet's choice already matches the strategy",
     Reason.CONFLICT: _conflict,
     Reason.UNSAFE: lambda one: (
         f"{_request(one.request)} {_HARMS[one.harm] if one.harm else 'would be worse off'}"
     ),
     Reason.HEADROOM: lambda one: f"too little headroom on {_node(one)}{_for(one)}",
-    Reason.UNDER_ADMISSION: lambda _: "a container under admission may still need what would be withheld",
+    Reason.UNDER_ADMISSION: lambda _: "a container under admission may still need the devices to be withheld",
     Reason.HELD_OFF: lambda one: (
-        f"a pod was refused while topology was withheld{f': {one.what}' if one.what else ''}"
+        f"a pod was rejected while topology was withheld{f': {one.what}' if one.what else ''}"
     ),
     Reason.KUBELET_STARTED: lambda one: (
         f"the kubelet has just started{f': {one.what}' if one.what else ' and admits its pods again'}"

@@ -51,9 +51,9 @@
   resources:
     - {name: intel.com/vf, sriov: {}}
   left_out:
-    - "FILE:2: resourceList[0].selectors.ddpProfiles: numaplace has no such selector: without it, there would be more devices"
-    - "FILE:3: resourceList[1].deviceType: accelerator: only netDevice is converted, cards on the PCI bus"
-    - "FILE:5: resourceList[2].additionalInfo: is left out: containers do not get it from numaplace"
+    - "FILE:2: resourceList[0].selectors.ddpProfiles: numaplace has no such selector: omitting it would select more devices"
+    - "FILE:3: resourceList[1].deviceType: accelerator: only netDevice (PCI network cards) is converted"
+    - "FILE:5: resourceList[2].additionalInfo: is ignored: numaplace does not pass it to containers"
     - 'FILE:7: resourceList[3].selectors.vendors[0]: invalid value "80866": must be four hexadecimal digits, such as 8086'
 - id: sriov-network-device-plugin#189, RDMA outside of the selectors
   text: |
@@ -62,14 +62,14 @@
   resources:
     - {name: intel.com/mlnx_sriov_rdma, sriov: {vendors: ["15b3"], devices: ["1018"], drivers: [mlx5_ib]}}
   left_out:
-    - "FILE:1: resourceList[0].isRdma: is left out: the plugin reads it only under selectors"
+    - "FILE:1: resourceList[0].isRdma: is ignored: the plugin reads it only under selectors"
 - id: problems name the keys of the file
   text: |
     resourceList:
       - {resourceName: a/b, selectors: [{pciAddresses: ["3b:02.0"]}, {isRdma: maybe}]}
   resources: []
   left_out:
-    - 'FILE:2: resourceList[0].resourceName: invalid value "intel.com/a/b": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:2: resourceList[0].resourceName: invalid value "intel.com/a/b": must be a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io'
     - 'FILE:2: resourceList[0].selectors[0].pciAddresses[0]: invalid value "3b:02.0": must be a PCI address such as 0000:18:02.0'
     - 'FILE:2: resourceList[0].selectors[1].isRdma: invalid value "maybe": must be true or false'
 - id: a name that is given twice
@@ -80,7 +80,7 @@
   resources:
     - {name: intel.com/vf, sriov: {vendors: ["8086"], wholeCards: true}}
   left_out:
-    - "FILE:3: resourceList[1]: intel.com/vf is given twice: the plugin does not start with that"
+    - "FILE:3: resourceList[1]: intel.com/vf is defined twice: the plugin would not start"
 - id: in the policy of NVIDIA's network operator
   text: |
     apiVersion: mellanox.com/v1alpha1
@@ -123,7 +123,7 @@
   resources:
     - {name: intel.com/sriov_ens1f0, sriov: {vendors: ["15b3"], pfNames: [ens1f0]}}
   left_out:
-    - "FILE:3: resourceList[0].rootDevices: is left out: the plugin reads it only under selectors"
+    - "FILE:3: resourceList[0].rootDevices: is ignored: the plugin reads it only under selectors"
     - "FILE:4: resourceList[1].rootDevices: belongs under selectors: here the plugin ignores it"
 - id: scalable functions, of a BlueField
   text: |
@@ -131,7 +131,7 @@
       "selectors": [{"vendors": ["15b3"], "pfNames": ["p0#1"], "auxTypes": ["sf"]}]}]}
   resources: []
   left_out:
-    - "FILE:1: resourceList[0].deviceType: auxNetDevice: only netDevice is converted, cards on the PCI bus"
+    - "FILE:1: resourceList[0].deviceType: auxNetDevice: only netDevice (PCI network cards) is converted"
 - id: the operator's ConfigMap, with equal nodes and one without a policy
   text: |
     apiVersion: v1

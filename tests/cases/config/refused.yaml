@@ -42,7 +42,7 @@
       configFile: /a
       configFile: /b
   problems:
-    - 'FILE:4: kubelet.configFile: is given twice, first at FILE:3'
+    - 'FILE:4: kubelet.configFile: duplicate key, first at FILE:3'
 - id: a duration in days
   text: |
     pollInterval: 1d
@@ -79,7 +79,7 @@
       - name: intel.com/vf
         sriov: {pfNames: ens1f0}
   problems:
-    - "FILE:3: resources[0].sriov.pfNames: expected a list, each item a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9, got one value"
+    - "FILE:3: resources[0].sriov.pfNames: expected a list, each item a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9, got one value"
 - id: a mapping for the list of resources
   text: |
     resources: {name: nvidia.com/gpu}
@@ -95,7 +95,7 @@
     resources:
       - gpu: {vendor: nvidia}
   problems:
-    - 'FILE:2: resources[0]: "name" is missing: it is a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:2: resources[0]: "name" is missing: expected a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io'
 - id: a resource of Kubernetes
   text: |
     resources:
@@ -103,9 +103,9 @@
       - {name: sub.kubernetes.io/gpu, gpu: {vendor: amd}}
       - {name: gpu, gpu: {vendor: intel}}
   problems:
-    - 'FILE:2: resources[0].name: invalid value "kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
-    - 'FILE:3: resources[1].name: invalid value "sub.kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
-    - 'FILE:4: resources[2].name: invalid value "gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, not of kubernetes.io'
+    - 'FILE:2: resources[0].name: invalid value "kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io'
+    - 'FILE:3: resources[1].name: invalid value "sub.kubernetes.io/gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io'
+    - 'FILE:4: resources[2].name: invalid value "gpu": must be a name of the form domain/name, such as intel.com/sriov_vf, outside kubernetes.io'
 - id: a resource named twice, beside another problem
   text: |
     resources:
@@ -113,7 +113,7 @@
       - {name: nvidia.com/gpu, gpu: {vendor: nvidea}}
   problems:
     - 'FILE:3: resources[1].gpu.vendor: invalid value "nvidea": must be one of nvidia, amd, intel (did you mean "nvidia"?)'
-    - 'FILE:3: resources[1].name: "nvidia.com/gpu" is given twice, first at FILE:2: names have to differ. One resource takes several sets of selectors as a list: sriov: [{...}, {...}]'
+    - 'FILE:3: resources[1].name: duplicate name "nvidia.com/gpu", first at FILE:2. To give one resource several sets of selectors, use a list: sriov: [{...}, {...}]'
 - id: no source, two sources
   text: |
     resources:
@@ -134,7 +134,7 @@
     resources:
       - {name: nvidia.com/gpu, gpu: {}}
   problems:
-    - 'FILE:2: resources[0].gpu: "vendor" is missing: it is nvidia, amd, intel'
+    - 'FILE:2: resources[0].gpu: "vendor" is missing: expected nvidia, amd, intel'
 - id: a source of NUMA nodes that there is not
   text: |
     resources:
@@ -155,7 +155,7 @@
       - name: nvidia.com/gpu
         relay: {numaFile: /etc/passwd}
   problems:
-    - 'FILE:4: resources[0].relay: "numaFile" is missing: it is the file that numaFrom: file needs'
+    - 'FILE:4: resources[0].relay: "numaFile" is missing: required with numaFrom: file'
     - 'FILE:8: resources[1].relay.numaFile: is only allowed with numaFrom: file'
     - 'FILE:10: resources[2].relay.numaFile: is only allowed with numaFrom: file'
 - id: a file of NUMA nodes that is not there
@@ -196,12 +196,12 @@
   text: |
     relay: {directory: /var/lib/kubelet/numaplace}
   problems:
-    - 'FILE:1: relay.directory: /var/lib/kubelet/numaplace lies in /var/lib/kubelet: must be inside a directory of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
+    - 'FILE:1: relay.directory: /var/lib/kubelet/numaplace is in /var/lib/kubelet: the parent directory must belong to numaplace alone, because it holds relay.json and plugins_registry; it must not be / or the parent of kubelet.devicePluginDirectory'
 - id: a relay directory without a folder of its own
   text: |
     relay: {directory: /relay}
   problems:
-    - 'FILE:1: relay.directory: /relay lies in /: must be inside a directory of numaplace''s own, which keeps relay.json and plugins_registry beside it; not beside kubelet.devicePluginDirectory, not in /'
+    - 'FILE:1: relay.directory: /relay is in /: the parent directory must belong to numaplace alone, because it holds relay.json and plugins_registry; it must not be / or the parent of kubelet.devicePluginDirectory'
 - id: a relay directory too long for a socket's path
   text: |
     relay: {directory: /xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx}
@@ -218,16 +218,16 @@
           pciAddresses: ["18:02.0", "0000:3b:02.8", "0000:3b:20.0"]
           linkTypes: [ethernet]
   problems:
-    - "FILE:4: resources[0].sriov.pfNames[0]: invalid value \"ens1f0#3-1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[1]: invalid value \"ens1f0#\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[2]: invalid value \"a b\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[3]: invalid value \"sixteen-letters0\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[4]: invalid value \"ens1f0#0-65536\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[5]: invalid value \"\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[6]: invalid value \"ens1f0#0-\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[7]: invalid value \"ens1f0#0,,1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[8]: invalid value \"ens1f0#-1\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
-    - "FILE:4: resources[0].sriov.pfNames[9]: invalid value \"ens1f0#1#2\": must be a PF's network name, with VF indexes if wanted, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[0]: invalid value \"ens1f0#3-1\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[1]: invalid value \"ens1f0#\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[2]: invalid value \"a b\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[3]: invalid value \"sixteen-letters0\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[4]: invalid value \"ens1f0#0-65536\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[5]: invalid value \"\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[6]: invalid value \"ens1f0#0-\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[7]: invalid value \"ens1f0#0,,1\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[8]: invalid value \"ens1f0#-1\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
+    - "FILE:4: resources[0].sriov.pfNames[9]: invalid value \"ens1f0#1#2\": must be a PF's interface name, optionally with VF indexes, such as ens1f0#0,2-7,9"
     - 'FILE:5: resources[0].sriov.vendors[0]: invalid value "0x8086": must be four hexadecimal digits, such as 8086'
     - 'FILE:5: resources[0].sriov.vendors[1]: invalid value "154": must be four hexadecimal digits, such as 8086'
     - 'FILE:5: resources[0].sriov.vendors[2]: invalid value "154g": must be four hexadecimal digits, such as 8086'
@@ -258,9 +258,9 @@
       requests: [{cpu: lots}, gpu]
       headroom: {memory: 1.5Gi}
   problems:
-    - 'FILE:2: steering.requests[0].cpu: invalid value "lots": must be a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
+    - 'FILE:2: steering.requests[0].cpu: invalid value "lots": must be a whole number, optionally with a Kubernetes suffix, such as 8 or 32Gi'
     - 'FILE:2: steering.requests[1]: expected a mapping of resource to quantity, got one value'
-    - 'FILE:3: steering.headroom.memory: invalid value "1.5Gi": must be a whole number, with a Kubernetes suffix if wanted, such as 8 or 32Gi'
+    - 'FILE:3: steering.headroom.memory: invalid value "1.5Gi": must be a whole number, optionally with a Kubernetes suffix, such as 8 or 32Gi'
 - id: requests of nothing that the kubelet's managers know
   text: |
     steering:
@@ -302,25 +302,25 @@
   text: |
     strategy: !!python/name:os.system none
   problems:
-    - 'FILE:1: strategy: the tag tag:yaml.org,2002:python/name:os.system is not allowed'
+    - 'FILE:1: strategy: unsupported tag tag:yaml.org,2002:python/name:os.system'
 - id: a key that is no text
   text: |
     ? [a, b]
     : none
   problems:
-    - 'FILE:1: the file: a key must be text'
+    - 'FILE:1: the file: a key must be a string'
 - id: a configuration of the SR-IOV device plugin
   text: '{"resourceList": []}'
   problems:
-    - 'FILE: is a configuration of the SR-IOV network device plugin: `numaplace config convert` makes one for numaplace of it'
+    - 'FILE: is a configuration of the SR-IOV network device plugin: convert it with `numaplace config convert`'
 - id: a ConfigMap
   text: "{apiVersion: v1, kind: ConfigMap, data: {}}"
   problems:
-    - 'FILE: is a ConfigMap: the configuration is the text under one of its data keys. If that is for the SR-IOV network device plugin, `numaplace config convert` makes one for numaplace of it'
+    - 'FILE: is a ConfigMap: the configuration is the text under one of its data keys. If that is for the SR-IOV network device plugin, convert it with `numaplace config convert`'
 - id: the kubelet's configuration
   text: "{apiVersion: kubelet.config.k8s.io/v1beta1, kind: KubeletConfiguration}"
   problems:
-    - "FILE: is the kubelet's configuration: name it in numaplace's, as kubelet.configFile"
+    - "FILE: is the kubelet's configuration: set kubelet.configFile to its path"
 - id: another Kubernetes object
   text: "{apiVersion: v1, kind: Pod}"
   problems:
@@ -332,7 +332,7 @@
 - id: values of the chart
   text: "{image: {tag: x}, config: {strategy: none}}"
   problems:
-    - "FILE: is a values file of numaplace's Helm chart: the daemon's configuration is its part `config`"
+    - "FILE: is a values file of numaplace's Helm chart: the daemon's configuration is under its key `config`"
 - id: a scenario
   text: "{node: {}, steps: []}"
   problems:
@@ -340,7 +340,7 @@
 - id: declared devices
   text: "devices: [{id: a}]"
   problems:
-    - "FILE: is a list of declared devices: name it in the configuration, as resources[].declared.file"
+    - "FILE: is a list of declared devices: set resources[].declared.file to its path"
 - id: pairs that are none
   text: |
     closeness:
@@ -354,7 +354,7 @@
     - 'FILE:2: closeness[0]: must be two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
     - 'FILE:3: closeness[1]: must be two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}'
     - 'FILE:4: closeness[2]: unknown key "needed": expected one of resources, required'
-    - 'FILE:6: closeness[4]: this pair is given twice, first at closeness[3]'
+    - 'FILE:6: closeness[4]: duplicate pair, first at closeness[3]'
     - 'FILE:7: closeness[5]: expected two different resources such as [nvidia.com/gpu, nvidia.com/rdma_vf], or {resources: [...], required: true}, got one value'
 - id: closeness that is no list
   text: |
@@ -377,4 +377,4 @@
   text: |
     nri: {policyOptions: {full-pcpus-only: true, distribute-cpus-across-cores: true}}
   problems:
-    - "FILE:1: nri.policyOptions: CPU Manager policy options 'full-pcpus-only' and 'distribute-cpus-across-cores' exclude each other: switch one of them off"
+    - "FILE:1: nri.policyOptions: CPU Manager policy options 'full-pcpus-only' and 'distribute-cpus-across-cores' are mutually exclusive: disable one"

@@ -5,7 +5,7 @@
 - {id: negative, weights: "cpu=-1", words: ["cpu=-1", "negative"]}
 - {id: fractional, weights: "cpu=1.5", words: ["cpu=1.5", "fractional"]}
 - {id: above 100, weights: "cpu=101", words: ["cpu=101", "100"]}
-- {id: a name twice, weights: "cpu=1,cpu=2", words: ["cpu", "twice"]}
+- {id: a name twice, weights: "cpu=1,cpu=2", words: ["cpu", "duplicate"]}
 - {id: above 100 in a mapping, weights: {cpu: 101}, words: ["cpu", "100"]}
 - {id: negative in a mapping, weights: {cpu: -1}, words: ["cpu", "negative"]}
 - {id: fractional in a mapping, weights: {cpu: 1.5}, words: ["cpu", "1.5", "not an integer"]}

@@ -1,7 +1,7 @@
 # text: the file; says: one entry per line of the message, each naming line, key, value and what is allowed.
 - name: empty
   text: ""
-  says: [['"devices" is missing: it is a list of devices']]
+  says: [['"devices" is missing: expected a list of devices']]
 - name: not YAML
   text: "devices: [\n"
   says: [[":2:1: is not YAML: ", "expected the node content"]]
@@ -19,10 +19,10 @@
   says: [[':3: devices[0]: unknown key "numa"', "numaNode, numaNodes", "did you mean"]]
 - name: key given twice
   text: "devices:\n- id: a\n  id: b\n"
-  says: [[":3: devices[0].id: is given twice, first at ", "widget.yaml:2"]]
+  says: [[":3: devices[0].id: duplicate key, first at ", "widget.yaml:2"]]
 - name: no id
   text: "devices:\n- numaNode: 0\n"
-  says: [[':2: devices[0]: "id" is missing: it is a device id']]
+  says: [[':2: devices[0]: "id" is missing: expected a device id']]
 - name: empty id
   text: "- id: ''\n"
   says: [[':1: devices[0].id: invalid value ""', "1 to 63 characters"]]
@@ -31,16 +31,16 @@
   says: [[':1: devices[0].id: invalid value "aaaaaaaaaa', "1 to 63 characters"]]
 - name: id is a number
   text: "- id: 7\n"
-  says: [[":1: devices[0].id: invalid value 7", "1 to 63 characters", "have to be in quotes"]]
+  says: [[":1: devices[0].id: invalid value 7", "1 to 63 characters", "must be quoted"]]
 - name: id with a line break
   text: "- id: \"a\\nb\"\n"
   says: [[':1: devices[0].id: invalid value "a\nb"', "printable text"]]
 - name: a device named twice
   text: "devices:\n- id: a\n- id: b\n- id: a\n"
-  says: [[':4: devices[2].id: "a" is given twice, first at ', "widget.yaml:2: devices[0].id"]]
+  says: [[':4: devices[2].id: duplicate id "a", first at ', "widget.yaml:2: devices[0].id"]]
 - name: a device named twice in one line
   text: "[{id: a}, {id: a}]"
-  says: [[":1: devices[1].id:", "given twice", "widget.yaml:1: devices[0].id"]]
+  says: [[":1: devices[1].id:", "duplicate id", "widget.yaml:1: devices[0].id"]]
 - name: device is no mapping
   text: "devices: [a]\n"
   says: [[":1: devices[0]: expected", "got one value", "a mapping of id, numaNode"]]
@@ -55,13 +55,13 @@
   says: [['devices[0].numaNodes[1]: invalid value "64"', "0 to 63"]]
 - name: both NUMA keys
   text: "devices:\n- {id: a, numaNode: 0, numaNodes: [0]}\n"
-  says: [["devices[0].numaNodes: ", "one of the two"]]
+  says: [["devices[0].numaNodes: ", "together with numaNode"]]
 - name: health in words
   text: "devices:\n- {id: a, healthy: maybe}\n"
   says: [['devices[0].healthy: invalid value "maybe"', "true or false"]]
 - name: environment values are text
   text: "devices:\n- {id: a, env: {N: 1, OFF: off}}\n"
-  says: [["devices[0].env.N: invalid value 1", "text"], ["devices[0].env.OFF: invalid value off", "quotes"]]
+  says: [["devices[0].env.N: invalid value 1", "a string"], ["devices[0].env.OFF: invalid value off", quoted]]
 - name: environment is a list
   text: "devices:\n- {id: a, env: [A=1]}\n"
   says: [["devices[0].env: expected a mapping, got a list"]]
@@ -89,10 +89,10 @@
   says: [[":1: devices[0]: an alias that refers to itself"], [":1: devices[0]: expected", "got nothing"]]
 - name: impossible date
   text: "- id: 2026-13-45\n"
-  says: [[":1: devices[0].id: invalid value 2026-13-45", "quotes"]]
+  says: [[":1: devices[0].id: invalid value 2026-13-45", quoted]]
 - name: a list as key
   text: "? [a]\n: 1\n"
-  says: [[":1: the file: a key must be text"], ['"devices" is missing']]
+  says: [[":1: the file: a key must be a string"], ['"devices" is missing']]
 - name: a tag that does not fit its value
   text: |
     devices:
@@ -106,7 +106,7 @@
   says: [[":2: devices[0].id:", "invalid value x"]]
 - name: a PCI path beside a PCI address
   text: "- {id: a, pciAddress: 0000:17:00.0, pciPath: [pci0000:15, 0000:17:00.0]}\n"
-  says: [[":1: devices[0].pciPath: is given beside pciAddress"]]
+  says: [[":1: devices[0].pciPath: may not be set together with pciAddress"]]
 - name: a kind that forms no pairs
   text: "- {id: a, kind: fpga}\n"
   says: [[':1: devices[0].kind: invalid value "fpga": must be one of gpu, nic']]

@@ -37,7 +37,7 @@
 - command: numaplace explain docs/examples/scenario.yaml --pod infer
   run: {exit: 0, prints: "Pod infer: admitted"}
 - command: numaplace explain docs/examples/scenario.yaml
-  run: {exit: 0, prints: "Pod late: refused"}
+  run: {exit: 0, prints: "Pod late: rejected"}
 - {command: numaplace config convert sriovdp-config.yaml >config.yaml, test: "tests/cli/test_cli_convert.py"}
 - {command: numaplace config check config.yaml, test: "tests/cli/test_cli_convert.py"}
 - command: kubectl get configmap sriovdp-config -n kube-system -o yaml >sriovdp-config.yaml

@@ -59,7 +59,7 @@ weights:
   - {id: "weight validation: plus sign", text: "cpu=+3", refused: ['"cpu=+3"', not an integer]}
   - {id: "weight validation: underscore", text: "cpu=1_0", refused: ['"cpu=1_0"', not an integer]}
   - {id: "weight validation: digits of another script", text: "cpu=３", refused: ["cpu=３", not an integer]}
-  - {id: "weight validation: a name twice", text: "cpu=3,memory=1,cpu=3", refused: ['"cpu=3"', '"cpu"', twice]}
+  - {id: "weight validation: a name twice", text: "cpu=3,memory=1,cpu=3", refused: ['"cpu=3"', '"cpu"', duplicate]}
 
 weights_mapping:
   - {id: "weight validation, map: the KEP's example", mapping: {cpu: 3, memory: 1, nvidia.com/gpu: 6}, canonical: "cpu=3,memory=1,nvidia.com/gpu=6"}
@@ -73,7 +73,7 @@ weights_mapping:
   - {id: "weight validation, map: empty name", mapping: {"": 3}, refused: [name is empty]}
   - {id: "weight validation, map: a name that is no string", mapping: {1: 3}, refused: ["1", not a string]}
   - {id: "weight validation, map: a name with the delimiter", mapping: {"a=b": 3}, refused: ['"a=b"']}
-  - {id: "weight validation, map: a name twice", mapping: {cpu: 3, " cpu": 4}, refused: ['"cpu"', twice]}
+  - {id: "weight validation, map: a name twice", mapping: {cpu: 3, " cpu": 4}, refused: ['"cpu"', duplicate]}
 
 options:
   - {id: "strategy values: none", alpha: true, options: {numa-allocation-strategy: none}, expect: {strategy: none}}

@@ -83,7 +83,7 @@ start:
   - {id: "Policy is set to best-effort", policy: best-effort, nodes: 0}
   - {id: "Policy is set to restricted", policy: restricted, nodes: 0}
   - {id: "Policy is set to single-numa-node", policy: single-numa-node, nodes: 0}
-  - {id: "Policy is set to unknown", policy: unknown, nodes: 0, refused: [unknown, best-effort, single-numa-node]}
+  - {id: "Policy is set to unknown", policy: unknown, nodes: 0, refused: [invalid, best-effort, single-numa-node]}
   - {id: "more than 8 NUMA nodes", policy: best-effort, nodes: 9, refused: [best-effort, "8", "9"]}
   - {id: "exactly 8 NUMA nodes", policy: single-numa-node, nodes: 8}
   - {id: "more than 8 NUMA nodes, policy none", policy: none, nodes: 9}

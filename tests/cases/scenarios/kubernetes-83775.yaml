@@ -1,4 +1,4 @@
-# Pods that ask for nothing that depends on NUMA nodes are admitted under every policy.
+# Pods that ask for no request that depends on NUMA nodes are admitted under every policy.
 id: kubernetes#83775
 scenario:
   node:

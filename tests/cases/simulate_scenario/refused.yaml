@@ -30,14 +30,14 @@
         - {id: 1, cpus: "2", memory: 1Gi, hugepages-1Gi: 2Gi}
         - {id: 2, memory: 4Gi, hugepages-1Gi: 1536Mi}
   problems:
-    - 's.yaml:3: node.numaNodes[0]: "id" is missing: it is a NUMA node id from 0 to 63'
+    - 's.yaml:3: node.numaNodes[0]: "id" is missing: expected a NUMA node id from 0 to 63'
     - 's.yaml:4: node.numaNodes[1].id: invalid value "64"'
-    - 's.yaml:4: node.numaNodes[1].id: NUMA node 0 is given twice'
+    - 's.yaml:4: node.numaNodes[1].id: duplicate NUMA node 0'
     - 's.yaml:5: node.numaNodes[2].cpus: invalid value "7-4": must be a list of CPUs'
     - 's.yaml:5: node.numaNodes[2].memory: invalid value "8Gb": must be a size'
     - 's.yaml:5: node.numaNodes[2].nvidia.com/gpu: a NUMA node has memory and hugepages only'
     - 's.yaml:6: node.numaNodes[3].hugepages-1Gi: hugepages are more than the node''s memory'
-    - 's.yaml:6: node.numaNodes[3].id: NUMA node 1 is given twice'
+    - 's.yaml:6: node.numaNodes[3].id: duplicate NUMA node 1'
     - 's.yaml:6: node.numaNodes[3].cpus: CPU 2 is also on NUMA node 0'
     - 's.yaml:7: node.numaNodes[4].hugepages-1Gi: is not a whole number of pages'
 - id: required keys with nothing after them
@@ -50,7 +50,7 @@
     - 's.yaml:3: node.devices[0]: "resource" is missing'
 - id: no NUMA nodes
   text: "node: {numaNodes: []}"
-  problems: ["s.yaml:1: node.numaNodes: at least one NUMA node is needed"]
+  problems: ["s.yaml:1: node.numaNodes: at least one NUMA node is required"]
 - id: distances
   text: |
     node:
@@ -66,7 +66,7 @@
         cores: ["0,4", "8,9"]
   problems:
     - 's.yaml:4: node.cpuTopology.sockets.a: the key must be a whole number'
-    - 's.yaml:4: node.cpuTopology.sockets: CPU 3 is named twice'
+    - 's.yaml:4: node.cpuTopology.sockets: duplicate CPU 3'
     - 's.yaml:4: node.cpuTopology.sockets: CPU 7 is in no socket'
     - 'node.cpuTopology.cores[0]: the CPUs of a core are not on one NUMA node'
     - 'node.cpuTopology.cores[0]: the CPUs of a core are not on one socket'
@@ -88,7 +88,7 @@
     - 's.yaml:5: node.devices[1].numa: the machine has no NUMA node 1'
     - 's.yaml:6: node.devices[2]: exactly one of count and ids must be set'
     - 's.yaml:7: node.devices[3]: "numa" is missing'
-    - 's.yaml:8: node.devices[4].ids: example.com/gpu has the device "a" twice'
+    - 's.yaml:8: node.devices[4].ids: example.com/gpu has a duplicate device "a"'
     - 's.yaml:9: node.devices[5].count: invalid value "0"'
 - id: kubelet
   text: |
@@ -101,9 +101,9 @@
       featureGates: {CPUManagerPolicyOptions: false, CPUManagerPolicyAlphaOption: true}
       maxPod: 110
   problems:
-    - 's.yaml:3: kubelet.topologyManagerPolicy: "single" is not allowed: must be one of none, best-effort, restricted, single-numa-node'
-    - 's.yaml:4: kubelet.topologyManagerScope: "containers" is not allowed: must be one of container, pod'
-    - 's.yaml:5: kubelet.memoryManagerPolicy: "static" is not allowed: must be one of None, Static'
+    - 's.yaml:3: kubelet.topologyManagerPolicy: invalid value "single": must be one of none, best-effort, restricted, single-numa-node'
+    - 's.yaml:4: kubelet.topologyManagerScope: invalid value "containers": must be one of container, pod'
+    - 's.yaml:5: kubelet.memoryManagerPolicy: invalid value "static": must be one of None, Static'
     - 's.yaml:6: kubelet.reservedMemory[0]: "limits" is missing'
     - 's.yaml:7: kubelet.featureGates.CPUManagerPolicyOptions: is always on'
     - 's.yaml:7: kubelet.featureGates: unknown feature gate "CPUManagerPolicyAlphaOption" (did you mean'
@@ -136,7 +136,7 @@
           systemReserved:
             cpu: "1"
             memory: 1 GB
-  problems: ['s.yaml:8: kubelet.spec.kubeletConfig.systemReserved.memory: "1 GB" is not a quantity']
+  problems: ['s.yaml:8: kubelet.spec.kubeletConfig.systemReserved.memory: invalid value "1 GB": must be a quantity']
 - id: a character that cannot be seen
   text: "node: {numaNodes: [{id: 0, cpus: 0-3, memory: 8Gi\u00a0}]}\n\u200bsteps: []"
   problems: ['invalid value "8Gi<U+00A0 no-break space>"', 'unknown key "<U+200B zero width space>steps"']
@@ -146,13 +146,13 @@
     placement: {strategy: packed, weights: "cpu=101", enforcement: nobody}
   problems:
     - 's.yaml:2: placement.strategy: invalid value "packed": must be one of none, most-allocated, least-allocated'
-    - 's.yaml:2: placement.weights: "cpu=101" is not allowed'
+    - 's.yaml:2: placement.weights: invalid entry "cpu=101"'
     - 's.yaml:2: placement.enforcement: invalid value "nobody": must be one of off, kubelet, preferred, steering, gate, nri'
 - id: a strategy that nobody applies
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
     placement: {strategy: most-allocated}
-  problems: ['s.yaml:2: placement: "enforcement" is missing: it says who applies the strategy']
+  problems: ['s.yaml:2: placement: "enforcement" is missing: expected the component that applies the strategy']
 - id: pods
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
@@ -168,9 +168,9 @@
     - 's.yaml:3: steps[0].create.containers[0].cpu: invalid value "-1"'
     - 's.yaml:4: steps[1].create.containers[0]: "name" is missing'
     - 's.yaml:4: steps[1].create.containers[1].example.com/gpu: invalid value "500m": must be a whole number of devices'
-    - 's.yaml:4: steps[1].create: two containers are named "c"'
+    - 's.yaml:4: steps[1].create: duplicate container name "c"'
     - 's.yaml:5: steps[2].create: a pod needs "containers"'
-    - 's.yaml:6: steps[3].create.containers[0].cpu: amounts stand either in the container or in "limits", not in both'
+    - 's.yaml:6: steps[3].create.containers[0].cpu: set amounts either in the container or in "limits", not in both'
     - 's.yaml:7: steps[4].create.containers[0].requests: cpu: the request is above the limit'
     - 's.yaml:7: steps[4].create.containers[0].requests: example.com/gpu: devices need a limit, and a request equal to it'
     - 's.yaml:8: steps[5].create.initContainers[0].restartPolicy: invalid value "always": must be one of Always'
@@ -190,11 +190,11 @@
   problems:
     - 's.yaml:6: steps[1].create: a pod named "p" was created at s.yaml:5 and not deleted since'
     - 's.yaml:7: steps[2].delete: no pod named "q" was created before'
-    - 's.yaml:8: steps[3]: a step has exactly one of create, delete, unhealthy, healthy'
+    - 's.yaml:8: steps[3]: a step must have exactly one of create, delete, unhealthy, healthy'
     - 's.yaml:9: steps[4].unhealthy.resource: the node has no example.com/vf'
     - 's.yaml:10: steps[5].healthy.ids: example.com/gpu has no device "gpu-0-1"'
     - 's.yaml:11: steps[6]: unknown key "restart"'
-    - 's.yaml:11: steps[6]: a step has exactly one of create, delete, unhealthy, healthy'
+    - 's.yaml:11: steps[6]: a step must have exactly one of create, delete, unhealthy, healthy'
 - id: keys of steering
   text: |
     node: {numaNodes: [{id: 0}]}
@@ -248,7 +248,7 @@
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
     kubelet: {topologyManagerPolicy: restricted, topologyManagerPolicyOptions: {max-allowable-numa-nodes: "true"}}
-  problems: ["s.yaml:2: kubelet.topologyManagerPolicyOptions: Topology Manager policy option 'max-allowable-numa-nodes': bad value 'true'"]
+  problems: ["s.yaml:2: kubelet.topologyManagerPolicyOptions: Topology Manager policy option 'max-allowable-numa-nodes': invalid value 'true'"]
 - id: more than 8 NUMA nodes
   text: |
     node: {numaNodes: [{id: 0}, {id: 1}, {id: 2}, {id: 3}, {id: 4}, {id: 5}, {id: 6}, {id: 7}, {id: 8}]}
@@ -262,7 +262,7 @@
       topologyManagerPolicyOptions: {numa-allocation-strategy: most-allocated}
       featureGates: {TopologyManagerPolicyAlphaOptions: true}
     placement: {strategy: least-allocated, enforcement: kubelet}
-  problems: ["s.yaml:6: placement.enforcement: the strategy stands in the kubelet's topologyManagerPolicyOptions already"]
+  problems: ["s.yaml:6: placement.enforcement: the strategy is already set in the kubelet's topologyManagerPolicyOptions"]
 - id: initial shares that cannot be
   text: |
     node:
@@ -314,9 +314,9 @@
     - 's.yaml:9: running[0].holds[1].cpus: CPU 1 is held twice'
     - 's.yaml:9: running[0].holds[1].memory[0].numa: the machine has no NUMA node 1'
     - 's.yaml:9: running[0].holds[1].devices.example.com/a: example.com/a: device "x" is held twice'
-    - 's.yaml:10: running[0].holds[2].memory[0].cpu: is no memory'
+    - 's.yaml:10: running[0].holds[2].memory[0].cpu: is not a memory resource'
     - 's.yaml:10: running[0].holds[2].container: the pod has no container "e"'
-    - 's.yaml:11: running[1].name: a pod named "p" runs already'
+    - 's.yaml:11: running[1].name: a pod named "p" is already running'
     - 's.yaml:16: steps[0].create: a pod named "p" was created at the start and not deleted since'
     - 's.yaml:17: steps[1].delete: several pods are named "q": write a/q or another namespace'
     - 's.yaml:18: steps[2].delete: no pod named "p" was created before'

@@ -80,5 +80,5 @@ async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
 
 def _node_name(env: Mapping[str, str]) -> str:
     if not env.get(NODE_NAME_ENV):
-        raise InputError(f"{NODE_NAME_ENV} is not set: it has to name the Kubernetes node")
+        raise InputError(f"{NODE_NAME_ENV} is not set: must be the name of the Kubernetes node")
     return env[NODE_NAME_ENV]

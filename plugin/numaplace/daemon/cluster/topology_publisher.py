@@ -57,8 +57,8 @@ _NO_POLICY = (
     "set kubelet.configFile, or allow get of nodes/proxy: without the policy schedulers ignore NUMA nodes"
 )
 _ADVICE = {
-    NO_DEFINITION: "install the CustomResourceDefinition noderesourcetopologies.topology.node.k8s.io: the "
-    "chart has it (nodeResourceTopologyCRD.create), and so have the schedulers that read it",
+    NO_DEFINITION: "install the CustomResourceDefinition noderesourcetopologies.topology.node.k8s.io: set "
+    "the chart's nodeResourceTopologyCRD.create, or install a scheduler that reads it",
     OTHER_PRODUCER: "stop the other producer on this node and restart numaplace, or set "
     "cluster.nodeResourceTopology: false",
     **dict.fromkeys(
@@ -245,7 +245,7 @@ class TopologyPublisher:
     def _failed(self, error: PeerError) -> None:
         other = error.code == OTHER_PRODUCER
         self._other_producer = str(error) if other else ""
-        self._problem = f"{error} writes it, too" if other else str(error)
+        self._problem = f"{error} also writes it" if other else str(error)
         self._context.metrics.topology_written(
             TopologyWrite.OTHER_PRODUCER if other else TopologyWrite.FAILED
         )

@@ -21,7 +21,7 @@ from numaplace.nri.plugin import Plugin
 from numaplace.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
 
 WHY = "beside its devices"
-GIVEN = "which the kubelet has given it"
+GIVEN = "which the kubelet assigned"
 
 
 @dataclass(frozen=True, slots=True)

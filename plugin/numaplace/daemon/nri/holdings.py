@@ -40,7 +40,7 @@ from numaplace.model.names import CPU, PodKey
 from numaplace.nri.values import Pod
 from numaplace.state.view import NodeView
 
-BY_CPU = "as it requests whole CPUs"
+BY_CPU = "because it requests whole CPUs"
 PLAN_SECONDS = 0.15
 """After this time a plan that the runtime or the gate waits for takes no further step."""
 

@@ -148,7 +148,7 @@ class NriPart:
     async def _connect(self, plugin: Pinner, pauses: Backoff) -> None:
         """Serve while holding the lock of the socket's directory: two daemons would give one CPU twice."""
         socket, report = self._config.nri.socket, self._report
-        waiting = partial(report.disconnected, "another daemon of numaplace holds the connection")
+        waiting = partial(report.disconnected, "another numaplace daemon holds the connection")
         async with AsyncExitStack() as stack:
             while True:
                 try:

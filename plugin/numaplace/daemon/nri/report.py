@@ -72,13 +72,13 @@ class NriReport:
         )
         self._failures = TroubleLog(
             log,
-            "an answer to the container runtime failed; the container is left as it is",
+            "a response to the container runtime failed; the container is unchanged",
             clock=clock,
             repeat_seconds=REPEAT_SECONDS,
             quiet_seconds=60.0,
         )
         self.runtime: Runtime | None = None
-        self.trouble = "not tried yet"
+        self.trouble = "no connection attempt yet"
         self.settled = asyncio.Event()
         """Set by the first connection, or when the settings rule one out."""
 

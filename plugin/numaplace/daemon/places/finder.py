@@ -59,7 +59,7 @@ class PlaceFinder:
                 async with asyncio.timeout(LIMIT_SECONDS):
                     located = await in_thread(lambda: _locate(self._roots, masks), name="places")  # noqa: B023
             except TimeoutError:
-                self._log.warning("where devices are on the PCI bus cannot be read; pods are placed without")
+                self._log.warning("PCI paths cannot be read; devices are not paired")
                 continue
             self._known = masks
             self._node_state.with_places(located)

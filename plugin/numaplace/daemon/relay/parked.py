@@ -11,7 +11,7 @@ from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.model.names import ResourceName
 
 MAX_PARKED = 256
-STANDBY = "another device plugin supplies the resource; this one is used once that has gone"
+STANDBY = "another device plugin supplies the resource; this one is used when the other exits"
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,9 +70,7 @@ class Relay:
         """
         self._parked = ParkedRegistrations()
         self._memory_due = asyncio.Event()
-        self._unwritten = TroubleLog(
-            context.log, "cannot remember the vendors' device plugins", clock=context.clock
-        )
+        self._unwritten = TroubleLog(context.log, "cannot write the relay's state file", clock=context.clock)
         self._server: RegistrationServer | None = None
         self._listeners: list[asyncio.Task[None]] = []
         self._tasks: dict[ResourceName, asyncio.Task[None]] | None = None
@@ -277,7 +275,7 @@ class Relay:
             on_refused=self._report.refused,
             on_flood=self._report.floods,
             on_lost=lambda: self._context.log.warning(
-                "another process serves vendors' device plugins now", directory=str(folder)
+                "another process now serves the vendor plugins", directory=str(folder)
             ),
             clock=self._context.clock,
         )
@@ -285,7 +283,7 @@ class Relay:
     def _consider(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
         reason = self._rules.refusal(name)
         if not reason and not self._has_room(name):
-            reason = f"{MAX_ACCEPTED} resources have come by `relay.accept`; there is room for no more"
+            reason = f"{MAX_ACCEPTED} resources have registered through `relay.accept`, which is the limit"
         if reason:
             new = self._parked.add(Parked(name, socket, options, reason, self._context.clock()))
             self._report.parked(name, socket.name, reason, new=new)

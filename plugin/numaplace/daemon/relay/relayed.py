@@ -306,7 +306,7 @@ class RelayedResource:
         # A plugin that listens is running: it no longer depends on the kubelet.
         await self._wait(lambda: found() or not self._starting or None, self._grace.left(self._clock()))
         if self._current is None or self._current.ended:
-            away = f"its device plugin is away for {self.for_seconds:.1f} s: {self.reason}"
+            away = f"its device plugin has been unavailable for {self.for_seconds:.1f} s: {self.reason}"
             raise PeerError(away, code="UNAVAILABLE")
         # What becomes of a device that it no longer lists is for itself to say.
         return self._current

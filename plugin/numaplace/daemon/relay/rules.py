@@ -29,7 +29,7 @@ class RelayRules:
         if name in self.named:
             return ""
         if not is_extended_resource(name):
-            return "the kubelet takes no device plugin for this name"
+            return "the kubelet does not accept this resource name"
         if name in self.served:
             return "numaplace serves this resource itself: its configuration gives it another source"
         if accepted(self.accept, name):

@@ -114,7 +114,7 @@ class RelaySupply:
                     )
             except TimeoutError:
                 self._look_again = True
-                self._report.numa_unknown(self._relayed.name, ("a file of the host does not answer",))
+                self._report.numa_unknown(self._relayed.name, ("reading a file of the host timed out",))
             else:
                 self._report.numa_unknown(self._relayed.name, numa.problems)
                 self._look_again = bool(numa.problems)

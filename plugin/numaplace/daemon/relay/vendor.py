@@ -91,7 +91,7 @@ class Vendor:
     @property
     def trouble(self) -> str:
         """Why it is of no use now; empty if it is."""
-        return self.ended or ("the device plugin does not answer" if self.hangs else "")
+        return self.ended or ("the device plugin does not respond" if self.hangs else "")
 
     def has(self, ids: Collection[DeviceId]) -> bool:
         """Return whether this process has listed the devices; some fail calls about others, or end."""
@@ -120,7 +120,7 @@ class Vendor:
                 await self._changed.until(lambda: self.ended or self._lists or self.devices)
         except TimeoutError as error:
             await self.close()
-            raise PeerError(f"{self.socket.name}: sends no list of devices", code="UNAVAILABLE") from error
+            raise PeerError(f"{self.socket.name}: has not sent a device list", code="UNAVAILABLE") from error
         except BaseException:
             await self.close()
             raise
@@ -131,7 +131,7 @@ class Vendor:
 
     async def close(self) -> None:
         """End the stream, if it is not at its end."""
-        self._end("closed by us")
+        self._end("closed by numaplace")
         for task in tuple(self._tasks):
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -199,7 +199,7 @@ class Vendor:
     async def _follow(self, connection: VendorConnection) -> None:
         clock = self._context.clock
         pace = TokenBucket(rate_per_second=LISTS_PER_SECOND, burst=LISTS_AT_ONCE, now_seconds=clock())
-        reason = "its stream of devices has ended"
+        reason = "its ListAndWatch stream has ended"
         try:
             async for message in connection.lists():
                 self._take(message)
@@ -208,7 +208,7 @@ class Vendor:
         except PeerError as error:
             reason = str(error)
         except Exception as error:  # noqa: BLE001 - whatever it sends, it is only this plugin's end
-            reason = f"its stream of devices: {error!r}"
+            reason = f"its ListAndWatch stream: {error!r}"
         finally:
             self._end(reason)
 

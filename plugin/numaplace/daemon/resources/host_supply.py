@@ -174,7 +174,7 @@ class HostSupply:
         held = state.holders(but=self._resource).items()
         offered = state.owners(but=self._resource).items()
         return {
-            **{key: f"offered as {name} already" for key, name in offered if same_device(key, name)},
+            **{key: f"already offered as {name}" for key, name in offered if same_device(key, name)},
             **{key: f"held by a pod as {name}" for key, name in held if same_device(key, name)},
         }
 

@@ -34,7 +34,7 @@ class ScanLog:
         self._crash.happened(repr(exc), exc=exc, resource=self._resource)
 
     def hangs(self, devices: Collection[Device]) -> None:
-        self._hang.happened(resource=self._resource, advice="a driver or file system does not answer")
+        self._hang.happened(resource=self._resource, advice="a driver or file system does not respond")
         self._metrics.set_scan(self._resource, left_out=len(self._logged), matched_nothing=False, failed=True)
         self._set_devices(devices)
 

@@ -208,7 +208,7 @@ class _Site:
                 return await self._safely(self._ready)()
             case _:
                 known = ", ".join(("/healthz", "/readyz", *self._rendered))
-                return _Page(404, f"there are {known}\n".encode())
+                return _Page(404, f"not found; available endpoints: {known}\n".encode())
 
     async def _ready(self) -> _Page:
         ready, text = self._pages.ready()

@@ -113,7 +113,7 @@ class SteeringController:
         """
         if not self._probe.model.refuses:
             return False
-        what = f"devices of {resource} were hidden from a container that was to get them"
+        what = f"devices of {resource} were withheld from a container that needed them"
         self._failed(SteeringFailure.ALIGNMENT, what)
         return True
 
@@ -312,7 +312,7 @@ class SteeringController:
         if self._decided is not decided:
             return  # Another decision has come meanwhile, a failure perhaps.
         if not taken:
-            raise NoSetError(SteeringFailure.UNDELIVERED, "the kubelet did not take a device list in time")
+            raise NoSetError(SteeringFailure.UNDELIVERED, "the kubelet did not accept a device list in time")
         self._retry_at = self._context.clock()
         self._context.report.worked()
 

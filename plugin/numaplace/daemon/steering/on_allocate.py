@@ -84,7 +84,7 @@ class NextAdmission:
             return NextDecision(refused(Reason.UNDER_ADMISSION), model, RequestsInForce())
         state, specs, snapshot = context.state, context.specs, context.snapshot
         if snapshot is None:
-            raise NoSetError(SteeringFailure.NO_LIST, "PodResources has not answered yet")
+            raise NoSetError(SteeringFailure.NO_LIST, "PodResources has not responded yet")
         requests = self._requests.update(model, settings)
         grant = GrantSeen(resource, ids, state.granted_to(resource, len(ids), specs=specs))
         started = context.clock()
@@ -114,7 +114,7 @@ class NextAdmission:
         try:
             await self._context.lists.live(timeout_seconds=settings.deadline_seconds * LIVE_SHARE)
         except PeerError as error:
-            what = f"PodResources did not answer during Allocate: {error}"
+            what = f"PodResources did not respond during Allocate: {error}"
             raise NoSetError(SteeringFailure.NO_LIST, what) from error
         return True
 

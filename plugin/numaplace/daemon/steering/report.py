@@ -35,8 +35,8 @@ class Passing(StrEnum):
 
     UNDECIDED = "nothing has been decided yet"
     CHANGED = "devices or settings have just changed"
-    NO_LIST = "PodResources has not answered yet"
-    STOPPED = "steering does not run"
+    NO_LIST = "PodResources has not responded yet"
+    STOPPED = "steering is not running"
     STARTED = ""
 
 

@@ -172,14 +172,14 @@ class Suspension:
         if self._breaker.left_seconds(now) is not None:
             return refused(Reason.HELD_OFF, self._breaker.pod)
         if seen is not None and now - seen.taken_at_seconds > settings.stale_seconds:
-            return refused(Reason.STATE_UNKNOWN, "PodResources no longer answers")
+            return refused(Reason.STATE_UNKNOWN, "PodResources no longer responds")
         if self._restarted_at is None:
             return None
         what = ""
         if self._unread:
             what = "its checkpoint cannot be read in time"
         elif self._missing:
-            what = f"List does not show all pods yet that hold {', '.join(self._missing)}"
+            what = f"List does not yet show all pods that hold {', '.join(self._missing)}"
         return refused(Reason.KUBELET_STARTED, what)
 
     def times(self, settings: Settings) -> Iterator[float]:

@@ -282,7 +282,7 @@ class Turns:
     async def _publish(self, active: _Active, *, least_seconds: float = 0.0) -> None:
         withheld = active.steps[0].decision.withheld
         if not await self._publisher.change(withheld, least_seconds=least_seconds, confirm=True):
-            raise NoSetError(SteeringFailure.UNDELIVERED, "the kubelet did not take a device list in time")
+            raise NoSetError(SteeringFailure.UNDELIVERED, "the kubelet did not accept a device list in time")
 
     async def _follow(self, active: _Active) -> None:
         times, started = self._times, self._clock()

@@ -78,7 +78,7 @@ def _devices(keys: Keys) -> Iterator[Device]:
     for one in keys.mappings(TOP_KEYS[0], allowed=allowed, required="a list of devices"):
         device = _device(one)
         if device.id in first:
-            one.problem(f'"{device.id}" is given twice, first at {first[device.id]}', name="id")
+            one.problem(f'duplicate id "{device.id}", first at {first[device.id]}', name="id")
         elif device.id:
             first[device.id] = f"{one.place('id')}: {one.path('id')}"
         yield device
@@ -89,7 +89,7 @@ def _device(keys: Keys) -> Device:
     id_ = keys.required("id", _ID, DeviceId(""))
     nodes = {keys.value("numaNode", _NODE, -1), *keys.values("numaNodes", _NODE)} - {-1}
     if {"numaNode", "numaNodes"} <= keys.section.entries.keys():
-        keys.problem("is given beside numaNode: only one of the two may be set", name="numaNodes")
+        keys.problem("may not be set together with numaNode", name="numaNodes")
     device = Device(
         id=id_,
         nodes=tuple(sorted(nodes)),
@@ -114,7 +114,7 @@ def _pci_path(keys: Keys) -> PciPath:
     address = keys.value("pciAddress", PCI_ADDRESS, "").lower()
     path = keys.values("pciPath", PCI_NAME)
     if address and path:
-        keys.problem("is given beside pciAddress: only one of the two may be set", name="pciPath")
+        keys.problem("may not be set together with pciAddress", name="pciPath")
     return path or ((address,) if address else ())
 
 

@@ -71,7 +71,7 @@ def missing_vhost_nodes(devfs: Path) -> tuple[str, ...]:
 def _vfio(card: NetworkFunction) -> Provided:
     group, noiommu = iommu_group(card.function)
     if not group:
-        return Provided(problem="bound to vfio-pci without an IOMMU group: switch the IOMMU on")
+        return Provided(problem="bound to vfio-pci without an IOMMU group: enable the IOMMU")
     # The node's name differs in a no-IOMMU group, the container sees the usual one.
     host = f"/dev/vfio/noiommu-{group}" if noiommu else f"/dev/vfio/{group}"
     inside = f"/dev/vfio/{group}"

@@ -21,7 +21,7 @@ from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pci import DeviceKind, PciPath
 
 NETWORK_CLASS = "02"
-ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default one: show /proc/1/net"
+ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default route: mount /proc/1/net"
 
 
 class SriovSource:

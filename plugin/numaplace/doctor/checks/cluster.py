@@ -14,7 +14,7 @@ from numaplace.doctor.findings import Finding, Level
 
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
-_LOST = "decisions use PodResources alone: the next requests of a pod are not known"
+_LOST = "decisions use PodResources alone: a pod's other requests are not known"
 _ADVICE = {
     "401": "the token is not accepted: mount the service account's token (automountServiceAccountToken)",
     "403": "allow list and watch of pods for the daemon's service account (the chart's RBAC)",

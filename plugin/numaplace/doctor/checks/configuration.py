@@ -17,7 +17,7 @@ def configuration(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             Level.WARNING,
             "no resources are configured, so no devices are served",
-            "no configuration file is named, or it is empty",
+            "no configuration file is given, or it is empty",
             "name the daemon's configuration with --config FILE (in the daemon's pod: "
             "/etc/numaplace/config.yaml)",
         )

@@ -78,7 +78,7 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
     if unregistered and seen.status == 200:
         yield Finding(
             Level.PROBLEM,
-            f"the kubelet does not know {', '.join(unregistered)}",
+            f"not registered with the kubelet: {', '.join(unregistered)}",
             "numaplace_registered is 0",
             "the daemon's log says why the registration failed; see the check registration",
         )

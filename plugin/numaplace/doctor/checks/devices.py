@@ -25,7 +25,7 @@ _ADVICE = (
     ),
     (
         r"driver \S+: needs (.*)",
-        "load the driver ({0}) and bind the card to it; a card that a virtual machine has "
+        "load the driver ({0}) and bind the card to it; a card that is passed to a virtual machine "
         "(vfio-pci) cannot be offered as a GPU",
     ),
     (
@@ -111,7 +111,7 @@ def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Fin
     yield Finding(
         Level.PROBLEM,
         f"{resource}: no device matches, so pods that request it stay pending",
-        f"left out: {shown}" if shown else "the host has no card of that kind, or no VFs",
+        f"excluded: {shown}" if shown else "the host has no card of that kind, or no VFs",
         "change the selectors to match the host's devices; for VFs: echo 8 > "
         "/sys/class/net/<PF>/device/sriov_numvfs. In a container, host.sysfs must be the host's /sys",
     )
@@ -123,7 +123,7 @@ def _left_out(resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
         if advice:
             yield Finding(
                 Level.WARNING,
-                f"{resource}: {counted(len(ids), 'device')} left out: {reason}",
+                f"{resource}: {counted(len(ids), 'device')} excluded: {reason}",
                 listed(ids),
                 advice,
             )

@@ -34,8 +34,8 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     if facts.kubelet.changed:
         yield Finding(
             Level.WARNING,
-            f"{facts.kubelet.changed} was changed after the kubelet's start: the running kubelet has read "
-            "another version",
+            f"{facts.kubelet.changed} was changed after the kubelet's start: the running kubelet uses an "
+            "older version of it",
             "the file is newer than the kubelet's socket, or was replaced under the mount that shows it here",
             "restart the kubelet, and then the pod that the file is mounted in; until then steering "
             "ignores the file",

@@ -68,7 +68,7 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
     if settings.memory_policy == "Static" and found > MOST_NODES_OF_THE_MEMORY_MANAGER:
         yield Finding(
             Level.WARNING,
-            f"memoryManagerPolicy Static goes through all 2^{found} sets of NUMA nodes for each container: "
+            f"memoryManagerPolicy Static enumerates all 2^{found} sets of NUMA nodes for each container: "
             "the kubelet hangs",
             "NUMA nodes without memory count, too",
             "set memoryManagerPolicy: None",

@@ -95,9 +95,9 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
     elif unseen:
         yield Finding(
             Level.WARNING,
-            f"{resource}: pods hold devices that are not found any more",
+            f"{resource}: pods hold devices that no longer exist",
             listed(sorted(unseen)),
-            "numaplace keeps a device published while a pod has it; find out why it disappeared (VFs that "
+            "numaplace keeps a device published while a pod holds it; find out why it disappeared (VFs that "
             "were created again, a card that fell off the bus)",
         )
 
@@ -113,7 +113,7 @@ def _leftovers(facts: Facts) -> Iterator[Finding]:
     if dead:
         yield Finding(
             Level.OK,
-            "sockets of a killed numaplace are left; the next start removes them",
+            "stale sockets of a killed daemon remain; the next start removes them",
             listed(dead),
         )
 

@@ -13,13 +13,13 @@ from numaplace.kubelet.podresources.poller import LIVE_SHARE
 _ANSWERS = {
     "RESOURCE_EXHAUSTED": (
         Level.WARNING,
-        "the kubelet's limit of 100 PodResources calls per second is used up by some client of this node",
+        "the kubelet's limit of 100 PodResources calls per second is exhausted by a client on this node",
         "find the client that calls too often (topology exporters, monitoring agents, CNI plugins), "
         "and run doctor again; numaplace itself backs off",
     ),
     "UNIMPLEMENTED": (
         Level.PROBLEM,
-        "this kubelet does not have the call",
+        "this kubelet does not implement the call",
         "use kubelet 1.23 or newer, and do not disable its KubeletPodResources feature gates",
     ),
     "DEADLINE_EXCEEDED": (
@@ -83,7 +83,7 @@ def _speed(facts: Facts, call: CallFact) -> Finding:
     if facts.config.kubelet.live_list and call.seconds > share_seconds:
         return Finding(
             Level.WARNING,
-            "List takes longer than a decision can wait for it: decisions rest on the last poll",
+            "List takes longer than a decision can wait for it: decisions use the last poll",
             f"{seen}; half of the deadline is {share_seconds * 1000:.0f} ms",
             "raise deadline to more than twice that time, or find out why the kubelet is slow",
         )

@@ -28,7 +28,7 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
     elif call is None:
         yield _not_used(facts, f"connecting to {socket.path}: {socket.error or 'it is not a socket'}")
     elif call.code == "UNIMPLEMENTED":
-        yield _not_used(facts, f"the kubelet has another version of it than v1alpha1: {call.text}")
+        yield _not_used(facts, f"the kubelet serves a version other than v1alpha1: {call.text}")
     elif not call.good:
         yield Finding(
             Level.WARNING,

@@ -48,7 +48,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
             Level.WARNING,
             f"{trouble.resource}: its device plugin {trouble.trouble}",
             trouble.detail,
-            "see the plugin's own log, and docs/relay.md, Troubles",
+            "see the plugin's own log, and docs/relay.md, Faulty plugins",
         )
     if len(page.troubles) > MAX_SHOWN:
         yield Finding(Level.WARNING, f"{len(page.troubles) - MAX_SHOWN} more warnings about device plugins")

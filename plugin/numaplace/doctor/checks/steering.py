@@ -43,7 +43,7 @@ LASTING = {
     Reason.MIXED_STRATEGIES: "give the resources that pods request together the same strategy",
     Reason.SHARED_CARDS: "if the strategy matters more than the load of the cards, set the resource's "
     "relay.chooser to numaplace",
-    Reason.SEVERAL_SIZES: "name in steering.requests only requests that really occur; or set steering.mode: "
+    Reason.SEVERAL_SIZES: "name in steering.requests only requests that occur; or set steering.mode: "
     "always, if spreading or packing matters more than room for large requests",
     Reason.REQUESTS_UNKNOWN: f"{_DECLARE}. Without it the pods seen on the node count: under restricted "
     "and single-numa-node only while the daemon watches the API server",
@@ -229,8 +229,8 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
             Level.WARNING,
             f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
             f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
-            "kubectl describe that pod; if such pods come again, name all requests in steering.requests or "
-            "keep steering.headroom free",
+            "kubectl describe that pod; if this recurs, name all requests in steering.requests or keep "
+            "steering.headroom free",
         )
         return
     yield from _now(seen, config)

@@ -24,7 +24,7 @@ def obstacle(config: Config, policy: str) -> str:
     if Strategy.LEAST_ALLOCATED not in config.strategies:
         return f"{untrusted}, and most-allocated needs all requests to be known"
     if not steering.requests and config.cluster.enabled is ClusterMode.OFF:
-        return f"{untrusted}, and requests are learnt only from the API server"
+        return f"{untrusted}, and requests are learned only from the API server"
     return ""
 
 

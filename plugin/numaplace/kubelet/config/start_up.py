@@ -145,9 +145,7 @@ class _Start:
         kept = self._kept_memory()
         reserved = reserved_memory(self._reservation.numa_memory, nodes=nodes, reservation=kept)
         if not kept:
-            raise InputError(
-                "some memory has to be reserved, by reservedMemory and systemReserved for example"
-            )
+            raise InputError("memory must be reserved, for example with reservedMemory and systemReserved")
         # Linux lists every page size for a NUMA node without memory, too.
         empty = dict.fromkeys({type_ for amounts in sizes.values() for type_ in amounts}, 0)
         return machine_memory({node: sizes.get(node, empty) for node in nodes}, reserved)
@@ -156,12 +154,10 @@ class _Start:
         """Refuse to keep back more than there is."""
         kept, cpus = self._kept_memory().get(MEMORY, 0), self._machine.cpus
         if self._machine.memory and kept > self._capacity_bytes:
-            raise InputError(
-                f"{kept} bytes of memory are kept back from pods, and the node has {self._capacity_bytes}"
-            )
+            raise InputError(f"{kept} bytes of memory are reserved, but the node has {self._capacity_bytes}")
         if cpus is not None and not self._reservation.cpus and self._millicores > 1000 * len(cpus.cpus):
             raise InputError(
-                f"{self._millicores / 1000:g} CPUs are kept back from pods, and the node has {len(cpus.cpus)}"
+                f"{self._millicores / 1000:g} CPUs are reserved, but the node has {len(cpus.cpus)}"
             )
 
     def _kept_memory(self) -> Amounts:

@@ -151,7 +151,7 @@ def _other_hardware(stored: Mapping[int, _Node], machine: MachineMemory) -> Iter
         tables = machine.nodes[id_].tables
         if node.memory_map.keys() != tables.keys():
             other = ", ".join(sorted(node.memory_map.keys() ^ tables.keys()))
-            yield f"it differs from NUMA node {id_} in having {other}"
+            yield f"its memory types of NUMA node {id_} differ from the machine's: {other}"
             continue
         # Hugepages first: they also change the allocatable memory.
         for type_, table in sorted(tables.items()):

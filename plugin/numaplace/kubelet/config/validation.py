@@ -160,7 +160,7 @@ def _ranges(document: Document) -> Problems:
         if isinstance(value, int) and (value < low or (high is not None and value > high)):
             yield (
                 key,
-                f"{value} is not allowed: must be {low} {'or more' if high is None else f'to {high}'}",
+                f"invalid value {value}: must be {low} {'or more' if high is None else f'to {high}'}",
             )
 
 
@@ -176,7 +176,7 @@ def _not_among(document: Document, name: str, value: object, allowed: tuple[str,
         allowed += more
     if not value or value in allowed:
         return ""
-    return f'"{value}" is not allowed: must be one of {", ".join(allowed)}{did_you_mean(str(value), allowed)}'
+    return f'invalid value "{value}": must be one of {", ".join(allowed)}{did_you_mean(str(value), allowed)}'
 
 
 def _gated(document: Document) -> Problems:
@@ -193,14 +193,17 @@ def _together(document: Document) -> Problems:
         document.get("imageGCHighThresholdPercent", 85),
     )
     if isinstance(low, int) and isinstance(high, int) and low >= high:
-        yield "imageGCLowThresholdPercent", f"{low} has to be below imageGCHighThresholdPercent ({high})"
+        yield (
+            "imageGCLowThresholdPercent",
+            f"invalid value {low}: must be less than imageGCHighThresholdPercent ({high})",
+        )
     if document.get("systemCgroups") and not document.get("cgroupRoot"):
         yield "systemCgroups", "needs cgroupRoot"
     pulls = document.get("maxParallelImagePulls")
     if isinstance(pulls, int) and pulls > 1 and document.get("serializeImagePulls"):
-        yield "maxParallelImagePulls", "more than 1 needs serializeImagePulls: false"
+        yield "maxParallelImagePulls", "a value above 1 needs serializeImagePulls: false"
     if document.get("runOnce"):
-        yield "runOnce", "is not supported any more"
+        yield "runOnce", "is no longer supported"
     if document.get("enableSystemLogQuery") and not document.get("enableSystemLogHandler", True):
         yield "enableSystemLogQuery", "needs enableSystemLogHandler"
 
@@ -213,25 +216,25 @@ def _periods(document: Document) -> Problems:
 
     youngest, oldest = length("imageMinimumGCAge", 120.0), length("imageMaximumGCAge", 0.0)
     if youngest < 0:
-        yield "imageMinimumGCAge", "is negative"
+        yield "imageMinimumGCAge", "must not be negative"
     if oldest and oldest <= youngest:
-        yield "imageMaximumGCAge", f"has to be more than imageMinimumGCAge ({youngest:g} s)"
+        yield "imageMaximumGCAge", f"must be greater than imageMinimumGCAge ({youngest:g} s)"
     if length("containerLogMonitorInterval", 10.0) < 3:
-        yield "containerLogMonitorInterval", "has to be 3s or more"
+        yield "containerLogMonitorInterval", "must be at least 3s"
     quota = length("cpuCFSQuotaPeriod", 0.1)
     if not mapping(document, "featureGates").get("CustomCPUCFSQuotaPeriod", True):
         if quota != 0.1:
             yield "cpuCFSQuotaPeriod", "needs the feature gate CustomCPUCFSQuotaPeriod"
     elif not 0.001 <= quota <= 1:
-        yield "cpuCFSQuotaPeriod", "has to be from 1ms to 1s"
+        yield "cpuCFSQuotaPeriod", "must be between 1ms and 1s"
     whole, critical = (length(key, 0.0) for key in _SHUTDOWN)
     if critical > whole:
-        yield _SHUTDOWN[1], f"has to be {_SHUTDOWN[0]} ({whole:g} s) or less"
+        yield _SHUTDOWN[1], f"must be at most {_SHUTDOWN[0]} ({whole:g} s)"
     for key, value in zip(_SHUTDOWN, (whole, critical), strict=True):
         if value and value < 1:
-            yield key, "has to be 0s, or 1s or more"
+            yield key, "must be 0s, or at least 1s"
     if (whole or critical) and document.get("shutdownGracePeriodByPodPriority"):
-        yield "shutdownGracePeriodByPodPriority", f"does not go together with {_SHUTDOWN[0]}"
+        yield "shutdownGracePeriodByPodPriority", f"may not be set together with {_SHUTDOWN[0]}"
 
 
 def _images(document: Document) -> Problems:
@@ -244,7 +247,7 @@ def _images(document: Document) -> Problems:
             if document.get(key)
         )
     elif chosen and chosen not in _PULL_POLICIES:
-        yield policy, f'"{chosen}" is not allowed: must be one of {", ".join(_PULL_POLICIES)}'
+        yield policy, f'invalid value "{chosen}": must be one of {", ".join(_PULL_POLICIES)}'
     elif document.get(listed) and chosen != "NeverVerifyAllowlistedImages":
         yield listed, f"needs {policy}: NeverVerifyAllowlistedImages"
 
@@ -256,15 +259,18 @@ def _taints(document: Document) -> Problems:
         given = taint if isinstance(taint, dict) else {}
         key, value = str(given.get("key") or ""), str(given.get("value") or "")
         if not _LABEL_KEY.fullmatch(key) or not _LABEL_VALUE.fullmatch(value):
-            yield f"registerWithTaints[{number}]", f'"{key}={value}" is not a key and value as of a label'
+            yield (
+                f"registerWithTaints[{number}]",
+                f'invalid taint "{key}={value}": must be a valid label key and value',
+            )
         elif given.get("effect") not in _EFFECTS:
-            yield f"registerWithTaints[{number}].effect", f"has to be one of {', '.join(_EFFECTS)}"
+            yield f"registerWithTaints[{number}].effect", f"must be one of {', '.join(_EFFECTS)}"
 
 
 def _sysctls(document: Document) -> Problems:
     for name in mapping(document, "defaultPodSysctls"):
         if not _SYSCTL.fullmatch(str(name).replace("/", ".")):
-            yield f"defaultPodSysctls.{name}", "is no kernel parameter that each pod has for itself"
+            yield f"defaultPodSysctls.{name}", "must be a namespaced sysctl"
 
 
 def _below_keys(document: Document) -> Problems:
@@ -277,22 +283,22 @@ def _below_keys(document: Document) -> Problems:
         if not mapping(document, "featureGates").get("KubeletCrashLoopBackOffMax", True):
             yield "crashLoopBackOff", "needs the feature gate KubeletCrashLoopBackOffMax"
         elif not 1 <= (seconds(longest) or 0) <= 300:
-            yield "crashLoopBackOff.maxContainerRestartPeriod", "has to be from 1s to 300s"
+            yield "crashLoopBackOff.maxContainerRestartPeriod", "must be between 1s and 300s"
     ids = mapping(document, "userNamespaces").get("idsPerPod")
     if isinstance(ids, int) and (ids < _IDS or ids % _IDS or ids >= 1 << 32):
-        yield "userNamespaces.idsPerPod", f"has to be a multiple of {_IDS}"
+        yield "userNamespaces.idsPerPod", f"must be a multiple of {_IDS}"
     sampled = mapping(document, "tracing").get("samplingRatePerMillion")
     if isinstance(sampled, int) and sampled < 0:
-        yield "tracing.samplingRatePerMillion", "is negative"
+        yield "tracing.samplingRatePerMillion", "must not be negative"
     factor = document.get("memoryThrottlingFactor")
     if isinstance(factor, int | float):
         if not 0 < factor <= 1:
-            yield "memoryThrottlingFactor", f"{factor} is not allowed: must be more than 0, up to 1"
+            yield "memoryThrottlingFactor", f"invalid value {factor}: must be greater than 0 and at most 1"
         elif factor != 0.9 and not mapping(document, "featureGates").get("MemoryQoS", True):
             yield "memoryThrottlingFactor", "needs the feature gate MemoryQoS"
     logs = document.get("podLogsDir")
     if isinstance(logs, str) and logs and not (logs[0] == "/" and logs.isascii() and normpath(logs) == logs):
-        yield "podLogsDir", f'"{logs}" has to be an absolute path in its shortest form, in ASCII'
+        yield "podLogsDir", f'invalid value "{logs}": must be a normalized absolute path in ASCII'
 
 
 def _reserved_cpus(document: Document) -> Problems:
@@ -301,11 +307,14 @@ def _reserved_cpus(document: Document) -> Problems:
         return
     for key in ("systemReservedCgroup", "kubeReservedCgroup"):
         if document.get(key):
-            yield "reservedSystemCPUs", f"does not go together with {key}"
+            yield "reservedSystemCPUs", f"may not be set together with {key}"
     try:
         CPU_LIST.parse(str(text))
     except ValueError:
-        yield "reservedSystemCPUs", f'"{text}" is not a list of CPUs such as 0-1,8, without spaces'
+        yield (
+            "reservedSystemCPUs",
+            f'invalid value "{text}": must be a list of CPUs such as 0-1,8, without spaces',
+        )
 
 
 def _enforced(document: Document) -> Problems:
@@ -314,18 +323,18 @@ def _enforced(document: Document) -> Problems:
     listed = listed if isinstance(listed, list) else ["pods"]
     for one in dict.fromkeys(map(str, listed)):
         if one not in _ENFORCEMENTS:
-            yield key, f'"{one}" is not allowed: must be one of {", ".join(_ENFORCEMENTS)}'
+            yield key, f'invalid value "{one}": must be one of {", ".join(_ENFORCEMENTS)}'
         elif (needed := _ENFORCEMENTS[one]) and not document.get(needed):
             yield key, f"{one} needs {needed}"
         elif one != "none" and not document.get("cgroupsPerQOS", True):
             yield key, f"{one} needs cgroupsPerQOS: true"
     if len(set(map(str, listed))) < len(listed):
-        yield key, "lists something twice"
+        yield key, "must not contain duplicates"
     if "none" in listed and len(listed) > 1:
-        yield key, "none allows nothing beside it"
+        yield key, "none may not be combined with other values"
     for one in ("system-reserved", "kube-reserved"):
         if one in listed and f"{one}-compressible" in listed:
-            yield key, f"{one} and {one}-compressible do not go together"
+            yield key, f"{one} and {one}-compressible are mutually exclusive"
 
 
 def _reserved_memory(document: Document) -> Problems:
@@ -338,9 +347,9 @@ def _reserved_memory(document: Document) -> Problems:
             if name != "memory" and not str(name).startswith("hugepages-"):
                 yield key, "cannot be reserved: expected memory or hugepages-<size>"
             elif not amount(value):
-                yield key, f"{value} is not allowed: must be a quantity above 0"
+                yield key, f"invalid value {value}: must be a quantity above 0"
             if (node, name) in seen:
-                yield key, f"is given twice for NUMA node {node}"
+                yield key, f"is set twice for NUMA node {node}"
             seen.add((node, name))
 
 
@@ -350,7 +359,7 @@ def _reservations(document: Document) -> Problems:
             if name not in _RESERVABLE:
                 yield f"{key}.{name}", f"cannot be reserved: expected one of {', '.join(_RESERVABLE)}"
             elif isinstance(value, str) and ((size := amount(value)) is None or size < 0):
-                yield f"{key}.{name}", f'"{value}" is not a quantity'
+                yield f"{key}.{name}", f'invalid value "{value}": must be a quantity'
 
 
 RULES: tuple[tuple[str, Rule], ...] = (

@@ -63,7 +63,7 @@ _KINDS: Mapping[str, tuple[Callable[[object], bool], str]] = {
     "bool": (lambda value: isinstance(value, bool), "true or false"),
     "int": (_is_whole, "a whole number"),
     "float": (lambda value: _is_whole(value) or isinstance(value, float), "a number"),
-    "str": (lambda value: isinstance(value, str), "a text"),
+    "str": (lambda value: isinstance(value, str), "a string"),
     "duration": (lambda value: seconds(value) is not None, "a duration such as 10s"),
     "list": (lambda value: isinstance(value, list), "a list"),
     "map": (lambda value: isinstance(value, dict), "a mapping"),
@@ -79,17 +79,17 @@ def wrong_types(document: Document) -> Problems:
         is_right, name = _KINDS[kind]
         for key in sorted(keys & document.keys()):
             if document[key] is not None and not is_right(document[key]):
-                yield key, f"has to be {name}"
+                yield key, f"must be {name}"
             elif kind == "int" and key not in _LONG and abs(document[key] or 0) >= 1 << 31:
                 yield key, f"{document[key]} is out of range"
     entries = document.get("reservedMemory")
     for number, entry in enumerate(entries if isinstance(entries, list) else ()):
         whole = isinstance(entry, dict) and _is_whole(entry.get("numaNode", 0))
         if not whole or not isinstance(entry.get("limits") or {}, dict):
-            yield f"reservedMemory[{number}]", "has to be a mapping with numaNode and limits"
+            yield f"reservedMemory[{number}]", "must be a mapping with numaNode and limits"
     for name, value in mapping(document, "featureGates").items():
         if not isinstance(value, bool):
-            yield f"featureGates.{name}", "has to be true or false, without quotes"
+            yield f"featureGates.{name}", "must be true or false, without quotes"
 
 
 def bare_values(document: Document) -> Problems:
@@ -97,7 +97,7 @@ def bare_values(document: Document) -> Problems:
         for name, value in mapping(document, key).items():
             if not isinstance(value, str):
                 shown = str(value).lower() if isinstance(value, bool) else value
-                yield f"{key}.{name}", f'{shown} has to be in quotes: "{shown}"'
+                yield f"{key}.{name}", f'{shown} must be quoted: "{shown}"'
 
 
 def eviction(document: Document) -> Problems:
@@ -112,25 +112,29 @@ def eviction(document: Document) -> Problems:
             yield f"evictionSoft.{name}", "needs a period in evictionSoftGracePeriod"
 
 
-_KNOWN_SIGNAL = f"no such signal: expected one of {', '.join(_SIGNALS)}"
+_KNOWN_SIGNAL = f"unknown signal: expected one of {', '.join(_SIGNALS)}"
+
+
+def _invalid(text: str, expected: str) -> str:
+    return f'invalid value "{text}": must be {expected}'
 
 
 def _threshold(text: str) -> str:
     if _PERCENT.fullmatch(text):
-        return f"{text} is more than 100 %" if float(text[:-1]) > 100 else ""
-    return "" if (amount(text) or 0) > 0 else f'"{text}" is neither a quantity above 0 nor a percentage'
+        return f"invalid value {text}: must be at most 100%" if float(text[:-1]) > 100 else ""
+    return "" if (amount(text) or 0) > 0 else _invalid(text, "a quantity above 0 or a percentage")
 
 
 def _grace_period(text: str) -> str:
     length = seconds(text)
-    return "" if length is not None and length >= 0 else f'"{text}" is not a duration such as 30s'
+    return "" if length is not None and length >= 0 else _invalid(text, "a duration such as 30s")
 
 
 def _least_reclaim(text: str) -> str:
     if _PERCENT.fullmatch(text):
-        return "" if float(text[:-1]) > 0 else f"{text} has to be above 0 %"
+        return "" if float(text[:-1]) > 0 else f"invalid value {text}: must be above 0%"
     size = amount(text)
-    return "" if size is not None and size >= 0 else f'"{text}" is neither a quantity nor a percentage'
+    return "" if size is not None and size >= 0 else _invalid(text, "a quantity or a percentage")
 
 
 _EVICTION: Mapping[str, Callable[[str], str]] = {

@@ -39,9 +39,9 @@ def complaint_about_answer(
     """Return what is wrong with the answer, or nothing: it must be ``size`` distinct offered ids."""
     chosen = set(answer)
     if len(answer) != size or len(chosen) != size:
-        return f"the answer has {len(answer)} ids, {len(chosen)} of them distinct, instead of {size}"
+        return f"the response has {len(answer)} ids, {len(chosen)} of them distinct, instead of {size}"
     if not chosen.issuperset(must_include):
-        return "the answer leaves out an id that must be included"
+        return "the response omits an id that must be included"
     if chosen.difference(available, must_include):
-        return "the answer has an id that was not offered"
+        return "the response has an id that was not offered"
     return ""

@@ -166,7 +166,7 @@ class Registrar:
         while not has_listener(path):
             if not told and self._clock() - waiting_since > SILENT_SECONDS:
                 told = True
-                self._on_registered(self._handler.resource, False, f"{path}: nobody listens")  # noqa: FBT003
+                self._on_registered(self._handler.resource, False, f"{path}: no listener")  # noqa: FBT003
             await self._watch_until(
                 lambda: self._watch.kubelet() not in (None, kubelet) or None, seconds=looks.pause()
             )
@@ -274,7 +274,7 @@ class Registrar:
         if outdated := self._outdated(server):
             return outdated
         if server.socket_lost:
-            return "the own socket was removed"
+            return "the plugin's socket was removed"
         if server.streams:
             return None
         if server.had_stream:

@@ -305,7 +305,7 @@ def _cpus(
         raise too_large(f"a list of more than {MAX_CPU + 1} CPUs")
     cpus = frozenset(message.cpu_ids)
     if min(cpus) < 0 or max(cpus) > MAX_CPU:
-        raise PeerError(f"the kubelet's reply has CPUs {min(cpus)} to {max(cpus)}", code="DECODE")
+        raise PeerError(f"the kubelet's response has CPUs {min(cpus)} to {max(cpus)}", code="DECODE")
     return cpus
 
 

@@ -51,7 +51,7 @@ class PodsApi:
         Every failure is a ``PeerError``: ``NO_SOCKET`` or gRPC's code, ``UNIMPLEMENTED`` for another version.
         """
         if not self.exists:
-            raise PeerError(f"{self._path} is no socket", code=NO_SOCKET)
+            raise PeerError(f"{self._path} is not a socket", code=NO_SOCKET)
         request = pb.ListPodsRequest()
         return await self._calls.call(
             "ListPods", request, self._decoder.decoding, timeout_seconds=timeout_seconds

@@ -58,7 +58,7 @@ async def connected(
     with _opened(socket.path) as file:
         status = os.fstat(file)
         if identity_of(status) != socket.identity:
-            raise PeerError("another socket is there by now", code=REPLACED)
+            raise PeerError("the socket was replaced", code=REPLACED)
         require_trusted(status, trusted_users)
         channel = open_channel(f"/proc/self/fd/{file}")
         try:
@@ -89,7 +89,7 @@ def _opened(path: Path) -> Iterator[int]:
     try:
         file = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
     except FileNotFoundError as error:
-        raise PeerError("no socket is there any more", code=REPLACED) from error
+        raise PeerError("the socket no longer exists", code=REPLACED) from error
     except OSError as error:
         raise PeerError(error.strerror or str(error), code="OPEN") from error
     try:

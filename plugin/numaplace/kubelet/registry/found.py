@@ -46,7 +46,7 @@ def look_into(directory: Path) -> Found:
         try:
             for entry in _entries(folder):
                 if not left:
-                    found.troubles["entries"] = f"more than {MAX_ENTRIES} files: the others are left out"
+                    found.troubles["entries"] = f"more than {MAX_ENTRIES} files: the others are ignored"
                     return found
                 left -= 1
                 _take(entry, directory, found)
@@ -74,12 +74,12 @@ def _take(entry: os.DirEntry[str], directory: Path, found: Found) -> None:
     if stat.S_ISSOCK(status.st_mode):
         found.sockets.append(PluginSocket(path, name_within(directory, path), identity_of(status)))
     elif stat.S_ISLNK(status.st_mode):
-        found.troubles["link"] = f"{name_within(directory, path)} is a symbolic link: none is followed"
+        found.troubles["link"] = f"{name_within(directory, path)} is a symbolic link: links are not followed"
     elif stat.S_ISDIR(status.st_mode):
         if len(found.folders) < MAX_FOLDERS:
             found.folders.append(path)
         else:
-            found.troubles["folders"] = f"more than {MAX_FOLDERS} folders: the others are left out"
+            found.troubles["folders"] = f"more than {MAX_FOLDERS} directories: the others are ignored"
 
 
 def identity_of(status: os.stat_result) -> SocketIdentity:

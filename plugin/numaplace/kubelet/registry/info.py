@@ -35,12 +35,12 @@ def refusal(info: pb.PluginInfo) -> str:
     Whether its resource may have this name is for others to say: here it only has to be one.
     """
     if info.type != DEVICE_PLUGIN:
-        return f"a plugin of type {shown(info.type)}; only {DEVICE_PLUGIN} is used here"
+        return f"unsupported plugin type {shown(info.type)}: expected {DEVICE_PLUGIN}"
     if VERSION not in info.supported_versions:
         versions = ", ".join(shown(version) for version in info.supported_versions[:5]) or "none"
-        return f"versions of the API: {versions}; supported is {VERSION}"
+        return f"unsupported API versions {versions}: expected {VERSION}"
     if not is_well_formed(info.name):
-        return f"resource name {shown(info.name)} is not one"
+        return f"invalid resource name {shown(info.name)}"
     return ""
 
 

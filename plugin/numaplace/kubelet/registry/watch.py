@@ -39,7 +39,7 @@ FIRST_PAUSE_SECONDS = 0.1
 """The socket's file is there a moment before the plugin listens."""
 LONGEST_PAUSE_SECONDS = 30.0
 _NO_SERVICE = "UNIMPLEMENTED"
-_NOBODY = "nobody answers at this socket"
+_NOBODY = "no response at this socket"
 _QUIET_FAILURES: Mapping[str, float] = {REPLACED: math.inf, "UNAVAILABLE": 3}
 """From which failure on it is a trouble; a socket that is replaced is looked at again anyway."""
 
@@ -127,7 +127,7 @@ class RegistryWatch:
         self._follow(found.folders)
         chosen = {socket.path: socket for socket in self._chosen(found.sockets)}
         if unseen := len(found.sockets) - len(chosen):
-            found.troubles["sockets"] = f"more than {MAX_SOCKETS} sockets: {unseen} are left out"
+            found.troubles["sockets"] = f"more than {MAX_SOCKETS} sockets: {unseen} are ignored"
         self._leave_out(found.troubles)
         for path, one in tuple(self._attended.items()):
             if path not in chosen or chosen[path].identity != one.socket.identity:

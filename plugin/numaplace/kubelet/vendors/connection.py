@@ -105,7 +105,7 @@ class VendorConnection:
     async def _call(self, method: str, request: Message, answer: _M, *, timeout_seconds: float) -> _M:
         """Return the answer; ``PeerError`` for none, and for one that the kubelet would not take."""
         raw = await answer_of(self._calls[method](request, timeout=timeout_seconds), what=method)
-        what = f"{method}: the answer of {self._name}"
+        what = f"{method}: the response of {self._name}"
         if len(raw) > LIST_LIMIT_BYTES:
-            raise too_large(f"{len(raw)} bytes: the kubelet takes {LIST_LIMIT_BYTES}", what=what)
+            raise too_large(f"{len(raw)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}", what=what)
         return parsed(answer, raw, what=what)

@@ -52,7 +52,7 @@ class VendorLists:
         last one counts, as it does in the kubelet.
         """
         if len(message) > LIST_LIMIT_BYTES:
-            return f"a list of {len(message)} bytes: the kubelet takes {LIST_LIMIT_BYTES}"
+            return f"a list of {len(message)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}"
         if has_too_many_fields(message, pb.ListAndWatchResponse):
             return f"a list of more than {MAX_FIELDS} fields"
         try:
@@ -65,9 +65,9 @@ class VendorLists:
         found = {device.id: device for device, _ in given if device is not None}
         empty = sum(device is None for device, _ in given)
         repairs = {
-            "NUMA nodes that are not there": sum(not all_there for _, all_there in given),
+            "unknown NUMA nodes": sum(not all_there for _, all_there in given),
             "empty ids": empty,
-            "ids given twice": len(given) - empty - len(found),
+            "duplicate ids": len(given) - empty - len(found),
         }
         return VendorList(
             tuple(found.values()), tuple(f"{count} {what}" for what, count in repairs.items() if count)

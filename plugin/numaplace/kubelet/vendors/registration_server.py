@@ -56,11 +56,11 @@ def malformed(request: pb.RegisterRequest) -> str:
     """Return why no kubelet could use the request; empty if one could."""
     endpoint, name = request.endpoint, request.resource_name
     if request.version != VERSION:
-        return f"version {shown(request.version)} of the API: supported is {VERSION}"
+        return f"unsupported API version {shown(request.version)}: expected {VERSION}"
     if not is_well_formed(name):
-        return f"resource name {shown(name)} is not one"
+        return f"invalid resource name {shown(name)}"
     if endpoint == KUBELET_SOCKET or not is_file_name(endpoint):
-        return f"endpoint {shown(endpoint)} is not the name of a socket in the directory"
+        return f"invalid endpoint {shown(endpoint)}: must be the name of a socket in the directory"
     return ""
 
 

@@ -99,7 +99,7 @@ def parse_cpu_options(
             )
         if text not in _BOOLEANS:
             raise OptionError(
-                f"CPU Manager policy option {name!r}: bad value {text!r} (allowed: true or false)"
+                f"CPU Manager policy option {name!r}: invalid value {text!r}: must be true or false"
             )
         parsed = replace(parsed, **{option.field: _BOOLEANS[text]})
     _refuse_conflicts(parsed)
@@ -110,7 +110,7 @@ def _refuse_conflicts(options: CpuPolicyOptions) -> None:
     for one, other in CONFLICTS:
         if one in options.names and other in options.names:
             raise OptionError(
-                f"CPU Manager policy options {one!r} and {other!r} exclude each other: switch one of them off"
+                f"CPU Manager policy options {one!r} and {other!r} are mutually exclusive: disable one"
             )
 
 
@@ -125,8 +125,8 @@ def check_cpu_options(
         return
     if topology_manager_policy == PolicyName.SINGLE_NUMA_NODE:
         raise OptionError(
-            f"CPU Manager policy option {ALIGN_BY_SOCKET!r} cannot be combined with the Topology "
-            f"Manager policy {topology_manager_policy!r} (allowed: none, best-effort, restricted)"
+            f"CPU Manager policy option {ALIGN_BY_SOCKET!r} cannot be combined with the Topology Manager "
+            f"policy {topology_manager_policy!r}: it must be none, best-effort or restricted"
         )
     if topology.num_sockets > topology.num_numa:
         raise OptionError(

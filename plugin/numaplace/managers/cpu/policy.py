@@ -111,5 +111,5 @@ def cpu_policy_for(name: str, topology: CpuTopology, *, config: CpuPolicyConfig)
     """
     make = CPU_POLICIES.get(name)
     if make is None:
-        raise InputError(f"unknown CPU Manager policy {name!r} (allowed: {', '.join(CPU_POLICIES)})")
+        raise InputError(f"invalid CPU Manager policy {name!r}: must be one of {', '.join(CPU_POLICIES)}")
     return make(topology, config)

@@ -104,7 +104,7 @@ def _entry_problems(reservations: Sequence[MemoryReservation], nodes: Collection
             if size <= 0:
                 yield f"{where}: {type_} must be more than 0 bytes"
             if (one.node, type_) in seen:
-                yield f"{where}: {type_} is given twice"
+                yield f"{where}: {type_} is set twice"
             seen.add((one.node, type_))
 
 

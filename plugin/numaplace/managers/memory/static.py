@@ -157,7 +157,7 @@ class StaticMemoryPolicy:
             found = self._default_hint(state, pod, requests)
             if preferred and not found.preferred:
                 raise AllocationError(
-                    "no set of NUMA nodes of the preferred width can give enough memory",
+                    "no set of NUMA nodes of the preferred width has enough free memory",
                     reason=MemoryRefusal.NO_PREFERRED_DEFAULT,
                 )
             mask, preferred = found.mask or 0, found.preferred
@@ -165,15 +165,15 @@ class StaticMemoryPolicy:
             found = self._extended_hint(state, pod, requests=requests, mask=mask)
             if preferred and not found.preferred:
                 raise AllocationError(
-                    f"NUMA {_named(mask)} has too little free memory,"
-                    " and no set of the preferred width includes it and can give enough",
+                    f"NUMA {_named(mask)} has too little free memory, and no set of the preferred width "
+                    "includes it and has enough",
                     reason=MemoryRefusal.NO_PREFERRED_EXTENSION,
                 )
             mask = found.mask or 0
         if state.machine.violates_groups(mask):
             raise AllocationError(
-                f"NUMA {_named(mask)} cannot serve together: one of these nodes has an allocation"
-                " of its own or in another group",
+                f"NUMA {_named(mask)} cannot form a group: one of these nodes has an allocation of its own "
+                "or in another group",
                 reason=MemoryRefusal.VIOLATES_GROUPS,
             )
         return mask
@@ -183,7 +183,7 @@ class StaticMemoryPolicy:
         found = best_hint(self._hints(state, pod, requests).get(MEMORY, ()))
         if found is None:
             raise AllocationError(
-                "no set of NUMA nodes can give enough memory", reason=MemoryRefusal.NO_DEFAULT_AFFINITY
+                "no set of NUMA nodes has enough free memory", reason=MemoryRefusal.NO_DEFAULT_AFFINITY
             )
         return found
 
@@ -192,8 +192,7 @@ class StaticMemoryPolicy:
         found = best_hint([hint for hint in hints if is_subset(mask, hint.mask or 0)])
         if found is None:
             raise AllocationError(
-                f"NUMA {_named(mask)} has too little free memory,"
-                " and no set that includes it can give enough",
+                f"NUMA {_named(mask)} has too little free memory, and no set that includes it has enough",
                 reason=MemoryRefusal.NO_EXTENSION,
             )
         return found

@@ -17,7 +17,7 @@ from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
 
-UNLISTED = "Unhealthy devices that no container holds are not here: the kubelet does not list them."
+UNLISTED = "Unhealthy devices that no container holds are omitted: the kubelet does not list them."
 
 
 def node_section(node: LiveNode) -> Section:

@@ -15,9 +15,7 @@ from numaplace.simulate.scenario.kubelet import POLICY_KEYS, RESERVATION_KEYS, o
 
 MANAGED = "The kubelet pins and aligns nothing; numaplace is the node's CPU manager."
 MEMORY_UNKNOWN = "nri.memory is set, but the daemon reports no pinned memory; it may be an older version."
-SHOWN = (
-    "The rest follows from what the kubelet's PodResources API shows. Options of its policies are missing."
-)
+SHOWN = "The rest is inferred from the PodResources API. Policy options are missing."
 
 
 def kubelet_sections(node: LiveNode) -> Iterator[Section]:
@@ -35,9 +33,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         if facts.policy:
             theirs = {"topologyManagerPolicy": facts.policy, "topologyManagerScope": facts.scope}
         else:
-            notes.append(
-                "Write topologyManagerPolicy and topologyManagerScope here, as the kubelet has them."
-            )
+            notes.append("Set topologyManagerPolicy and topologyManagerScope here to the kubelet's values.")
         notes.append(SHOWN)
         yield {**theirs, **shown}, tuple(notes)
         return
@@ -51,9 +47,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     if gate := pod_level_gate(settings):
         notes.append(f"The feature gate {gate} changes its decisions and is not simulated.")
     yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
-    differs = (
-        "What the node reserves is not as in that configuration: here it is what the PodResources API shows."
-    )
+    differs = "The node's reservations differ from that configuration: these are from the PodResources API."
     yield {**policies, **shown}, (*notes, differs)
 
 

@@ -36,9 +36,9 @@ def placement_section(config: Config | None, *, pins: bool) -> Section:
     document: dict[str, Any] = {"strategy": str(config.strategy), "enforcement": str(enforcement)}
     document |= {key: given[key] for key in TOP_LEVEL_KEYS if given.get(key) not in (None, {}, [])}
     document |= given.get("placement", {})
-    notes = ["numaplace's settings. It is simulated for all resources, whoever supplies them."]
+    notes = ["numaplace's settings. It is simulated for all resources, including those of other plugins."]
     if config.relays:
-        notes.append("Vendors' plugins behind the relay are not simulated: they may choose other devices.")
+        notes.append("Vendor plugins behind the relay are not simulated: they may choose other devices.")
     if config.nri.mode is not NriMode.OFF and not pins:
         notes.append(
             f"nri.mode {config.nri.mode} is not simulated: it assigns no exclusive CPUs on this node."

@@ -18,12 +18,12 @@ from numaplace.simulate.live.facts import LiveNode
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 
 ALL_SHARED = (
-    "What pods request is not known: they request what they hold. Shared CPUs and memory count for nothing."
+    "Pod requests are not known: pods request what they hold. Shared CPUs and memory are not counted."
 )
-SOME_SHARED = "What these pods request is not known, so they request what they hold: "
-CLAIMS = "Devices of dynamic resource allocation are not simulated; these pods have some: "
+SOME_SHARED = "The requests of these pods are not known, so they request what they hold: "
+CLAIMS = "DRA devices are not simulated; these pods have some: "
 LEFT_OVER = (
-    "Init containers that have ended may still hold devices or CPUs, which the kubelet does not list: "
+    "Init containers that have exited may still hold devices or CPUs, which the kubelet does not list: "
 )
 
 PodsSection = tuple[list[dict[str, Any]], tuple[str, ...]]

@@ -76,7 +76,7 @@ def scenario_of(node: LiveNode) -> NodeScenario:
     notes = {"node": hardware[1], "kubelet": kubelet[1], "placement": placement[1], "running": running[1]}
     if differing:
         notes["running"] += (
-            f"The simulated node does not begin as the real one is: {'; '.join(differing)}.",
+            f"The simulated node starts in a different state than the real one: {'; '.join(differing)}.",
         )
     return NodeScenario(_document(node, hardware, kubelet, placement, running[0]), notes)
 
@@ -125,7 +125,7 @@ def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
 
 
 def _difference(resource: ResourceName, numa: int, what: str, is_: int, is_here: int) -> str:
-    return f"{resource} of NUMA node {numa}: {is_} {what} there, {is_here} here"
+    return f"{resource} of NUMA node {numa}: {is_} {what} on the node, {is_here} in the simulation"
 
 
 def _comment(sentence: str) -> str:

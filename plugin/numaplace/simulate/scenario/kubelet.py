@@ -123,7 +123,7 @@ def _unwrapped(keys: Keys) -> tuple[Found, Keys]:
         keys.problem(f"has {len(others) + 1} configurations: keep the one of this node")
     if not first.path and plain.get("kind") not in (None, KIND):
         expected = f"a {KIND}, a kubelet's configz, kubeadm's ConfigMap or OpenShift's KubeletConfig"
-        keys.problem(f"this {plain['kind']} has no settings of a kubelet: expected {expected}", name="kind")
+        keys.problem(f"this {plain['kind']} has no kubelet settings: expected {expected}", name="kind")
         return Found({}), Keys(Section(keys.where), keys.key, keys.problems)
     node = _at(keys.section, first.path)
     if not isinstance(node, Section):  # The text of a ConfigMap has one location.

@@ -69,7 +69,7 @@ def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
     sections = [*filter(None, [keys.mapping("kubelet")]), *filter(has_configuration, manifests)]
     manifests = tuple(manifest for manifest in manifests if not any(manifest is other for other in sections))
     for second in sections[1:]:
-        second.problem(f"the kubelet's configuration is given twice, first at {sections[0].where}")
+        second.problem(f"the kubelet's configuration is set twice, first at {sections[0].where}")
     settings = read_kubelet(sections[0], minor=minor) if sections else KubeletSettings(minor=minor)
     scenario = Scenario(machine, settings)
     section = keys.mapping("placement")

@@ -58,14 +58,14 @@ def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
     for one in keys.mappings("numaNodes", required="a list such as [{id: 0, cpus: 0-7, memory: 32Gi}]"):
         node = _read_numa_node(one)
         if node.id in nodes:
-            one.problem(f"NUMA node {node.id} is given twice", name="id")
+            one.problem(f"duplicate NUMA node {node.id}", name="id")
         twice = sorted(cpu for cpu in node.cpus if cpu in owner)
         if twice:
             one.problem(f"CPU {twice[0]} is also on NUMA node {owner[twice[0]]}", name="cpus")
         owner.update(dict.fromkeys(node.cpus, node.id))
         nodes[node.id] = node
     if "numaNodes" in keys.section.entries and not nodes:
-        keys.problem("at least one NUMA node is needed", name="numaNodes")
+        keys.problem("at least one NUMA node is required", name="numaNodes")
     # Linux lists every page size for every node, and the memory manager depends on it.
     sizes = {type_ for node in nodes.values() for type_ in node.sizes}
     return tuple(
@@ -170,7 +170,7 @@ def _check_once(
     counts = Counter(cpu for cpus in groups for cpu in cpus)
     for cpu in sorted(counts):
         if counts[cpu] > 1:
-            keys.problem(f"CPU {cpu} is named twice", name=name)
+            keys.problem(f"duplicate CPU {cpu}", name=name)
         elif cpu not in node_of:
             keys.problem(f"CPU {cpu} is on no NUMA node", name=name)
 
@@ -195,7 +195,7 @@ def _read_devices(
         of_resource = found.setdefault(resource, {})
         for id_ in _read_ids(one, resource, nodes, taken=of_resource):
             if id_ in of_resource:
-                one.problem(f'{resource} has the device "{id_}" twice', name="ids")
+                one.problem(f'{resource} has a duplicate device "{id_}"', name="ids")
             of_resource[id_] = Device(id_, nodes, group, healthy, pci_path=path, kind=kind)
         one.refuse_rest()
     notes = tuple(
@@ -210,7 +210,7 @@ def _read_devices(
 def read_nodes(keys: Keys, known: list[int]) -> tuple[int, ...]:
     """Return the NUMA nodes of ``numa``: one id, a list of ids, or null for no topology."""
     if "numa" not in keys.section.entries:
-        keys.problem('"numa" is missing: it is a NUMA node id, a list of them, or null for no topology')
+        keys.problem('"numa" is missing: expected a NUMA node id, a list of them, or null for no topology')
     node: Node | None = keys.take("numa")
     if node is None:
         return ()

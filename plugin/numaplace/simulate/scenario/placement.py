@@ -49,10 +49,10 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     settings = placement_settings(config)
     if not given and {settings.strategy, *settings.strategies.values()} != {Strategy.NONE}:
         keys.problem(
-            '"enforcement" is missing: it says who applies the strategy: kubelet (KEP-6007 inside the '
-            "kubelet), preferred (a stock kubelet, the plugin chooses the devices), steering (a stock "
-            "kubelet, the plugin also withholds device topology), gate (the same for each known pod), nri "
-            "(a stock kubelet, numaplace also assigns CPUs and memory) or off (nobody)"
+            '"enforcement" is missing: expected the component that applies the strategy: kubelet (KEP-6007 '
+            "inside the kubelet), preferred (a stock kubelet, the plugin chooses the devices), steering (a "
+            "stock kubelet, the plugin also withholds device topology), gate (the same for each known pod), "
+            "nri (a stock kubelet, numaplace also assigns CPUs and memory) or off (no strategy)"
         )
     _check(config, enforcement, keys)
     devices = dict(scenario.machine.devices)
@@ -81,7 +81,7 @@ def _check(config: Config, enforcement: Enforcement, keys: Keys) -> None:
         and config.steering.mode is SteeringMode.OFF
         and enforcement in (Enforcement.STEERING, Enforcement.GATE)
     ):
-        steering.problem("for a plugin that does not steer write enforcement: preferred", name="mode")
+        steering.problem("for a plugin that does not steer, set enforcement: preferred", name="mode")
     nri, mode = keys.mapping("nri"), config.nri.mode
     if nri and mode is not NriMode.OFF and (mode is NriMode.EXCLUSIVE) != (enforcement is Enforcement.NRI):
         nri.problem(f"{mode} contradicts enforcement {enforcement}: nri means exclusive", name="mode")

@@ -93,7 +93,7 @@ def _read_pod_resources(
 def _check_names(keys: Keys, names: list[str]) -> None:
     for number, name in enumerate(names):
         if name in names[:number]:
-            keys.problem(f'two containers are named "{name}"')
+            keys.problem(f'duplicate container name "{name}"')
 
 
 def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Container]:
@@ -108,7 +108,7 @@ def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Co
         requests, limits = _read_amounts(one)
         if resources is not None:
             if requests or limits:
-                one.problem('amounts stand either in the container or in "resources", not in both')
+                one.problem('set amounts either in the container or in "resources", not in both')
             resources.take("claims")
             requests, limits = _read_amounts(resources)
         yield Container(name, limits | requests, limits, kind)
@@ -125,7 +125,7 @@ def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceNam
         return short, short
     if short:
         first = next(iter(short))
-        keys.problem(f'amounts stand either in the container or in "{explicit[0]}", not in both', name=first)
+        keys.problem(f'set amounts either in the container or in "{explicit[0]}", not in both', name=first)
     for resource, amount in requests.items():
         _check_amount(keys, resource, amount, limits.get(resource))
     return requests, limits

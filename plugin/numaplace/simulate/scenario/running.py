@@ -33,7 +33,7 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
         # A slash is in no name: no pod of a step has this uid.
         pod = replace(pod, uid=PodUid(f"running/{number}"))
         if pod.name and pod.key in seen:
-            one.problem(f'a pod named "{pod.name}" runs already', name="name")
+            one.problem(f'a pod named "{pod.name}" is already running', name="name")
         seen.add(pod.key)
         names = [container.name for container in pod.in_order]
         held: list[Held] = []
@@ -42,7 +42,7 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
             if found.container and found.container not in names:
                 part.problem(f'the pod has no container "{found.container}"', name="container")
             if found.container in {other.container for other in held}:
-                part.problem(f'container "{found.container}" is there twice', name="container")
+                part.problem(f'duplicate container "{found.container}"', name="container")
             held.append(found)
         yield Running(pod, tuple(held))
 
@@ -88,9 +88,9 @@ def _read_memory(keys: Keys, checks: _Checks) -> Iterator[MemoryBlock]:
     nodes = read_nodes(keys, checks.numa_nodes)
     for type_, size_bytes in read_amounts(keys, also="memory, hugepages-<size>").items():
         if not is_memory(type_):
-            keys.problem("is no memory", name=type_)
+            keys.problem("is not a memory resource", name=type_)
         elif not nodes:
-            keys.problem("memory is on at least one NUMA node", name="numa")
+            keys.problem("memory must be on at least one NUMA node", name="numa")
         else:
             yield MemoryBlock(type_, size_bytes, nodes)
 

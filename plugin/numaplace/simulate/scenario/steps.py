@@ -76,7 +76,7 @@ class _History:
         nodes = {kind: node for kind in KINDS if (node := keys.take(kind)) is not None}
         keys.refuse_rest()
         if len(nodes) != 1:
-            keys.problem(f"a step has exactly one of {', '.join(KINDS)}")
+            keys.problem(f"a step must have exactly one of {', '.join(KINDS)}")
             return
         kind, node = next(iter(nodes.items()))
         if kind == "delete":
@@ -151,7 +151,7 @@ def _read_health(keys: Keys, ids: Mapping[ResourceName, frozenset[str]], *, heal
     resource = keys.required("resource", RESOURCE_NAME, ResourceName(""))
     named = keys.values("ids", DEVICE_ID)
     if not named:
-        keys.problem('"ids" is missing: it is a list of device ids')
+        keys.problem('"ids" is missing: expected a list of device ids')
     if resource and resource not in ids:
         keys.problem(f"the node has no {resource}", name="resource")
     else:

@@ -60,8 +60,8 @@ def managers_for(scenario: Scenario) -> Managers:
     if scenario.enforcement is Enforcement.KUBELET:
         if options.strategy is not Strategy.NONE:
             problems.found.append(
-                f"{scenario.enforcement_place}: placement.enforcement: the strategy stands in the kubelet's "
-                "topologyManagerPolicyOptions already: leave it out there, or write enforcement: off"
+                f"{scenario.enforcement_place}: placement.enforcement: the strategy is already set in the "
+                "kubelet's topologyManagerPolicyOptions: remove it there, or set enforcement: off"
             )
         options = replace(options, strategy=scenario.placement.strategy, weights=scenario.placement.weights)
     merge = problems.attempt("topologyManagerPolicy", lambda: _merge(settings, topology, options), None)
@@ -84,7 +84,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     }
     if any(theirs.values()):
         names = ", ".join(name for name, given in theirs.items() if given)
-        raise ScenarioError((f"{place}: nri is for kubelets that pin and align nothing: leave out {names}",))
+        raise ScenarioError((f"{place}: nri is for kubelets that pin and align nothing: remove {names}",))
     try:
         allocator = allocator_for(
             topology,
