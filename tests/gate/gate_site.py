@@ -71,10 +71,11 @@ class Site:
         self.trust.load_verify_locations(cadata=pair.pem.decode())
         return pair
 
-    def announce_daemon(self, node, uid=""):
-        pod = pod_json(f"daemon-{node}", node=node, uid=uid, phase="Running")
+    def announce_daemon(self, node, uid="", *, name=""):
+        pod = pod_json(f"daemon-{name or node}", node=node, uid=uid, phase="Running")
         pod["metadata"] |= {"namespace": "numaplace", "labels": {"app": "daemon"}}
-        pod["spec"]["containers"][0]["ports"] = [{"name": "http", "containerPort": self.daemons[node].port}]
+        port = self.daemons[name or node].port
+        pod["spec"]["containers"][0]["ports"] = [{"name": "http", "containerPort": port}]
         pod["status"]["podIP"] = "127.0.0.1"
         self.api.put(pod)
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import aiohttp
 import pytest
-from gate.gate_site import PODS, REJECT, VF, gate_site, review
+from gate.gate_site import PODS, REJECT, VF, ScriptedDaemon, gate_site, review
 from numaplace.gate import daemons, denials, nomination, server
 from numaplace.gate.decide import MAX_WAITING_PER_NODE, PROBE_POD
 from numaplace.gate.server import MAX_CONNECTIONS, MAX_REVIEW_BYTES
@@ -133,6 +133,26 @@ async def test_denied_pods_are_bounded_and_forgotten(site, monkeypatch):
     assert [bool(await site.bind(name)) for name in "abca"] == [True, True, False, True]
     monkeypatch.setattr(denials, "FORGET_SECONDS", 0.0)
     assert await site.bind("c")
+
+
+async def test_of_two_daemons_on_a_node_the_serving_one_is_asked(site):
+    old, new = site.daemons["n1"], site.daemons.setdefault("new", ScriptedDaemon())
+    unavailable = {"verdict": "unavailable", "reason": "unavailable", "cause": "restarting"}
+    site.pod()
+    new.response = unavailable
+    new.start()
+    try:
+        site.announce_daemon("n1", name="new")
+        await until(lambda: new.checks)
+        assert (await site.bind(), len(old.turns)) == ("", 1)
+        old.response = unavailable
+        assert await site.bind() == "numaplace gate: the pod has to wait for node n1: restarting"
+        new.response = {}
+        assert (await site.bind(), len(old.turns)) == ("", 2)
+    finally:
+        await new.listener.close()
+    old.response = {}
+    assert (await site.bind(), len(old.turns)) == ("", 3)
 
 
 async def test_pods_wait_while_the_daemon_of_their_resource_restarts(site):

@@ -12,7 +12,7 @@ import aiohttp
 import msgspec
 
 from numaplace.api.codec import decode as decode_response
-from numaplace.api.turn import TurnRequest, TurnResponse
+from numaplace.api.turn import TurnRequest, TurnResponse, Verdict
 from numaplace.cluster.connection import Connector, failures, read_body, session_options
 from numaplace.cluster.decode import decode
 from numaplace.cluster.objects import POD, Change, KnownPod
@@ -118,7 +118,7 @@ class Daemons:
     async def ask(self, daemon: Daemon, request: TurnRequest, *, seconds: float) -> TurnResponse:
         """Return the daemon's response within ``seconds``; raises ``PeerError``."""
         try:
-            response = await self._post(daemon, request, seconds)
+            response = await self._ask_pods(daemon, request, seconds)
         except PeerError as error:
             # Without its traceback: the frames hold the request.
             daemon.failure = PeerError(str(error), code=error.code)
@@ -136,10 +136,27 @@ class Daemons:
         request = TurnRequest(pod.for_daemon(), wait_seconds=CHECK_SECONDS, check=True)
         return await self.ask(daemon, request, seconds=2 * CHECK_SECONDS)
 
-    async def _post(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
-        if not daemon.urls:
-            raise PeerError("its pod does not run", code=AWAY)
-        url = next(reversed(daemon.urls.values())) + TurnRequest.PATH
+    async def _ask_pods(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
+        """Ask the pod that serves the node. During an upgrade, the newest one may still start or wait."""
+        clock = asyncio.get_running_loop().time
+        deadline, responses = clock() + seconds, []
+        failure = PeerError("its pod does not run", code=AWAY)
+        for url in reversed(list(daemon.urls.values())):
+            try:
+                response = await self._post(url + TurnRequest.PATH, request, deadline - clock())
+            except PeerError as error:
+                if error.code == SILENT:
+                    raise
+                failure = error
+                continue
+            if response.reason != Verdict.UNAVAILABLE:
+                return response
+            responses.append(response)
+        if not responses:
+            raise failure
+        return responses[0]
+
+    async def _post(self, url: str, request: TurnRequest, seconds: float) -> TurnResponse:
         body, headers = msgspec.json.encode(request), {"Content-Type": "application/json"}
         try:
             with failures():
