@@ -307,6 +307,7 @@ KUBELET = Row(
                 "restarted {{task}}": "sum by (task) "
                 f"(increase(numaplace_task_restarts_total{{{HERE}}}[5m]))",
                 "reloads {{result}}": f"sum by (result) (increase(numaplace_reloads_total{{{HERE}}}[5m]))",
+                "daemons {{state}}": f'sum by (state) (numaplace_handover_state{{{HERE},state!="serving"}})',
                 "nodes without inotify": without(by_node("numaplace_inotify_available")),
             },
         ),

@@ -14,6 +14,7 @@ from numaplace.allocation.follow import LeftAlone
 from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
+    HandoverState,
     RegistrationResult,
     RejectionResult,
     ReloadResult,
@@ -110,6 +111,7 @@ def work(metrics: Metrics) -> None:
     metrics.topology_written(TopologyWrite.WRITTEN)
     metrics.set_cluster_watch(connected=True)
     metrics.set_inotify(available=True)
+    metrics.set_handover(HandoverState.SERVING)
 
 
 def trouble(metrics: Metrics) -> None:
@@ -153,6 +155,7 @@ def trouble(metrics: Metrics) -> None:
         metrics.event(result)
     metrics.set_cluster_watch(connected=False)
     metrics.set_inotify(available=False)
+    metrics.set_handover(HandoverState.UNLOCKED)
 
 
 @dataclass(frozen=True, slots=True)

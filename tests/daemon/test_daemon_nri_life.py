@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import AsyncExitStack
 from dataclasses import replace
 
 import pytest
@@ -16,7 +15,6 @@ from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.nri.fake import FakeRuntime
 from numaplace.nri.fake_connection import Behaviour
 from numaplace.nri.values import Container, Resources, Runtime
-from numaplace.process.file_lock import locked
 
 ALL = frozenset(range(16))
 GIB = 1 << 30
@@ -294,17 +292,6 @@ async def test_a_container_that_was_missed_is_taken_up_at_its_start(node):
         await until(lambda: len(cpus(node, whole)) == 2 and len(cpus(node, plain)) == 10)
         assert cpus(node, plain) == ALL - cpus(node, first) - cpus(node, whole)
         assert await degraded(served) == [("whole", "late")]
-
-
-async def test_a_daemon_connects_only_when_the_other_one_has_gone(node):
-    async with AsyncExitStack() as other:
-        await other.enter_async_context(locked(node.runtime.socket.parent, on_wait=pytest.fail))
-        async with node.serving("exclusive", connected=False) as served:
-            await until(lambda: served.log.troubles)
-            assert "another numaplace daemon" in (await page(served))["reason"]
-            assert node.runtime.plugin is None
-            await other.aclose()
-            await node.runtime.until_connected()
 
 
 async def test_a_cpuset_from_another_daemon_is_not_foreign(node):

@@ -124,14 +124,6 @@ async def test_a_plugin_that_registers_later_is_noticed_by_its_pods(site: Site) 
         assert (await served.page("/readyz"))[0] == 200
 
 
-async def test_another_numaplace_is_replaced_at_once(site: Site) -> None:
-    """An update that starts the new pod before the old one ends."""
-    async with site.serving(), site.serving(wait=False) as served:
-        await until(lambda: all(served.node.resources.registered.values()))
-        assert served.log.troubles == []
-        assert served.clock.skipped_seconds == 0
-
-
 async def test_without_podresources_the_resource_is_registered(site: Site) -> None:
     site.kubelet.faults = Faults(errors={"GetAllocatableResources": "UNAVAILABLE"})
     async with vendor(site, "g0"), site.serving(wait=False) as served:

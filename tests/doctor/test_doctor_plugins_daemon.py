@@ -22,6 +22,7 @@ from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, LimitsFact, Sample
 from numaplace.doctor.findings import Level
 from numaplace.kubelet.emulator import Faults
+from numaplace.kubelet.sockets import socket_name
 from numaplace.metrics.metrics import Metrics
 from numaplace.metrics.parse import parse_samples
 from numaplace.model.names import ResourceName
@@ -98,7 +99,10 @@ async def test_plugins_of_other_resources_are_no_trouble(running: Patient) -> No
 
 
 async def test_numaplace_twice(running: Patient) -> None:
-    async with running.site.serving(resources=VF_ONLY), running.site.serving(resources=VF_ONLY):
+    async with (
+        running.site.serving(resources=VF_ONLY),
+        vendor(running, VF, ["v0"], endpoint=socket_name(VF, "0")),
+    ):
         report = await running.examine(resources=VF_ONLY)
     assert "two releases" in report.warning("other-plugins", "2 sockets of numaplace").advice
 
@@ -220,6 +224,15 @@ async def test_what_the_daemons_metrics_tell(
     seen = DaemonFact("http://127.0.0.1:1", 200, "ready", scraped(**values))
     found = [one for one in examine(replace(facts, daemon=seen)) if one.check == "daemon" and one.advice]
     assert [(one.level, word in one.summary, advice in one.advice) for one in found] == [(level, True, True)]
+
+
+async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
+    facts = await running.facts()
+    for state, expected in (("serving", []), ("waiting", ["waits"]), ("unlocked", ["locks"])):
+        samples = (*scraped(), Sample("numaplace_handover_state", {"state": state}, 1))
+        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
+        found = [one for one in examine(replace(facts, daemon=seen)) if one.check == "daemon" and one.advice]
+        assert [word for one in found for word in ("waits", "locks") if word in one.summary] == expected
 
 
 def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:

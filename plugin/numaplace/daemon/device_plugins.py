@@ -10,9 +10,11 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace.config.schema import Config
+from numaplace.daemon import handover
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.reload_plan import new_resources, relay_rules_of, resource_settings_of, with_accepted
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
@@ -53,7 +55,10 @@ def check(config: Config) -> None:
 
 
 class DevicePlugins:
-    """Serves from the first ``attached`` context until the last one ends. The newest attachment decides."""
+    """Serves from the first ``attached`` context until the last one ends. The newest attachment decides.
+
+    ``handover.begin`` must have allowed the first one.
+    """
 
     def __init__(
         self,
@@ -74,6 +79,7 @@ class DevicePlugins:
         )
         self.watch = SocketWatch(config.kubelet.device_plugin_directory, self.directories)
         self.resources = ResourcesInService(self.watch)
+        self.handover = handover.Handover(metrics=metrics, log=log)
         self._relay: Relay | None = None
         self._relay_running = AsyncExitStack()
         self._attachment: Attachment
@@ -94,7 +100,13 @@ class DevicePlugins:
         from numaplace.daemon.relay.relay import Relay, RelayContext
 
         context = RelayContext(
-            self.directories, self._numa_nodes, self._metrics, self._log, self._clock, self._relay_times
+            self.directories,
+            self._numa_nodes,
+            self._metrics,
+            self._log,
+            self._clock,
+            self.handover.owned,
+            self._relay_times,
         )
         return self._relay or Relay(relay_rules_of(config), context, on_names=self._new_names.set)
 
@@ -115,7 +127,20 @@ class DevicePlugins:
     async def change(self, config: Config) -> None:
         """Serve other resources or settings for the same node."""
         async with self._changing:
+            self.handover.begin(config)
             await self._serve(config)
+
+    async def hand_over(self) -> None:
+        """Pass the kubelet, then the vendors' plugins, to the next daemon; answer calls meanwhile."""
+        await end_tasks(self._tasks)
+        await self.resources.retire()
+        await self.handover.pass_on()
+        await self.resources.idle(handover.CALLS_SECONDS)
+        relayed = self.relayed()
+        await self._relay_running.aclose()
+        self.handover.close()
+        if relayed:
+            await asyncio.sleep(handover.RECONNECT_SECONDS)
 
     async def _attach(self, config: Config, attachment: Attachment) -> None:
         if not self._tasks:
@@ -124,6 +149,7 @@ class DevicePlugins:
                 self._supervised("directory-watch", self.directories.run),
                 self._supervised("socket-watch", self.watch.run),
                 self._supervised("accepted-resources", self._follow_accepted),
+                self._supervised("handover", partial(self.handover.hold, registered=self._registered)),
             ]
         self.watch.move(config.kubelet.device_plugin_directory)
         self.resources.attach(attachment.context)
@@ -175,6 +201,9 @@ class DevicePlugins:
         await self.resources.stop()
         # Vendors' plugins are disconnected last: some exit then, and no pod needs them any more.
         await self._relay_running.aclose()
+
+    def _registered(self) -> bool:
+        return not self._changing.locked() and all(self.resources.registered.values())
 
     def _numa_nodes(self) -> Collection[int]:
         return self._attachment.context.node_state.now.topology.nodes

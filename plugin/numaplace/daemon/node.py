@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -92,7 +92,7 @@ class Node:
         check(config)
         self._config = config
         self._former = former
-        self._released = False
+        self._acts = self._replaced = False
         self._plugins: DevicePlugins = (
             DevicePlugins(config, metrics=metrics, log=log, clock=clock, relay_times=relay_times)
             if former is None
@@ -198,9 +198,12 @@ class Node:
             self._claims,
             moment=self._moment,
             rejections=None if self._rejections is None else self._rejections.page,
+            lock_problem=lambda: self._plugins.handover.problem,
         )
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
+        self._acting: list[asyncio.Task[None]] = []
+        self._starting = asyncio.Lock()
 
     # Imported with their first use (see ``import_parts``).
 
@@ -246,7 +249,7 @@ class Node:
             log=self._log,
             clock=self._clock,
         )
-        cluster.on_rejected = reporter.rejected
+        cluster.on_rejected = lambda refused: reporter.rejected(refused) if self._acts else None
         return reporter
 
     def _make_publisher(self) -> TopologyPublisher | None:
@@ -271,7 +274,7 @@ class Node:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Serve while the context is open.
+        """Serve while the context is open; while another daemon serves, only follow the node's state.
 
         The former node is released once this one can start. It has to run on until ``resources`` are idle:
         calls in flight use its parts.
@@ -294,31 +297,57 @@ class Node:
             ]
             self._until_released += [
                 self._supervised("kubelet-configuration", self.probe.run),
-                self._supervised("steering", self._steerer.run),
-                *(self._supervised(task, run) for task, run in self._cluster_tasks.items()),
+                *([self._supervised("cluster-watch", self._cluster.watch)] if self._cluster else []),
             ]
             try:
-                attachment = Attachment(self._context, self._relay, self._changed)
-                async with self._plugins.attached(self._config, attachment):
-                    if self._nri is not None:
-                        self._until_released.append(self._supervised("nri", self._nri.run))
-                    self._pages.serving = True
+                async with AsyncExitStack() as attached:
+                    if self._plugins.handover.begin(self._config):
+                        await self._start(attached)
+                    else:
+                        self._pages.waiting = True
+                        self._acting.append(self._supervised("takeover", partial(self._take_over, attached)))
                     try:
                         yield
+                        if self._acts and self._plugins.handover.has_successor:
+                            await self._stop_acting()
+                            await self._plugins.hand_over()
                     finally:
+                        if self._pages.waiting:
+                            await self._stop_acting()
                         self._pages.serving = False
             finally:
-                await end_tasks([*tasks, *self._until_released])
+                await end_tasks([*tasks, *self._until_released, *self._acting])
+                if not self._replaced:
+                    self._plugins.handover.close()
                 await self._kubelet.close()
                 await self._pods.close()
                 if self._cluster is not None:
                     self._cluster.close()
 
+    async def _start(self, attached: AsyncExitStack) -> None:
+        async with self._starting:
+            self._acts = True
+            attachment = Attachment(self._context, self._relay, self._changed)
+            await attached.enter_async_context(self._plugins.attached(self._config, attachment))
+            self._acting += [self._supervised(task, run) for task, run in self._acting_tasks.items()]
+            self._pages.waiting, self._pages.serving = False, True
+
+    async def _take_over(self, attached: AsyncExitStack) -> None:
+        await self._plugins.handover.wait(self._config)
+        await self._start(attached)
+        await asyncio.Event().wait()
+
+    async def _stop_acting(self) -> None:
+        async with self._starting:
+            await end_tasks(self._acting)
+            self._acts = False
+
     async def release(self) -> None:
         """Leave the node to another one: calls in flight are answered, and nothing else is done."""
+        self._replaced = True
+        await self._stop_acting()
         await self._pages.close()
         await end_tasks(self._until_released)
-        self._released = True
 
     @property
     def pages(self) -> NodePages:
@@ -348,7 +377,7 @@ class Node:
     async def apply(self, config: Config) -> bool:
         """Change to a configuration in place; return False, with nothing done, if that takes a new start."""
         check(config)
-        if fixed_parts(config) != fixed_parts(self._config):
+        if self._pages.waiting or fixed_parts(config) != fixed_parts(self._config):
             return False
         await self._plugins.change(config)
         return True
@@ -363,7 +392,7 @@ class Node:
 
     def _services(self) -> Mapping[ResourceName, PublishedTopology]:
         # An Allocate that was in flight at the release must not steer what is now another node's.
-        return {} if self._released else self.resources.steerable
+        return self.resources.steerable if self._acts else {}
 
     def steering_status(self) -> SteeringStatus | None:
         return None if self._config.steering.mode is SteeringMode.OFF else self._steerer.status
@@ -384,7 +413,7 @@ class Node:
         soon = asyncio.get_running_loop().call_soon
         soon(self._steerer.wake)
         soon(self._places.look)
-        if not self._released:
+        if self._acts:
             soon(self.resources.listed, state.unasked)
         if self._publisher is not None:
             soon(self._publisher.listed)
@@ -411,6 +440,7 @@ class Node:
             None if peers is None else peers.account_has,
             self._registered,
             self._explainer.denial,
+            standby=lambda: not self._acts,
         )
 
     def _registered(self) -> Mapping[ResourceName, bool]:
@@ -437,8 +467,13 @@ class Node:
         )
 
     @property
-    def _cluster_tasks(self) -> Mapping[str, Callable[[], Awaitable[None]]]:
-        tasks = dict(self._cluster.tasks) if self._cluster else {}
+    def _acting_tasks(self) -> Mapping[str, Callable[[], Awaitable[None]]]:
+        """The tasks that change the node or the cluster: only one daemon of a node runs them."""
+        tasks: dict[str, Callable[[], Awaitable[None]]] = {"steering": self._steerer.run}
+        if self._cluster is not None:
+            tasks |= self._cluster.tasks
+        if self._nri is not None:
+            tasks["nri"] = self._nri.run
         if self._rejections is not None:
             tasks["rejections"] = self._rejections.run
         if self._publisher is not None:

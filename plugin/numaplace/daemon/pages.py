@@ -48,10 +48,12 @@ if TYPE_CHECKING:
 NOTHING_OFF = NOTHING_TO_DO | {Reason.UNDER_ADMISSION, Reason.KUBELET_STARTED}
 """Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
 
+WAITING = "waiting for the other daemon on this node to stop"
+
 
 @dataclass(slots=True)
 class NodePages:
-    """The endpoints of one node. ``serving`` is false while the node starts or stops."""
+    """The endpoints of one node. ``serving`` is false while the node starts, is ``waiting`` or stops."""
 
     node_state: NodeStateHolder
     poller: Poller
@@ -71,6 +73,8 @@ class NodePages:
     claims: ClaimTracker | None = None
     moment: Callable[[], NodeAtMoment] = field(kw_only=True)
     rejections: Callable[[], Callable[[], Rejections]] | None = None
+    lock_problem: Callable[[], str] = str
+    waiting: bool = field(default=False, init=False)
     serving: bool = field(default=False, init=False)
     _listen: tuple[str, int] | None = field(default=None, init=False)
     _server: HttpServer | None = field(default=None, init=False)
@@ -200,6 +204,11 @@ class NodePages:
 
     def _inactive_features(self) -> Iterator[InactiveFeature]:
         """Yield the features that are enabled but not working."""
+        if self.waiting:
+            yield InactiveFeature("handover", WAITING)
+            return
+        if problem := self.lock_problem():
+            yield InactiveFeature("handover", f"its locks are unavailable: {problem}")
         elsewhere = self.resources.served_elsewhere
         for name, registered in self.resources.registered.items():
             if name in elsewhere:
@@ -223,8 +232,11 @@ class NodePages:
     def ready(self) -> tuple[bool, str]:
         """Ready means that every resource with devices is registered.
 
-        A missing List does not count: pods are placed without it.
+        A missing List does not count: pods are placed without it. A waiting daemon is ready, because
+        Kubernetes stops the old daemon only then.
         """
+        if self.waiting:
+            return True, f"ready; {WAITING}"
         if not self.serving:
             return False, "stopping"
         elsewhere = self.resources.served_elsewhere

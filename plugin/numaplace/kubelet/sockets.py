@@ -130,6 +130,14 @@ def _is_trusted(uid: int) -> bool:
     return uid in TRUSTED_USERS or uid == os.geteuid()
 
 
+def some_listener(directory: Path, pattern: str, *, but: Path | None = None) -> bool:
+    """Return whether a socket whose name matches the glob pattern can be connected to."""
+    try:
+        return any(has_listener(path) for path in directory.glob(pattern) if path != but)
+    except OSError:
+        return False
+
+
 def has_listener(path: Path) -> bool:
     """Return whether a socket can be connected to: it is bound before its process listens."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:

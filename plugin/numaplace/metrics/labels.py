@@ -58,6 +58,16 @@ class ReloadResult(StrEnum):
     REFUSED = "refused"
 
 
+class HandoverState(StrEnum):
+    """The daemon's position among the daemons of its node."""
+
+    SERVING = "serving"
+    WAITING = "waiting"
+    """Another daemon serves the node."""
+    UNLOCKED = "unlocked"
+    """It serves without its locks, so its next upgrade has a gap."""
+
+
 class RejectionResult(StrEnum):
     """What the daemon found for a pod that the kubelet rejected."""
 

@@ -16,6 +16,7 @@ from numaplace.metrics.labels import (
     OTHER,
     Alignment,
     FallbackReason,
+    HandoverState,
     RegistrationResult,
     RejectionResult,
     ReloadResult,
@@ -144,6 +145,9 @@ class Metrics:
         self._topology_writes = families.counter(
             "node_resource_topology_writes", "Writes of the node's NodeResourceTopology object.", "result"
         )
+        self._handover = families.gauge(
+            "handover_state", "1 for the daemon's state among the daemons of its node.", "state"
+        )
         self._inotify = Gauge(
             f"{PREFIX}_inotify_available",
             "0 when sockets are watched by polling only.",
@@ -268,6 +272,10 @@ class Metrics:
     def set_cluster_watch(self, *, connected: bool | None) -> None:
         """Set whether this node's pods are watched now; ``None``: the API server is not used."""
         self._live.cluster_connected = connected
+
+    def set_handover(self, state: HandoverState) -> None:
+        for one in HandoverState:
+            self._handover.at(one).set(int(one is state))
 
     def set_inotify(self, *, available: bool) -> None:
         self._inotify.set(int(available))

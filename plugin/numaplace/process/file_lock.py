@@ -1,37 +1,49 @@
-"""An exclusive lock between the daemons of one node. The kernel releases it when its holder exits."""
+"""Locks between the daemons of one node. The kernel releases them when their holder exits."""
 
 from __future__ import annotations
 
-import asyncio
 import fcntl
 import os
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Collection
+from contextlib import ExitStack, closing
 from pathlib import Path
 
-RETRY_SECONDS = 0.05
+_FLAGS = os.O_RDONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 
 
-@asynccontextmanager
-async def locked(path: Path, *, on_wait: Callable[[], None]) -> AsyncIterator[None]:
-    """Hold ``flock`` on an existing file or directory, which may be on a read-only mount.
+class FileLocks:
+    """``flock`` on a set of files, which are created if necessary. Nothing here blocks."""
 
-    ``on_wait`` is called once if another process holds it. ``OSError`` if it cannot be opened or locked.
-    """
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        if not _try(descriptor):
-            on_wait()
-            while not _try(descriptor):  # noqa: ASYNC110 - a blocking flock cannot be cancelled
-                await asyncio.sleep(RETRY_SECONDS)
-        yield
-    finally:
-        os.close(descriptor)
+    def __init__(self, *, shared: bool = False) -> None:
+        self._operation = (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | fcntl.LOCK_NB
+        self._descriptors: dict[Path, int] = {}
+
+    def take(self, paths: Collection[Path]) -> bool:
+        """Hold exactly these files. Return False, and add no lock, if another process holds one of them.
+
+        A file that was deleted meanwhile is locked again. ``OSError`` if one cannot be opened or locked.
+        """
+        for path, descriptor in list(self._descriptors.items()):
+            if path not in paths or not os.fstat(descriptor).st_nlink:
+                os.close(self._descriptors.pop(path))
+        added = {}
+        with ExitStack() as opened:
+            for path in sorted(set(paths) - self._descriptors.keys()):
+                added[path] = os.open(path, _FLAGS, 0o600)
+                opened.callback(os.close, added[path])
+                try:
+                    fcntl.flock(added[path], self._operation)
+                except BlockingIOError:
+                    return False
+            opened.pop_all()
+        self._descriptors |= added
+        return True
+
+    def close(self) -> None:
+        self.take(())
 
 
-def _try(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
+def any_locked(paths: Collection[Path]) -> bool:
+    """Return whether one of the files is locked. ``OSError`` as in ``FileLocks.take``."""
+    with closing(FileLocks()) as probe:
+        return not probe.take(paths)

@@ -50,7 +50,7 @@ REPEAT_SECONDS = 600.0
 
 
 class ClusterPart:
-    """What is known from the API server. ``tasks`` are to be run, by name, while the node is served.
+    """What is known from the API server. Run ``watch`` always, and ``tasks`` while the node is served.
 
     ``node_name`` is the name of the Kubernetes node. ``counted``: whether to track the pods for schedulers.
     ``peers`` knows the other nodes' daemons.
@@ -181,10 +181,12 @@ class ClusterPart:
         if self._connected:
             await self._store.arrived(keys, timeout_seconds=timeout_seconds)
 
+    async def watch(self) -> None:
+        await self._watch.run()
+
     @property
     def tasks(self) -> Mapping[str, Callable[[], Awaitable[None]]]:
-        watch = {"cluster-watch": self._watch.run}
-        return watch if self._sender is None else {**watch, "events": self._sender.run}
+        return {} if self._sender is None else {"events": self._sender.run}
 
     def close(self) -> None:
         self._on_change.close()

@@ -6,9 +6,8 @@ import asyncio
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from operator import attrgetter
 from typing import Protocol
 
@@ -31,9 +30,8 @@ from numaplace.model.mask import nodes_of
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import Backoff
 from numaplace.model.ranges import ranges
-from numaplace.nri.connection import LOOK_SECONDS, serve
+from numaplace.nri.connection import serve
 from numaplace.nri.plugin import Identity, Plugin
-from numaplace.process.file_lock import locked
 from numaplace.process.logs import EventLog
 from numaplace.state.view import NodeView
 
@@ -139,30 +137,13 @@ class NriPart:
             )
             pinned_by, changed = self._others_pin(), 0
             async with asyncio.TaskGroup() as group:
-                connection = group.create_task(self._connect(plugin, pauses))
+                connection = group.create_task(
+                    serve(self._config.nri.socket, plugin, IDENTITY, observer=self._report, pauses=pauses)
+                )
                 while changed < 2:
                     await asyncio.sleep(KUBELET_SECONDS)
                     changed = changed + 1 if self._others_pin() != pinned_by else 0
                 connection.cancel()
-
-    async def _connect(self, plugin: Pinner, pauses: Backoff) -> None:
-        """Serve while holding the lock of the socket's directory: two daemons would give one CPU twice."""
-        socket, report = self._config.nri.socket, self._report
-        waiting = partial(report.disconnected, "another numaplace daemon holds the connection")
-        async with AsyncExitStack() as stack:
-            while True:
-                try:
-                    await stack.enter_async_context(locked(socket.parent, on_wait=waiting))
-                    break
-                except FileNotFoundError as error:
-                    report.disconnected(f"{socket}: {error.strerror}")
-                    await asyncio.sleep(LOOK_SECONDS)
-                except OSError as error:
-                    self._context.log.warning(
-                        "the NRI socket's directory cannot be locked", reason=str(error)
-                    )
-                    break
-            await serve(socket, plugin, IDENTITY, observer=report, pauses=pauses)
 
     async def _use(self, host: HostState) -> bool:
         """Make the plugin, or tell it of the host's change. Return False if the settings do not fit."""

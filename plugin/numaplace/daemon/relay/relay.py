@@ -44,13 +44,17 @@ MEMORY_PAUSE_SECONDS = 0.3
 
 @dataclass(frozen=True, slots=True)
 class RelayContext:
-    """``known_nodes`` returns the NUMA nodes of the node; ``clock`` is monotonic, in seconds."""
+    """``known_nodes`` returns the NUMA nodes of the node; ``clock`` is monotonic, in seconds.
+
+    Until ``owned`` is set, the plugins are another daemon's, and the relay only reads ``relay.json``.
+    """
 
     directories: DirectoryWatch
     known_nodes: Callable[[], Collection[int]]
     metrics: Metrics
     log: EventLog
     clock: Callable[[], float]
+    owned: asyncio.Event
     times: RelayTimes = field(default_factory=RelayTimes)
 
 
@@ -348,7 +352,11 @@ class Relay:
         self, task: str, run: Callable[[], Awaitable[None]], *, resource: str | None = None
     ) -> asyncio.Task[None]:
         context = self._context
-        return asyncio.create_task(
-            supervise(task, run, log=context.log, restarted=context.metrics.restarted, resource=resource),
-            name=task,
-        )
+
+        async def once_owned() -> None:
+            await context.owned.wait()
+            await supervise(
+                task, run, log=context.log, restarted=context.metrics.restarted, resource=resource
+            )
+
+        return asyncio.create_task(once_owned(), name=task)

@@ -213,7 +213,9 @@ class RelayedResource:
                     await self._pause(backoff.pause())
                     candidates = self._wanted()
                 connected = await self._connect_one_of(candidates)
-                self.tried.set()
+                if not self.tried.is_set():
+                    self.tried.set()
+                    self.changed.notify()
                 if connected:
                     continue
                 if self._serves:
@@ -313,8 +315,10 @@ class RelayedResource:
 
     @property
     def _starting(self) -> bool:
-        """Whether a plugin is listening, and has not listed its devices yet."""
+        """Whether a plugin is listening, and has not listed its devices yet, or is still the old daemon's."""
         current = self._current
+        if not self.tried.is_set():
+            return True
         return self._connecting or (current is not None and current.lives and current.devices is None)
 
     async def _wait(self, condition: Callable[[], object | None], seconds: float) -> None:

@@ -141,6 +141,9 @@ class ResourcesInService:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
         await asyncio.gather(*(one.idle(timeout_seconds) for one in self._running.values()))
 
+    async def retire(self) -> None:
+        await asyncio.gather(*(one.retire() for one in self._running.values()))
+
     async def stop(self) -> None:
         await self._stop(list(self._running))
 

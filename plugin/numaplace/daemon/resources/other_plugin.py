@@ -14,7 +14,7 @@ from typing import Protocol
 
 from numaplace.errors import PeerError
 from numaplace.kubelet.plugin.watch import SocketWatch
-from numaplace.kubelet.sockets import SocketIdentity, has_listener, socket_prefix
+from numaplace.kubelet.sockets import SocketIdentity, socket_prefix, some_listener
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import Backoff
 from numaplace.model.podresources import Allocatable
@@ -76,7 +76,7 @@ class OtherPlugins:
 
     def _numaplace(self, resource: ResourceName) -> bool:
         """Return whether a numaplace listens for the resource: this one takes over from it."""
-        return any(map(has_listener, self._watch.directory.glob(f"{socket_prefix(resource)}*.sock")))
+        return some_listener(self._watch.directory, f"{socket_prefix(resource)}*.sock")
 
 
 class Vacancy:

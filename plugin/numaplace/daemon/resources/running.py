@@ -136,6 +136,11 @@ class RunningResource:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
         await self._registrar.idle(timeout_seconds)
 
+    async def retire(self) -> None:
+        """Only answer calls from now on: another list or registration would displace the next daemon's."""
+        self._registrar.retire()
+        await _end(self._scan)
+
     async def stop(self) -> None:
         """End the streams without an empty list and remove the socket."""
         await _end(self._scan, self._registration)

@@ -23,7 +23,8 @@ class TurnEndpoint:
 
     ``account`` returns the gate's service account. ``has_pod`` says whether a pod of an account has an
     address; it is ``None`` without an API server. ``resources`` returns whether each is registered.
-    ``denial`` returns a fuller cause within so many seconds, or an empty text.
+    ``denial`` returns a fuller cause within so many seconds, or an empty text. ``standby``: another daemon
+    of the node takes the turns.
     """
 
     turns: Turns
@@ -31,6 +32,7 @@ class TurnEndpoint:
     has_pod: Callable[[str, str], Awaitable[bool]] | None
     resources: Callable[[], Mapping[ResourceName, bool]]
     denial: Callable[[Pod, float], Awaitable[str]]
+    standby: Callable[[], bool]
 
     @property
     def enabled(self) -> bool:
@@ -57,7 +59,8 @@ class TurnEndpoint:
     async def _respond(self, pod: Pod, wait_seconds: float, *, check: bool, may_deny: bool) -> TurnResponse:
         registered, clock = self.resources(), asyncio.get_running_loop().time
         deadline = clock() + wait_seconds
-        draining = self.turns.draining
+        standby = self.standby()
+        draining = standby or self.turns.draining
         missing = sorted(
             name
             for name, known in registered.items()
@@ -68,6 +71,8 @@ class TurnEndpoint:
             if draining:
                 cause = f"the daemon that serves {', '.join(missing)} is restarting"
             response = TurnResponse(Verdict.UNAVAILABLE, reason=Verdict.UNAVAILABLE, cause=cause)
+        elif standby:
+            response = TurnResponse(reason=Verdict.UNAVAILABLE, cause="another daemon serves the node")
         else:
             try:
                 response = await self.turns.take(

@@ -7,7 +7,9 @@ from collections.abc import Iterator
 from numaplace import __version__
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding, Level
+from numaplace.kubelet.constants import OWN_FOLDER
 from numaplace.kubelet.sockets import socket_prefix
+from numaplace.metrics.labels import HandoverState
 
 STALE_SECONDS = 60.0
 FILES_SHARE = 0.8
@@ -33,6 +35,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
         )
     else:
         yield _ready(seen)
+        yield from _handover(facts, seen)
         yield from _complaints(seen)
 
 
@@ -71,6 +74,26 @@ def _ready(seen: DaemonFact) -> Finding:
         f"; it is version {', '.join(versions)}, doctor {__version__}" if versions != {__version__} else ""
     )
     return Finding(Level.OK, f"the daemon is ready{other}", f"{seen.url}/readyz: {seen.text}")
+
+
+def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
+    states = {one.labels["state"] for one in seen.values("numaplace_handover_state") if one.value}
+    if HandoverState.WAITING in states:
+        yield Finding(
+            Level.WARNING,
+            "this daemon waits: another numaplace daemon serves the node",
+            "numaplace_handover_state is waiting",
+            "during an upgrade, run doctor again. Otherwise stop one of the daemons: a service and a "
+            "DaemonSet, or two releases of the chart",
+        )
+    if HandoverState.UNLOCKED in states:
+        yield Finding(
+            Level.WARNING,
+            "the daemon does not hold its handover locks: its next upgrade may reject pods",
+            "numaplace_handover_state is unlocked",
+            f"the daemon's log has the reason; it must be able to create and lock files below "
+            f"{facts.folder.path / OWN_FOLDER}",
+        )
 
 
 def _complaints(seen: DaemonFact) -> Iterator[Finding]:

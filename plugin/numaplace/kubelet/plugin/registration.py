@@ -12,7 +12,8 @@ Why in this way:
   takes over a path that another server owns and unlinks it when it stops. So each start has its own name.
 - The kubelet never reopens a stream that has ended, and a stopped former server must not be the reason for a
   gap. So a lost stream, too, leads to a new start, and the former server stops after the new one is accepted.
-  (Kubelets before 1.37 take the former server's end for the new one's: one more start repairs that.)
+  Kubelets before 1.37 take the end of a former server, also another daemon's, for the new one's: one more
+  start, without a pause, repairs that.
 - A kubelet that starts deletes all sockets here, ours included, and grpcio does not notice that.
 - The kubelet asks for the options once per registration.
 - A late notice about a kubelet.sock that the last registration has already used is no restart: identities
@@ -37,7 +38,13 @@ from numaplace.kubelet.constants import VERSION
 from numaplace.kubelet.plugin.server import PluginServer, socket_path
 from numaplace.kubelet.plugin.service import ErrorCallback, PluginHandler
 from numaplace.kubelet.plugin.watch import SocketWatch
-from numaplace.kubelet.sockets import SocketIdentity, has_listener, remove_leftovers, socket_prefix
+from numaplace.kubelet.sockets import (
+    SocketIdentity,
+    has_listener,
+    remove_leftovers,
+    socket_prefix,
+    some_listener,
+)
 from numaplace.model.names import ResourceName
 from numaplace.model.pacing import Backoff
 
@@ -106,6 +113,8 @@ class Registrar:
         self._next: PluginServer | None = None
         self._registered = False
         self._registrations = 0
+        self._retired = False
+        self._hurried = False
 
     @property
     def registered(self) -> bool:
@@ -136,6 +145,8 @@ class Registrar:
                     await self._before_first()
                     if self._watch.kubelet() != kubelet:
                         continue
+                if self._retired:
+                    await asyncio.Event().wait()
                 held = await self._register_and_hold(kubelet)
                 if held or kubelet != tried:
                     backoff.reset()
@@ -150,6 +161,10 @@ class Registrar:
             server, self._server = self._server, None
             if server is not None:
                 await server.stop(self._times.stop_grace_seconds)
+
+    def retire(self) -> None:
+        """Keep the present server, and do not register again: that would displace the next daemon."""
+        self._retired = True
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
@@ -175,6 +190,12 @@ class Registrar:
         return True
 
     async def _register_and_hold(self, kubelet: SocketIdentity) -> bool:
+        """Return whether to register again without a back-off."""
+        pattern = f"{socket_prefix(self._handler.resource)}*.sock"
+        former = self._server
+        overlaps = (former is not None and former.streams > 0) or some_listener(
+            self._watch.directory, pattern, but=None if former is None else former.path
+        )
         server = await self._register(kubelet)
         if server is None:
             return False
@@ -182,6 +203,11 @@ class Registrar:
         reason = await self._watch.until(lambda: self._loss(server, kubelet, accepted_at))
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
+        if reason == STREAM_ENDED and overlaps and not self._hurried:
+            # Only once in a row: two daemons without locks must not displace each other at full speed.
+            self._hurried = True
+            return True
+        self._hurried = False
         if reason == STREAM_ENDED:
             await self._pause(kubelet, self._times.after_stream_seconds)
         return self._clock() - accepted_at >= self._times.stable_seconds

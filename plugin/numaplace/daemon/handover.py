@@ -1,0 +1,198 @@
+"""Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
+
+Each resource, the relay, NRI and NodeResourceTopology have three lock files. Daemons that share none of these
+parts run side by side, and an observing daemon locks nothing.
+
+- ``serve``: to register with the kubelet, steer, connect to NRI, and write Events and NodeResourceTopology.
+- ``own``: to connect to vendors' plugins and write ``relay.json``. A daemon releases it last.
+- ``next``: shared by the daemons that wait, until they have registered.
+
+    old daemon                                     new daemon
+                                                   locks next, is ready, waits for serve
+    SIGTERM: only answers calls, unlocks serve  -> connects to NRI, registers the devices of relay.json
+    finishes its calls                          <- unlocks next
+    disconnects the vendors, unlocks own        -> connects to the vendors
+    ends its streams to the kubelet, exits
+
+Version 0.1 takes no locks, so a daemon also waits while another one listens on a socket of its parts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from numaplace.config.schema import Config, NriMode
+from numaplace.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
+from numaplace.kubelet.sockets import socket_prefix, some_listener
+from numaplace.metrics.labels import HandoverState
+from numaplace.metrics.metrics import Metrics
+from numaplace.model.names import MARKER
+from numaplace.process.file_lock import FileLocks, any_locked
+from numaplace.process.logs import EventLog
+
+LOCKS_FOLDER = "locks"
+
+POLL_SECONDS = 0.02
+SUCCESSOR_SECONDS = 5.0
+"""How long the old daemon waits for the new one to register."""
+CALLS_SECONDS = 3.0
+"""How long it then waits for its calls in flight."""
+RECONNECT_SECONDS = 2.0
+"""How long its streams stay open while the new daemon connects to vendors' plugins, some of which restart.
+
+When a stream ends, kubelets before 1.37 disconnect the newest endpoint, and cancel the calls that wait there.
+"""
+CHECK_SECONDS = 10.0
+"""The interval at which a serving daemon renews locks that are missing, or whose files were deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Parts:
+    """The parts of a node that only one daemon may run. ``prefixes`` are those of resources' sockets."""
+
+    directory: Path
+    prefixes: tuple[str, ...]
+    others: tuple[str, ...]
+
+    @classmethod
+    def of(cls, config: Config) -> _Parts:
+        resources = [*(one.name for one in config.resources), *([MARKER] if config.gate.marker else [])]
+        used = {
+            "relay-": config.relays,
+            "nri-": config.nri.mode is not NriMode.OFF,
+            "node-resource-topology-": config.cluster.node_resource_topology,
+        }
+        others = tuple(name for name, on in used.items() if on)
+        return cls(config.kubelet.device_plugin_directory, tuple(map(socket_prefix, resources)), others)
+
+    def files(self, lock: str) -> list[Path]:
+        """Return the paths of one lock, and create their directory. Raises ``OSError``."""
+        folder = self.directory / OWN_FOLDER / LOCKS_FOLDER
+        paths = [folder / f"{name}{lock}" for name in (*self.prefixes, *self.others)]
+        if paths and not folder.is_dir():
+            folder.parent.mkdir(mode=0o700, exist_ok=True)
+            folder.mkdir(mode=0o700, exist_ok=True)
+        return paths
+
+    def have_listener(self) -> bool:
+        own_folder = self.directory / OWN_FOLDER
+        sockets = [
+            (one, f"{prefix}*.sock") for prefix in self.prefixes for one in (self.directory, own_folder)
+        ]
+        if "relay-" in self.others:
+            sockets.append((own_folder, KUBELET_SOCKET))
+        return any(some_listener(*one) for one in sockets)
+
+
+class Handover:
+    """One daemon's locks. ``owned`` is set once it may connect to vendors' plugins.
+
+    A daemon that cannot use the lock files serves without them; ``problem`` then says why.
+    """
+
+    def __init__(self, *, metrics: Metrics, log: EventLog) -> None:
+        self._metrics = metrics
+        self._log = log
+        self._serve, self._own, self._next = FileLocks(), FileLocks(), FileLocks(shared=True)
+        self._parts: _Parts
+        self._serving = False
+        self._waited = False
+        self.owned = asyncio.Event()
+        self.problem = ""
+
+    def begin(self, config: Config) -> bool:
+        """Return whether this daemon may serve the configuration now; ask again if not."""
+        self._parts = _Parts.of(config)
+        if self._serving:
+            if self.owned.is_set():
+                self._renew()
+        elif self._is_free():
+            self._serving = True
+            self._metrics.set_handover(HandoverState.SERVING)
+            if self._waited:
+                self._log.info("taking over from the other daemon")
+            self._try_to_own()
+        elif not self._waited:
+            self._waited = True
+            self._metrics.set_handover(HandoverState.WAITING)
+            self._log.info("waiting for the other daemon on this node to stop")
+        return self._serving
+
+    async def wait(self, config: Config) -> None:
+        await _until(lambda: self.begin(config))
+
+    async def hold(self, *, registered: Callable[[], bool]) -> None:
+        """After ``begin``, complete the handover and keep the locks until cancelled."""
+        try:
+            await _until(lambda: self._try_to_own() or registered())
+        finally:
+            self._next.close()
+        await _until(self._try_to_own)
+        while True:
+            await asyncio.sleep(CHECK_SECONDS)
+            self._renew()
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether another daemon waits, or has not registered yet."""
+        try:
+            return not self.problem and any_locked(self._parts.files("next"))
+        except OSError:
+            return False
+
+    async def pass_on(self) -> None:
+        """Unlock ``serve``, and return when the successor has registered or exited, or is overdue."""
+        self._log.info("handing over to the next daemon")
+        self._serve.close()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SUCCESSOR_SECONDS):
+                await _until(lambda: not self.has_successor)
+
+    def close(self) -> None:
+        # In this order, a daemon that gets ``serve`` finds no sign of a predecessor.
+        for locks in (self._next, self._own, self._serve):
+            locks.close()
+
+    def _is_free(self) -> bool:
+        parts = self._parts
+        try:
+            if not self._next.take(parts.files("next")) or not self._serve.take(parts.files("serve")):
+                return False
+            if any_locked(parts.files("own")):
+                return True
+        except OSError:
+            pass  # Reported once the daemon serves.
+        if parts.have_listener():
+            self._serve.close()
+            return False
+        return True
+
+    def _try_to_own(self) -> bool:
+        if not self.owned.is_set():
+            with suppress(OSError):
+                if not self._own.take(self._parts.files("own")):
+                    return False
+            self.owned.set()
+            self._renew()
+        return True
+
+    def _renew(self) -> None:
+        parts = self._parts
+        try:
+            held = self._serve.take(parts.files("serve")) and self._own.take(parts.files("own"))
+            problem = "" if held else "another daemon holds a lock of this configuration"
+        except OSError as error:
+            problem = f"{error.filename or parts.directory}: {error.strerror or error}"
+        if problem and problem != self.problem:
+            self._log.warning("the handover locks are unavailable", reason=problem)
+        self.problem = problem
+        self._metrics.set_handover(HandoverState.UNLOCKED if problem else HandoverState.SERVING)
+
+
+async def _until(condition: Callable[[], bool]) -> None:
+    while not condition():  # noqa: ASYNC110 - a blocking flock cannot be cancelled
+        await asyncio.sleep(POLL_SECONDS)
