@@ -169,12 +169,11 @@ tolerations:
   - operator: Exists
 affinity: {}
 
-# maxSurge has to stay 0: two daemons on one node would compete for the resources.
+# Without maxSurge and maxUnavailable, one node at a time starts a new daemon, which takes over from the old one
+# (maxSurge: 1). Set maxUnavailable to stop the old daemon first; the kubelet then rejects pods for a few seconds.
 updateStrategy:
   type: RollingUpdate
-  rollingUpdate:
-    maxUnavailable: 1
-    maxSurge: 0
+  rollingUpdate: {}
 revisionHistoryLimit: 10
 terminationGracePeriodSeconds: 15
 runtimeClassName: ""

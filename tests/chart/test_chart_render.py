@@ -297,9 +297,31 @@ def test_without_an_endpoint_there_are_no_probes() -> None:
     assert not {"ports", "livenessProbe", "readinessProbe"} & rendered("elsewhere").container().keys()
 
 
-def test_one_daemon_per_node_in_updates() -> None:
-    strategy = rendered("minimal").one("DaemonSet")["spec"]["updateStrategy"]
-    assert strategy == {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "maxSurge": 0}}
+@pytest.mark.parametrize(
+    ("values", "surge", "unavailable"),
+    [
+        ({}, 1, 0),
+        ({"updateStrategy": {"rollingUpdate": None}}, 1, 0),
+        ({"updateStrategy": {"rollingUpdate": {"maxSurge": "10%"}}}, "10%", 0),
+        ({"updateStrategy": {"rollingUpdate": {"maxSurge": 0}}}, 0, 1),
+        ({"updateStrategy": {"rollingUpdate": {"maxUnavailable": "100%"}}}, 0, "100%"),
+        ({"updateStrategy": {"rollingUpdate": {"maxUnavailable": 0}}}, 1, 0),
+        ({"image": {**MINIMAL["image"], "tag": "0.1.0"}}, 0, 1),
+        ({"image": {**MINIMAL["image"], "tag": "0.10.0"}}, 1, 0),
+        ({"config": {"nri": {"mode": "exclusive"}}}, 0, 1),
+    ],
+)
+def test_updates_surge_unless_the_values_or_the_daemon_forbid_it(tmp_path, values, surge, unavailable):
+    spec = render({**MINIMAL, **values}, tmp_path).one("DaemonSet")["spec"]
+    rolling = {"maxSurge": surge, "maxUnavailable": unavailable}
+    assert spec["updateStrategy"] == {"type": "RollingUpdate", "rollingUpdate": rolling}
+    assert "minReadySeconds" not in spec
+
+
+def test_without_a_readiness_probe_the_old_daemon_outlasts_the_start_of_the_new_one(tmp_path):
+    values = {**MINIMAL, "config": {**MINIMAL["config"], "http": {"address": "off"}}}
+    assert render(values, tmp_path).one("DaemonSet")["spec"]["minReadySeconds"] == 10
+    assert rendered("elsewhere").one("DaemonSet")["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
 def test_it_runs_on_labelled_linux_nodes_and_is_not_evicted(tmp_path: Path) -> None:

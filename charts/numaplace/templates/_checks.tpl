@@ -200,8 +200,13 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 
 {{- define "numaplace.problems.workload" -}}
 {{- $rolling := .Values.updateStrategy.rollingUpdate | default dict }}
-{{- if not (has (toString ($rolling.maxSurge | default 0)) (list "0" "0%")) }}
-- updateStrategy.rollingUpdate.maxSurge: has to be 0: two daemons on one node would take the resources from each other. Set maxUnavailable instead.
+{{- if include "numaplace.nonZero" $rolling.maxSurge }}
+{{- if include "numaplace.nonZero" $rolling.maxUnavailable }}
+- updateStrategy.rollingUpdate: maxSurge is {{ $rolling.maxSurge }} and maxUnavailable is {{ $rolling.maxUnavailable }}, but a DaemonSet allows only one of them. Set the other to 0.
+{{- end }}
+{{- if include "numaplace.oldImage" . }}
+- updateStrategy.rollingUpdate.maxSurge: has to be 0 with image.tag {{ .Values.image.tag }}: two daemons of that version would take the resources from each other.
+{{- end }}
 {{- end }}
 {{- range list "declaredFiles" "numaFiles" }}
 {{- if hasKey (get $.Values . | default dict) "config.yaml" }}

@@ -23,8 +23,13 @@ spec:
     matchLabels:
       {{- include "numaplace.selectorLabels" $ | nindent 6 }}
       app.kubernetes.io/component: {{ .component | quote }}
+  {{- $strategy := include "numaplace.updateStrategy" (list $ .config) | fromJson }}
+  {{- if and (not $port) (include "numaplace.nonZero" ($strategy.rollingUpdate).maxSurge) }}
+  # There is no readiness probe: the old daemon has to run until the new one has started.
+  minReadySeconds: 10
+  {{- end }}
   updateStrategy:
-    {{- toYaml $.Values.updateStrategy | nindent 4 }}
+    {{- toYaml $strategy | nindent 4 }}
   template:
     metadata:
       annotations:

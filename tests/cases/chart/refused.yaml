@@ -133,9 +133,12 @@
 - id: a declared file in the configuration's place
   values: {declaredFiles: {config.yaml: {devices: []}}}
   says: ["declaredFiles: config.yaml is the name of the configuration itself"]
-- id: two daemons on one node
-  values: {updateStrategy: {rollingUpdate: {maxSurge: 1}}}
-  says: ["maxSurge: has to be 0", "maxUnavailable"]
+- id: two daemons of a version without the handover
+  values: {image: {tag: 0.1.0}, updateStrategy: {rollingUpdate: {maxSurge: 1}}}
+  says: ["maxSurge: has to be 0 with image.tag 0.1.0"]
+- id: a surge and unavailable daemons
+  values: {updateStrategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 10%}}}
+  says: ["maxSurge is 1 and maxUnavailable is 10%"]
 - id: an address that probes do not reach
   values: {config: {http: {address: "127.0.0.1:9477"}}}
   says: ["config.http.address: is 127.0.0.1:9477", ":9477"]

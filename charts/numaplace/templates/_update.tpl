@@ -1,0 +1,34 @@
+{{/* VALUE -> "true" for a number or percentage other than 0. */}}
+{{- define "numaplace.nonZero" -}}
+{{- if not (has (toString (. | default 0)) (list "0" "0%")) -}}true{{- end -}}
+{{- end -}}
+
+{{/* "true" if the image is of version 0.1, whose daemon does not wait for another one. */}}
+{{- define "numaplace.oldImage" -}}
+{{- if regexMatch "^v?0\\.1([^0-9]|$)" (toString .Values.image.tag) -}}true{{- end -}}
+{{- end -}}
+
+{{/*
+(list ROOT CONFIG) -> the DaemonSet's updateStrategy, as JSON. Kubernetes requires exactly one of maxSurge and
+maxUnavailable to be above 0, so the missing one follows from the given one. Without either, only daemons with
+resources surge: others cause no rejections, and those of version 0.1 have no socket that shows them to the next daemon.
+*/}}
+{{- define "numaplace.updateStrategy" -}}
+{{- $root := index . 0 -}}
+{{- $strategy := dict "type" $root.Values.updateStrategy.type -}}
+{{- if eq $strategy.type "RollingUpdate" -}}
+{{- $given := $root.Values.updateStrategy.rollingUpdate | default dict -}}
+{{- $surge := and (include "numaplace.serves" (index . 1)) (not (include "numaplace.oldImage" $root)) -}}
+{{- if not (kindIs "invalid" $given.maxSurge) -}}
+{{- $surge = include "numaplace.nonZero" $given.maxSurge -}}
+{{- else if not (kindIs "invalid" $given.maxUnavailable) -}}
+{{- $surge = not (include "numaplace.nonZero" $given.maxUnavailable) -}}
+{{- end -}}
+{{- $rolling := ternary (dict "maxSurge" 0 "maxUnavailable" 1) (dict "maxSurge" 1 "maxUnavailable" 0) (not $surge) -}}
+{{- range $key, $value := $given -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $rolling $key $value -}}{{- end -}}
+{{- end -}}
+{{- $_ := set $strategy "rollingUpdate" $rolling -}}
+{{- end -}}
+{{- $strategy | toJson -}}
+{{- end -}}
