@@ -300,7 +300,8 @@ KUBELET = Row(
             "timeseries",
             "Registrations, task restarts and reloads",
             "Per 5 minutes: registrations by result (each kubelet restart causes one), restarted daemon "
-            "tasks and configuration reloads. All should be rare.",
+            "tasks and configuration reloads. Also daemons that are not serving normally, by handover "
+            "state, and nodes without inotify. All should be rare.",
             {
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_registrations_total{{{OURS}}}[5m]))",

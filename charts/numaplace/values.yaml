@@ -1,4 +1,4 @@
-# numaplace: values of the chart. Installation: docs/install.md. Wrong values fail the rendering.
+# numaplace: values of the chart. Installation: docs/install.md. Invalid values fail the rendering.
 
 # The daemon's configuration file, key for key (docs/configuration.md). Without resources and nri.mode, the daemon
 # only observes. An example:
@@ -20,7 +20,7 @@
 #     resources:
 #       - name: amd.com/gpu
 #         relay: {}
-#     relay: {accept: ["nvidia.com/*"]}       # besides the resources above: whatever registers
+#     relay: {accept: ["nvidia.com/*"]}       # further resources that may register
 #
 # Redirect a vendor's plugin to numaplace only on nodes with a daemon, since it provides no devices elsewhere
 # (docs/relay.md, "Turn it on"). Its pods get other hostPaths, with the same mountPaths:
@@ -31,7 +31,7 @@
 #     - name: plugins-registry                # was /var/lib/kubelet/plugins_registry; only where it has this volume
 #       hostPath: {path: /var/lib/numaplace/plugins_registry}
 #
-# The mounts of the daemon follow from config. Put PCI ids in quotes: otherwise Helm turns them into numbers.
+# The mounts of the daemon follow from config. Quote PCI ids: otherwise Helm turns them into numbers.
 config:
   resources: []
   # Where the chart mounts the node's file systems in the container.
@@ -59,20 +59,20 @@ nodeConfigs: []
 declaredFiles: {}
 
 # Files for relayed resources with `numaFrom: file`, by file name; in the container they are `/etc/numaplace/<name>`.
-# Device ids in quotes.
+# Quote the device ids.
 #
 #   numaFiles:
 #     cards.yaml: {"card-0": 0, "card-1": 1}
 numaFiles: {}
 
-# The label, key=value, that a node has to carry before a daemon runs there: a resource has one plugin, and a daemon on
-# every node would take devices from the one that serves them today.
+# The label, key=value, that a node must have to run a daemon. Only one plugin can serve a resource, so a daemon on
+# every node would conflict with the plugins that run there now.
 #
 #   kubectl label node worker-1 numaplace.io/enabled=true
 #
-# Or a label that you have already, such as Node Feature Discovery's
+# An existing label also works, such as Node Feature Discovery's
 # feature.node.kubernetes.io/network-sriov.capable=true. Empty: all nodes that nodeSelector and affinity allow. The
-# labels of nodeConfigs need no second one.
+# nodes that nodeConfigs selects do not need this label.
 #
 # auto is numaplace.io/enabled=true, except that `helm upgrade` adds no label to a DaemonSet that requires none.
 # `helm template` and Argo CD cannot see the installed DaemonSet: set the value explicitly there.
@@ -99,7 +99,8 @@ gate:
   tls:
     # Take the certificate from cert-manager.
     certManager: false
-    # With certManager: an issuer that sets ca.crt, such as {kind: ClusterIssuer, name: internal}; the chart's own if empty.
+    # With certManager: an issuer that sets ca.crt, such as {kind: ClusterIssuer, name: internal}.
+    # The chart's own if empty.
     issuerRef: {}
     # Take it from this Secret, with tls.crt and tls.key for the name FULLNAME-gate.NAMESPACE.svc.
     existingSecret: ""
@@ -116,9 +117,9 @@ gate:
   resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 256Mi}}
 
 image:
-  # Put before the repository, with a slash, if set.
+  # If set, it is prepended to the repository, with a slash.
   registry: ""
-  # Required: there is no published image yet, see docs/install.md for how to build it.
+  # Required: there is no published image yet. docs/install.md shows how to build one.
   repository: ""
   # The chart's appVersion if empty.
   tag: ""
@@ -137,34 +138,34 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# A ClusterRole and its binding, as far as config.cluster needs them: list and watch pods, create Events, write
-# NodeResourceTopology objects. Nothing is made when config.cluster.enabled is false.
+# A ClusterRole and its binding, with the permissions that the configuration needs (docs/security.md).
+# Nothing is created when config.cluster.enabled is false.
 rbac:
   create: true
-  # A Role in the release's namespace with what users of `kubectl numaplace` need, for you to bind to them. It lets them
-  # run commands in the daemons' containers: it is for administrators of the nodes.
+  # A Role in the release's namespace with the permissions that `kubectl numaplace` needs. It allows running commands
+  # in the daemons' containers, so bind it only to administrators of the nodes.
   userRole: false
 
-# The definition of the NodeResourceTopology objects that config.cluster.nodeResourceTopology writes, for topology-aware
-# schedulers. Their own charts most often bring it. It stays when the release is removed.
+# The CRD of the NodeResourceTopology objects that config.cluster.nodeResourceTopology writes, for topology-aware
+# schedulers. Their own charts usually install it. It is kept when the release is removed.
 nodeResourceTopologyCRD:
   create: false
 
-# Labels of everything that the chart makes, and annotations of the DaemonSets.
+# Labels of all objects that the chart creates, and annotations of the DaemonSets.
 commonLabels: {}
 annotations: {}
 podAnnotations: {}
 podLabels: {}
 
-# More arguments of `numaplace run`, such as --deadline=100ms, and environment variables of the container.
+# Additional arguments of `numaplace run`, such as --deadline=100ms, and environment variables of the container.
 extraArgs: []
 extraEnv: []
 
-# While no daemon runs on a node, pods that ask for its resources fail there: it should not be evicted.
+# While no daemon runs on a node, pods that request its resources fail there, so it should not be evicted.
 priorityClassName: system-node-critical
 nodeSelector:
   kubernetes.io/os: linux
-# Everywhere, also on nodes that are tainted for their GPUs or not ready yet.
+# Tolerate all taints, including those of GPU nodes and of nodes that are not ready.
 tolerations:
   - operator: Exists
 affinity: {}
@@ -178,15 +179,15 @@ revisionHistoryLimit: 10
 terminationGracePeriodSeconds: 15
 runtimeClassName: ""
 
-# An answer to either may take 2 seconds; the daemon then says itself that it hangs.
+# Either endpoint may take 2 seconds, after which the daemon itself reports that it is unresponsive.
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3}
 readinessProbe: {periodSeconds: 5, timeoutSeconds: 3}
 
-# Added to the pod's security context. The daemon stays user 0: the kubelet's sockets are root's.
+# Added to the pod's security context. The daemon runs as user 0, because root owns the kubelet's sockets.
 podSecurityContext: {}
 
 # Measured: 87 MiB resident and less than 0.5 % of a CPU when idle, with 128 devices and 110 pods watched. No CPU
-# limit: being throttled while the kubelet waits for an answer delays every pod of the node.
+# limit: throttling while the kubelet waits for a response delays every pod of the node.
 resources:
   requests:
     cpu: 20m
@@ -197,20 +198,20 @@ resources:
 # For nodes with SELinux enforcing, for example {type: container_device_plugin_t}; with config.nri {type: spc_t}.
 seLinuxOptions: {}
 
-# More volumes, for example a folder of the node with the file of a `declared` resource.
+# Additional volumes, for example a host directory with the file of a `declared` resource.
 extraVolumes: []
 extraVolumeMounts: []
 
-# Needs the Prometheus operator's CRDs. Set one of the two at most: with both, everything would count twice.
+# Needs the Prometheus operator's CRDs. Enable at most one of the two monitors, or each daemon is scraped twice.
 podMonitor:
   enabled: false
-  # Where the PodMonitor is made; the release's if empty.
+  # The PodMonitor's namespace; the release's if empty.
   namespace: ""
   labels: {}
   interval: 30s
 
 # With a headless Service, for a Prometheus that does not use PodMonitors. A PodMonitor costs the API server less:
-# every daemon that comes or goes changes the Service's EndpointSlices.
+# every daemon that starts or stops changes the Service's EndpointSlices.
 serviceMonitor:
   enabled: false
   labels: {}
@@ -220,37 +221,38 @@ serviceMonitor:
 # use the label `node`, which the monitors above set. Without the sidecar: import dashboards/numaplace.json.
 grafanaDashboard:
   enabled: false
-  # The namespace that the sidecar looks in; the release's if empty.
+  # The namespace that the sidecar watches; the release's if empty.
   namespace: ""
   labels: {grafana_dashboard: "1"}
   # For example {grafana_folder: Nodes}, where the sidecar's folderAnnotation is grafana_folder.
   annotations: {}
 
-# Needs the Prometheus operator's CRDs. What each alert means and what to do: docs/metrics.md.
+# Needs the Prometheus operator's CRDs. docs/metrics.md describes the alerts.
 prometheusRule:
   enabled: false
   labels: {}
-  # On every alert, for example {team: nodes}; also to change `severity` of all.
+  # Labels for every alert, for example {team: nodes}. They can also override `severity`.
   alertLabels: {}
-  # Alerts to leave out, by name.
+  # Alerts to disable, by name.
   disabled: []
-  # Where your people read docs/troubleshooting.md: each alert's runbook_url is this with the place of the alert.
+  # The URL of docs/troubleshooting.md. Each alert's runbook_url is this URL with the alert's anchor.
   runbookUrl: docs/troubleshooting.md
-  # Alert when 1 of 100 decisions takes longer.
+  # Alert when the 99th percentile of the decision latency is above this.
   decisionSeconds: 0.1
   # Alert when the allocation state is older. Keep it at several times config.pollInterval.
   snapshotAgeSeconds: 60
-  # Alert when that many devices are free on a node, but on no single NUMA node of it.
+  # Alert when that many devices are free on a node, but not on one NUMA node.
   #   - {resource: nvidia.com/gpu, size: 4}
   fragmentation: []
 
 # Allows ingress only to the HTTP port, for scrapes and probes, and egress only to the API server.
 networkPolicy:
   enabled: false
-  # The API server's ports, before and behind its Service; open to every address, since its own is not known here.
+  # The API server's ports, of its Service and of its endpoints. They are open to all addresses, because the chart
+  # does not know the server's.
   apiServerPorts: [443, 6443]
   # NetworkPolicy peers that may scrape; anyone if empty.
   from: []
-  # Let the daemons read each other's page /state. `kubectl numaplace nodes` is faster then: without it, it has to ask
-  # each node by itself.
+  # Let the daemons read each other's /state endpoint. Without it, `kubectl numaplace nodes` must query each node
+  # separately, which is slower.
   betweenDaemons: false

@@ -6,7 +6,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- define "numaplace.check" -}}
 {{- $problems := include "numaplace.problems" . | trim -}}
 {{- if $problems -}}
-{{- fail (printf "\n\nnumaplace: these values cannot work:\n%s\n" $problems) -}}
+{{- fail (printf "\n\nnumaplace: invalid values:\n%s\n" $problems) -}}
 {{- end -}}
 {{- end -}}
 
@@ -16,10 +16,10 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" "config" "own" .Values.config "config" .Values.config) }}
 {{- if and .Values.rbac.create (include "numaplace.anyCluster" .) (not .Values.serviceAccount.create) (not .Values.serviceAccount.name) }}
-- serviceAccount.name: is not set, and rbac.create would give the namespace's account "default", and so every pod that uses it, the right to read pods. Set serviceAccount.name to an account of its own, or serviceAccount.create to true.
+- serviceAccount.name: is not set, and rbac.create would give the namespace's account "default", and so every pod that uses it, permission to read pods. Set serviceAccount.name to a dedicated account, or serviceAccount.create to true.
 {{- end }}
 {{- if and .Values.podMonitor.enabled .Values.serviceMonitor.enabled }}
-- serviceMonitor.enabled: podMonitor.enabled is true as well, so every daemon would be scraped twice, and every sum be doubled. Set one of the two to false.
+- serviceMonitor.enabled: podMonitor.enabled is also true, so every daemon would be scraped twice. Set one of the two to false.
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 {{- $alerts := list "NumaplaceDown" "NumaplaceAbsent" "NumaplaceFragmented" "NumaplaceGateDown" "NumaplaceGateProblem" "NumaplaceGateFailingOpen" }}
@@ -28,7 +28,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- range .Values.prometheusRule.disabled }}
 {{- if not (has . $alerts) }}
-- prometheusRule.disabled: there is no alert {{ . }}. There are {{ $alerts | uniq | sortAlpha | join ", " }}.
+- prometheusRule.disabled: unknown alert {{ . }}: must be one of {{ $alerts | uniq | sortAlpha | join ", " }}.
 {{- end }}
 {{- end }}
 {{- end }}
@@ -56,7 +56,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- range $key, $path := dict "sysfs" "/sys" "devfs" "/dev" "procfs" "/proc" }}
 {{- $value := include "numaplace.get" (list $config "host" $key $path) | clean }}
 {{- if or (eq $value $path) (hasPrefix (printf "%s/" $path) $value) (eq $value "/") }}
-- {{ $place }}.host.{{ $key }}: is {{ $value }}, which the container has of its own. Set it to the chart's default, /host{{ $path }}, where the node's {{ $path }} is mounted.
+- {{ $place }}.host.{{ $key }}: is {{ $value }}, which is the container's own. Set it to the chart's default, /host{{ $path }}, where the node's {{ $path }} is mounted.
 {{- end }}
 {{- end }}
 {{- end }}
@@ -80,10 +80,10 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- end }}
 {{- if ne (len $given) 1 }}
-- {{ $place }}: exactly one of sriov, gpu, declared and relay has to say where its devices come from; it has {{ $given | join " and " | default "none" }}.
+- {{ $place }}: exactly one of sriov, gpu, declared and relay must be set; it has {{ $given | join " and " | default "none" }}.
 {{- end }}
 {{- if hasKey $names .name }}
-- {{ $place }}.name: {{ .name }} is given twice, first in {{ get $names .name }}. Names have to differ: remove one of the two.
+- {{ $place }}.name: duplicate name {{ .name }}, first in {{ get $names .name }}. Remove one of the two.
 {{- end }}
 {{- $_ := set $names .name $place }}
 {{- with (.declared | default dict).file }}
@@ -95,7 +95,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- with $relay.numaFile }}
 {{- if ne (toString $relay.numaFrom) "file" }}
-- {{ $place }}.relay.numaFile: is only for numaFrom: file. Set numaFrom to file, or remove numaFile.
+- {{ $place }}.relay.numaFile: is only allowed with numaFrom: file. Set numaFrom to file, or remove numaFile.
 {{- end }}
 {{- include "numaplace.problems.file" (list $root (printf "%s.relay.numaFile" $place) . "numaFiles") }}
 {{- end }}
@@ -107,9 +107,9 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- $relay := include "numaplace.relayDirectory" .config }}
 {{- $kubelet := include "numaplace.pluginDirectory" .config }}
 {{- if eq $relay $kubelet }}
-- {{ .place }}.relay.directory: {{ $relay }} is kubelet.devicePluginDirectory as well. Vendors' plugins need a folder of their own: leave relay.directory out.
+- {{ .place }}.relay.directory: {{ $relay }} is also kubelet.devicePluginDirectory. Vendor plugins need a separate directory: remove relay.directory.
 {{- else if or (eq (dir $relay) (dir $kubelet)) (has (dir $relay) (list "/var/lib" "/var/run")) (not (regexMatch "^/[^/]+/[^/]+/" $relay)) }}
-- {{ .place }}.relay.directory: {{ $relay }} lies in {{ dir $relay }}, which would be mounted for writing. The folder above has to be numaplace's own: use one such as /var/lib/numaplace/device-plugins.
+- {{ .place }}.relay.directory: {{ $relay }} is in {{ dir $relay }}, which would be mounted read-write. The parent directory must belong to numaplace alone, as with /var/lib/numaplace/device-plugins.
 {{- end }}
 {{- end -}}
 
@@ -125,7 +125,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- end }}
 {{- if not $found }}
-- {{ index . 1 }}: {{ $file }} is in no volume. Put its content into {{ $value }} as {{ base $file }} and name it /etc/numaplace/{{ base $file }} here, or mount a folder with extraVolumes and extraVolumeMounts.
+- {{ index . 1 }}: {{ $file }} is in no volume. Put its content into {{ $value }} as {{ base $file }} and name it /etc/numaplace/{{ base $file }} here, or mount a directory with extraVolumes and extraVolumeMounts.
 {{- end }}
 {{- end -}}
 
@@ -140,7 +140,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- if $entry }}
 {{- $name := regexReplaceAll "\\s*=.*$" $entry "" }}
 {{- if not (regexMatch "^[^=]*[^=\\s]\\s*=\\s*0*([0-9]{1,2}|100)$" $entry) }}
-- {{ $place }}: {{ $entry | quote }} is not a weight. Write a resource, =, and a whole number from 0 to 100, for example cpu=3.
+- {{ $place }}: invalid entry {{ $entry | quote }}: must be resource=weight, with a whole number from 0 to 100, such as cpu=3.
 {{- else if has $name $names }}
 - {{ $place }}: {{ $name }} has two weights. Remove one of them.
 {{- end }}
@@ -155,7 +155,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- $port := include "numaplace.port" .config }}
 {{- if $port }}
 {{- if not (has (regexReplaceAll ":[0-9]+$" $address "") (list "" "0.0.0.0" "[::]")) }}
-- {{ .place }}.http.address: is {{ $address }}, where the kubelet's probes do not reach it. Use an address without a host, such as :9477, or off.
+- {{ .place }}.http.address: is {{ $address }}, which the kubelet's probes cannot reach. Use an address without a host, such as :9477, or off.
 {{- end }}
 {{- if or (eq (int $port) 0) (gt (int $port) 65535) }}
 - {{ .place }}.http.address: the probes need a fixed port from 1 to 65535, such as :9477; it is {{ $port }}.
@@ -179,17 +179,17 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- if eq .name "default" }}
 - {{ $place }}.name: "default" is the name of the configuration for all other nodes, which is in config. Choose another one.
 {{- else if has .name $names }}
-- {{ $place }}.name: {{ .name }} is given twice. Names have to differ.
+- {{ $place }}.name: duplicate name {{ .name }}. Names must be unique.
 {{- end }}
 {{- $names = append $names .name }}
 {{- $label := .nodeLabel | toJson }}
 {{- if has $label $labels }}
-- {{ $place }}.nodeLabel: {{ range $key, $value := .nodeLabel }}{{ $key }}={{ $value }}{{ end }} is the label of an earlier entry already, which would get all these nodes. Use another label or value.
+- {{ $place }}.nodeLabel: {{ range $key, $value := .nodeLabel }}{{ $key }}={{ $value }}{{ end }} is already the label of an earlier entry, which would get all these nodes. Use another label or value.
 {{- end }}
 {{- $labels = append $labels $label }}
 {{- range $key, $value := .nodeLabel }}
 {{- if hasKey $.Values.nodeSelector $key }}
-- {{ $place }}.nodeLabel: {{ $key }} is also in nodeSelector, which goes for all nodes. Remove it from nodeSelector.
+- {{ $place }}.nodeLabel: {{ $key }} is also in nodeSelector, which applies to all nodes. Remove it from nodeSelector.
 {{- end }}
 {{- end }}
 {{- $own := .config | default dict }}
@@ -205,7 +205,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 - updateStrategy.rollingUpdate: maxSurge is {{ $rolling.maxSurge }} and maxUnavailable is {{ $rolling.maxUnavailable }}, but a DaemonSet allows only one of them. Set the other to 0.
 {{- end }}
 {{- if include "numaplace.oldImage" . }}
-- updateStrategy.rollingUpdate.maxSurge: has to be 0 with image.tag {{ .Values.image.tag }}: two daemons of that version would take the resources from each other.
+- updateStrategy.rollingUpdate.maxSurge: must be 0 with image.tag {{ .Values.image.tag }}: two daemons of that version would take the resources from each other.
 {{- end }}
 {{- end }}
 {{- range list "declaredFiles" "numaFiles" }}
@@ -215,12 +215,12 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- range $name, $content := .Values.numaFiles }}
 {{- if hasKey $.Values.declaredFiles $name }}
-- numaFiles: {{ $name }} is in declaredFiles as well, and both are in /etc/numaplace. Choose another name.
+- numaFiles: {{ $name }} is also in declaredFiles, and both are in /etc/numaplace. Choose another name.
 {{- end }}
 {{- end }}
 {{- range .Values.extraVolumeMounts }}
 {{- if hasPrefix "/etc/numaplace/" (printf "%s/" (clean .mountPath)) }}
-- extraVolumeMounts: {{ .mountPath }} lies in /etc/numaplace, which is the configuration's folder. Choose another mountPath.
+- extraVolumeMounts: {{ .mountPath }} is in /etc/numaplace, which is the configuration directory. Choose another mountPath.
 {{- end }}
 {{- end }}
 {{- end -}}

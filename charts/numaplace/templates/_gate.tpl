@@ -113,15 +113,15 @@ labels:
 {{- end }}
 {{- with $gate.tls }}
 {{- if and .certManager .existingSecret }}
-- gate.tls.existingSecret: gate.tls.certManager is true as well. Set only one of the two.
+- gate.tls.existingSecret: gate.tls.certManager is also true. Set only one of the two.
 {{- end }}
 {{- if and .issuerRef (not .certManager) }}
-- gate.tls.issuerRef: is only for cert-manager. Set gate.tls.certManager to true, or remove it.
+- gate.tls.issuerRef: is only allowed with cert-manager. Set gate.tls.certManager to true, or remove it.
 {{- end }}
 {{- if and .existingSecret (not (contains "-----BEGIN CERTIFICATE-----" (.caBundle | default ""))) }}
 - gate.tls.caBundle: the API server needs it to verify gate.tls.existingSecret. Set it to the authority's certificate in PEM, not base64.
 {{- else if and .caBundle (not .existingSecret) }}
-- gate.tls.caBundle: is only for gate.tls.existingSecret. Set that, or remove it.
+- gate.tls.caBundle: is only allowed with gate.tls.existingSecret. Set that, or remove it.
 {{- end }}
 {{- end }}
 {{- else if $gate.marker }}

@@ -14,7 +14,7 @@ would delete the daemons of all unlabelled nodes at once.
 {{- $label = dict -}}
 {{- range $key, $value := $selector -}}
 {{- if not (hasKey ($.Values.nodeSelector | default dict) $key) -}}
-{{- fail (printf "\n\nnumaplace: these values cannot work:\n- nodeLabel: is auto, but the installed DaemonSet requires %s=%s, which is not in nodeSelector. Set nodeLabel to the label that nodes must have, or to \"\" for none.\n" $key $value) -}}
+{{- fail (printf "\n\nnumaplace: invalid values:\n- nodeLabel: is auto, but the installed DaemonSet requires %s=%s, which is not in nodeSelector. Set nodeLabel to the label that nodes must have, or to \"\" for none.\n" $key $value) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

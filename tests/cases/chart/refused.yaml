@@ -26,11 +26,11 @@
 - id: weights without a number
   daemon: true
   values: {config: {weights: "cpu,memory=1"}}
-  says: ['config.weights: "cpu" is not a weight', "cpu=3"]
+  says: ['config.weights: invalid entry "cpu"', "cpu=3"]
 - id: weights out of bounds, negative, fractional
   daemon: true
   values: {config: {weights: "cpu=101,memory=-1,nvidia.com/gpu=1.5"}}
-  says: ['"cpu=101" is not a weight', '"memory=-1"', '"nvidia.com/gpu=1.5"']
+  says: ['invalid entry "cpu=101"', '"memory=-1"', '"nvidia.com/gpu=1.5"']
 - id: a weight given twice
   daemon: true
   values: {config: {weights: "cpu=1, cpu = 2"}}
@@ -42,7 +42,7 @@
 - id: a name given twice
   daemon: true
   values: {config: {resources: [{name: a.com/x, gpu: {vendor: amd}}, {name: a.com/x, gpu: {vendor: intel}}]}}
-  says: ["config.resources[1].name: a.com/x is given twice, first in config.resources[0]"]
+  says: ["config.resources[1].name: duplicate name a.com/x, first in config.resources[0]"]
 - id: the same devices twice
   daemon: true
   values: {config: {resources: [{name: a.com/x, gpu: {vendor: amd}}, {name: a.com/y, gpu: {vendor: amd}}]}}
@@ -66,28 +66,28 @@
 - id: a relay in the kubelet's folder
   daemon: true
   values: {config: {relay: {directory: /var/lib/kubelet/device-plugins/}}}
-  says: ["config.relay.directory: /var/lib/kubelet/device-plugins is kubelet.devicePluginDirectory as well"]
+  says: ["config.relay.directory: /var/lib/kubelet/device-plugins is also kubelet.devicePluginDirectory"]
 - id: a relay in the folder of another kubelet
   daemon: true
   values: {config: {kubelet: {devicePluginDirectory: /var/lib/numaplace/device-plugins}}}
-  says: ["/var/lib/numaplace/device-plugins is kubelet.devicePluginDirectory as well"]
+  says: ["/var/lib/numaplace/device-plugins is also kubelet.devicePluginDirectory"]
 - id: a relay beside the kubelet's folder
   daemon: true
   values: {config: {relay: {directory: /var/lib/kubelet/numaplace}}}
-  says: ["config.relay.directory: /var/lib/kubelet/numaplace lies in /var/lib/kubelet", "/var/lib/numaplace/device-plugins"]
+  says: ["config.relay.directory: /var/lib/kubelet/numaplace is in /var/lib/kubelet", "/var/lib/numaplace/device-plugins"]
 - id: a relay in the root
   daemon: true
   values: {config: {relay: {directory: /numaplace}}}
-  says: ["config.relay.directory: /numaplace lies in /, which would be mounted"]
+  says: ["config.relay.directory: /numaplace is in /, which would be mounted"]
 - id: a relay in a folder that others use
   values: {config: {relay: {directory: /var/lib/numaplace}}}
-  says: ["config.relay.directory: /var/lib/numaplace lies in /var/lib"]
+  says: ["config.relay.directory: /var/lib/numaplace is in /var/lib"]
 - id: a relay in a folder of the root
   values: {config: {relay: {directory: /opt/numaplace}}}
-  says: ["config.relay.directory: /opt/numaplace lies in /opt"]
+  says: ["config.relay.directory: /opt/numaplace is in /opt"]
 - id: a wrong relay in a node configuration
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {relay: {directory: /opt/numaplace}}}]}
-  says: ["nodeConfigs[0].config.relay.directory: /opt/numaplace lies in /opt"]
+  says: ["nodeConfigs[0].config.relay.directory: /opt/numaplace is in /opt"]
 - id: a relay directory too long for sockets
   daemon: true
   values: {config: {relay: {directory: /var/lib/numaplace/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx}}}
@@ -101,7 +101,7 @@
   values:
     config: {resources: [{name: a.com/w, relay: {numaFile: /etc/numaplace/w.yaml}}]}
     numaFiles: {w.yaml: {"a": 0}}
-  says: ["config.resources[0].relay.numaFile: is only for numaFrom: file"]
+  says: ["config.resources[0].relay.numaFile: is only allowed with numaFrom: file"]
 - id: a file of NUMA nodes in no volume
   daemon: true
   values:
@@ -116,7 +116,7 @@
   says: ["numaFiles: config.yaml is the name of the configuration itself"]
 - id: two files of one name
   values: {numaFiles: {w.yaml: {"a": 0}}, declaredFiles: {w.yaml: {devices: []}}}
-  says: ["numaFiles: w.yaml is in declaredFiles as well"]
+  says: ["numaFiles: w.yaml is also in declaredFiles"]
 - id: a file in no volume
   daemon: true
   values: {config: {resources: [{name: a.com/w, declared: {file: /opt/widgets/list.yaml}}]}}
@@ -135,7 +135,7 @@
   says: ["declaredFiles: config.yaml is the name of the configuration itself"]
 - id: two daemons of a version without the handover
   values: {image: {tag: 0.1.0}, updateStrategy: {rollingUpdate: {maxSurge: 1}}}
-  says: ["maxSurge: has to be 0 with image.tag 0.1.0"]
+  says: ["maxSurge: must be 0 with image.tag 0.1.0"]
 - id: a surge and unavailable daemons
   values: {updateStrategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 10%}}}
   says: ["maxSurge is 1 and maxUnavailable is 10%"]
@@ -153,22 +153,22 @@
   says: ["serviceMonitor.enabled: there is nothing to scrape", "Set it to :9477"]
 - id: scraped twice
   values: {podMonitor: {enabled: true}, serviceMonitor: {enabled: true}}
-  says: ["serviceMonitor.enabled: podMonitor.enabled is true as well", "Set one of the two to false"]
+  says: ["serviceMonitor.enabled: podMonitor.enabled is also true", "Set one of the two to false"]
 - id: an alert that does not exist
   values: {prometheusRule: {enabled: true, disabled: [NumaplaceFragmented, NumaplaceUnwell]}}
-  says: ["prometheusRule.disabled: there is no alert NumaplaceUnwell", "NumaplaceNotRegistered"]
+  says: ["prometheusRule.disabled: unknown alert NumaplaceUnwell", "NumaplaceNotRegistered"]
 - id: the container's own file systems
   values: {config: {host: {sysfs: /sys, devfs: /dev/host}}}
   says: ["config.host.sysfs: is /sys", "/host/sys", "config.host.devfs: is /dev/host"]
 - id: node configuration named twice
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {}}, {name: a, nodeLabel: {pool: b}, config: {}}]}
-  says: ["nodeConfigs[1].name: a is given twice"]
+  says: ["nodeConfigs[1].name: duplicate name a"]
 - id: node configuration named as the one for all others
   values: {nodeConfigs: [{name: default, nodeLabel: {pool: a}, config: {}}]}
   says: ['nodeConfigs[0].name: "default" is the name', "config"]
 - id: two node configurations for one label
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {}}, {name: b, nodeLabel: {pool: a}, config: {}}]}
-  says: ["nodeConfigs[1].nodeLabel: pool=a is the label of an earlier entry already"]
+  says: ["nodeConfigs[1].nodeLabel: pool=a is already the label of an earlier entry"]
 - id: two labels for one node configuration
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a, site: b}, config: {}}]}
   says: ["/nodeConfigs/0/nodeLabel"]
@@ -177,12 +177,12 @@
   says: ["nodeConfigs[0].nodeLabel: pool is also in nodeSelector"]
 - id: a wrong setting in a node configuration
   values: {nodeConfigs: [{name: a, nodeLabel: {pool: a}, config: {weights: cpu, http: {address: "localhost:1"}}}]}
-  says: ['nodeConfigs[0].config.weights: "cpu" is not a weight', "nodeConfigs[0].config.http.address: is localhost:1"]
+  says: ['nodeConfigs[0].config.weights: invalid entry "cpu"', "nodeConfigs[0].config.http.address: is localhost:1"]
 - id: a volume over the configuration
   values:
     extraVolumes: [{name: x, emptyDir: {}}]
     extraVolumeMounts: [{name: x, mountPath: /etc/numaplace/more}]
-  says: ["extraVolumeMounts: /etc/numaplace/more lies in /etc/numaplace"]
+  says: ["extraVolumeMounts: /etc/numaplace/more is in /etc/numaplace"]
 - id: a digest of another form
   values: {image: {digest: "sha256:abc"}}
   says: ["/image/digest"]
@@ -205,7 +205,7 @@
   values: {serviceAccount: {create: false}}
   says:
     - 'serviceAccount.name: is not set, and rbac.create would give the namespace''s account "default"'
-    - Set serviceAccount.name to an account of its own
+    - Set serviceAccount.name to a dedicated account
 - id: a marker without the gate
   values: {gate: {marker: true}}
   says: ["gate.marker: steers nothing without the gate"]
@@ -220,4 +220,4 @@
   says: ["Set only one of the two", "gate.tls.caBundle: the API server needs it"]
 - id: settings of a certificate source that is off
   values: {gate: {enabled: true, tls: {issuerRef: {name: mine}, caBundle: x}}}
-  says: ["gate.tls.issuerRef: is only for cert-manager", "gate.tls.caBundle: is only for gate.tls.existingSecret"]
+  says: ["gate.tls.issuerRef: is only allowed with cert-manager", "gate.tls.caBundle: is only allowed with gate.tls.existingSecret"]
