@@ -161,3 +161,45 @@ def test_a_hint_for_spreading_beside_a_static_cpu_manager(run, tmp_path, kubelet
     result = run("config", "check", str(file))
     assert result.code == 0
     assert ("warning: least-allocated spreads devices less" in result.err) == hinted
+
+
+VALUES = """
+image: {repository: registry.example.com/numaplace}
+resources: {limits: {memory: 256Mi}}
+gate: {enabled: true, marker: true, replicas: 3}
+config:
+  strategy: most-allocated
+  nri: {mode: follow}
+nodeConfigs:
+  - name: edge
+    nodeLabel: {pool: edge}
+    config: {strategy: least-allocated, nri: {memory: true}}
+"""
+
+
+def test_chart_values_are_checked_as_the_chart_merges_them(run, file):
+    file.write_text(VALUES)
+    result = run("config", "check", str(file))
+    assert (result.code, result.err) == (0, "")
+    common, edge = (
+        dict(line.split()[:2] for line in part.splitlines() if len(line.split()) == 2)
+        for part in result.out.split("nodeConfigs[0].config:")
+    )
+    keys = ("strategy", "nri.mode", "nri.memory", "gate.marker")
+    assert [common[key] for key in keys] == ["most-allocated", "follow", "false", "true"]
+    assert [edge[key] for key in keys] == ["least-allocated", "follow", "true", "true"]
+
+
+def test_each_problem_of_chart_values_is_reported_once_with_its_line(run, file):
+    file.write_text(VALUES.replace("follow", "fallow").replace("least-", "lowest-"))
+    result = run("config", "check", str(file))
+    assert result.code == 2
+    assert [line.split(": ")[:2] for line in result.err.splitlines()[1:]] == [
+        [f"{file}:7", "nri.mode"],
+        [f"{file}:11", "strategy"],
+    ]
+
+
+def test_a_stray_key_of_the_chart_does_not_make_a_values_file(run, file):
+    file.write_text("image: x\nresources: []\n")
+    assert 'unknown key "image"' in run("config", "check", str(file)).err

@@ -12,7 +12,7 @@ from numaplace.cli.console import Console, add_output_option
 from numaplace.cli.table import NOTHING, render_table
 from numaplace.config.checks import SOURCES
 from numaplace.config.dump import as_document
-from numaplace.config.load import load_config
+from numaplace.config.load import load_each_config
 from numaplace.config.schema import Config, ResourceConfig
 from numaplace.config.settings import setting_names
 from numaplace.doctor.checks.cpus import cpus_beside_devices
@@ -40,7 +40,9 @@ def parser() -> ArgumentParser:
         formatter_class=RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )
-    check.add_argument("file", metavar="FILE", type=Path, help="the configuration file, or -")
+    check.add_argument(
+        "file", metavar="FILE", type=Path, help="a configuration file, the chart's values file, or -"
+    )
     check.add_argument(
         "--on-node",
         action="store_true",
@@ -67,14 +69,17 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def check(arguments: Namespace, console: Console) -> int:
-    loaded = load_config(arguments.file, env={}, flags={}, on_node=arguments.on_node)
-    for warning in (*loaded.warnings, *hints(loaded.config)):
+    found = load_each_config(arguments.file, on_node=arguments.on_node)
+    warnings = (text for loaded in found.values() for text in (*loaded.warnings, *hints(loaded.config)))
+    for warning in dict.fromkeys(warnings):
         console.warn(f"warning: {warning}")
     if arguments.output != "table":
-        console.say_file(as_document(loaded.config), arguments.output)
+        console.say_file(as_document(next(iter(found.values())).config), arguments.output)
     else:
-        console.say(f"{arguments.file}: valid\n")
-        console.say(summary(loaded.config, colour=console.colour))
+        console.say(f"{arguments.file}: valid")
+        for key, loaded in found.items():
+            heading = f"{key}:\n" if key else ""
+            console.say(f"\n{heading}{summary(loaded.config, colour=console.colour)}")
     return 0
 
 
@@ -133,7 +138,7 @@ def _flat(document: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, str
 
 
 def _amount(key: str, value: Any) -> str:
-    return binary_text(value) if isinstance(value, int) and is_memory(key) else _text(value)
+    return binary_text(value) if type(value) is int and is_memory(key) else _text(value)
 
 
 def _text(value: Any) -> str:

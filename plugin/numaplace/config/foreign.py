@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from numaplace.config.fields import fields_of
-from numaplace.config.schema import Config
+from numaplace.config.values import is_chart_values
 from numaplace.reading.document import Scalar, Section
 
 _CONVERT = "convert it with `numaplace config convert`"
@@ -39,7 +38,7 @@ def foreign_file(top: Section) -> str:
             "is a configuration of the RDMA shared device plugin: it stays with that plugin, which can "
             "register with numaplace (relay)"
         )
-    if isinstance(top.entries.get("config"), Section) and not keys & {one.key for one in fields_of(Config)}:
+    if is_chart_values(top):
         return (
             "is a values file of numaplace's Helm chart: the daemon's configuration is under its key `config`"
         )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from numaplace.config.checks import clashes, entry_problems, missing_files, warnings_of
 from numaplace.config.foreign import foreign_file
 from numaplace.config.schema import Config
 from numaplace.config.settings import deprecated_names, overlay, unknown_environment
+from numaplace.config.values import configurations, is_chart_values
 from numaplace.config.walk import build
 from numaplace.errors import ConfigError, Problems
 from numaplace.reading.document import Section, parse_document, read_text
@@ -37,15 +38,46 @@ def load_config(
     every problem found; each names its source (file and line, flag, environment variable), key, value and
     what is allowed. Files that it names have to exist if this is the node (``on_node``).
     """
-    source = "the configuration" if file is None else str(file)
-    top, found = (
-        (Section(source), Problems())
-        if file is None
-        else parse_document(read_text(file, max_bytes=MAX_FILE_BYTES), source=source)
-    )
-    empty = file is not None and not top.entries
+    if file is None:
+        return _load(Section("the configuration"), Problems(), env=env, flags=flags, on_node=on_node)
+    top, found = _read(file)
+    _reject_foreign(file, top)
+    loaded = _load(top, found, env=env, flags=flags, on_node=on_node)
+    return replace(loaded, empty=not top.entries)
+
+
+def load_each_config(file: Path, *, on_node: bool) -> dict[str, Loaded]:
+    """Load a configuration under the key "", or those of a chart's values file under their keys there."""
+    top, found = _read(file)
+    if not is_chart_values(top):
+        _reject_foreign(file, top)
+        return {"": _load(top, found, env={}, flags={}, on_node=on_node)}
+    loaded, problems = {}, list[str]()
+    for key, section in configurations(top, found):
+        try:
+            loaded[key] = _load(section, Problems(), env={}, flags={}, on_node=on_node)
+        except ConfigError as error:
+            problems += error.problems
+    # Each entry inherits the problems of the common configuration.
+    found.extend(dict.fromkeys(problems))
+    if found:
+        raise ConfigError(found)
+    return loaded
+
+
+def _read(file: Path) -> tuple[Section, Problems]:
+    return parse_document(read_text(file, max_bytes=MAX_FILE_BYTES), source=str(file))
+
+
+def _reject_foreign(file: Path, top: Section) -> None:
     if reason := foreign_file(top):
-        raise ConfigError((f"{source}: {reason}",))
+        raise ConfigError((f"{file}: {reason}",))
+
+
+def _load(
+    top: Section, found: Problems, *, env: Mapping[str, str], flags: Mapping[str, str | None], on_node: bool
+) -> Loaded:
+    written = bool(top.entries)
     top = overlay(top, env=env, flags=flags)
     config = build(Config, Keys(top, "", found))
     found.extend(entry_problems(top))
@@ -56,9 +88,7 @@ def load_config(
         found.extend(missing)
     if config is None or found:
         raise ConfigError(found)
-    warnings = warnings_of(config, top, written=file is not None and not empty)
+    warnings = warnings_of(config, top, written=written)
     return Loaded(
-        config,
-        (*unknown_environment(env), *deprecated_names(env=env, flags=flags), *missing, *warnings),
-        empty,
+        config, (*unknown_environment(env), *deprecated_names(env=env, flags=flags), *missing, *warnings)
     )

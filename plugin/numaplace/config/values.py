@@ -1,0 +1,63 @@
+"""Finds the daemons' configurations in a values file of the chart. Follows ``numaplace.daemonSets`` there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.config.fields import fields_of
+from numaplace.config.schema import Config
+from numaplace.errors import Problems
+from numaplace.reading.document import Items, Scalar, Section
+from numaplace.reading.keys import Keys
+from numaplace.reading.kinds import BOOL
+
+GATE_ACCOUNT = "numaplace/numaplace-gate"
+"""The gate's service account in the documented release. Only Helm knows the real names."""
+
+
+def is_chart_values(top: Section) -> bool:
+    # The chart has these two keys too; its ``resources`` is a mapping.
+    daemons_keys = {field.key for field in fields_of(Config)} - {"gate", "resources"}
+    keys = top.entries.keys()
+    return (
+        not keys.isdisjoint(("config", "nodeConfigs", "image"))
+        and keys.isdisjoint(daemons_keys)
+        and not isinstance(top.entries.get("resources"), Items)
+    )
+
+
+def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, Section]]:
+    """Yield the common configuration, then each of ``nodeConfigs``, with their keys in the file."""
+    top = Keys(values, "", problems)
+    gate = _gate_settings(top)
+    common = _merged(gate, _config_of(top))
+    yield "config", common
+    for entry in top.mappings("nodeConfigs"):
+        yield entry.path("config"), _merged(common, _config_of(entry))
+
+
+def _config_of(keys: Keys) -> Section:
+    config = keys.mapping("config")
+    return Section(keys.where) if config is None else config.section
+
+
+def _gate_settings(top: Keys) -> Section:
+    gate = top.mapping("gate")
+    if gate is None or not gate.value("enabled", BOOL, default=False):
+        return Section(top.where)
+    settings = {"serviceAccount": Scalar(gate.where, GATE_ACCOUNT)}
+    if gate.value("marker", BOOL, default=False):
+        settings["marker"] = Scalar(gate.place("marker"), "true", "bool")
+    return Section(top.where, {"gate": Section(gate.where, settings)})
+
+
+def _merged(base: Section, own: Section) -> Section:
+    """Merge mappings and replace lists, as Helm's ``mergeOverwrite`` does."""
+    entries = dict(base.entries)
+    for key, node in own.entries.items():
+        former = entries.get(key)
+        if isinstance(former, Section) and isinstance(node, Section):
+            entries[key] = _merged(former, node)
+        else:
+            entries[key] = node
+    return Section(own.where, entries, {**base.key_where, **own.key_where})
