@@ -128,3 +128,13 @@ def test_what_a_daemon_knows() -> None:
 @pytest.mark.parametrize("text", ["", "[]", '{"devices": [{"ids": 1}]}'])
 def test_a_page_that_is_none(text: str) -> None:
     assert decode(text, PciTopology) is None
+
+
+def test_a_daemon_without_devices_does_not_hide_the_machine(machine, run, monkeypatch):
+    async def read(*_):
+        return PciTopology((), ())
+
+    monkeypatch.setattr("numaplace.api.client.DaemonClient.read", read)
+    run.env["NUMAPLACE_HOST_SYSFS"] = str(machine.roots.sysfs)
+    devices = json.loads(run("topology", "-o", "json").out)["devices"]
+    assert [device["name"] for device in devices] == ["GPU0", "GPU1", "NIC0", "NIC1"]

@@ -59,7 +59,10 @@ def main(argv: Sequence[str], console: Console) -> int:
     if response is None and arguments.daemon not in (None, "none"):
         raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /topology")
     sysfs = arguments.sysfs or config.host.sysfs
-    devices = tuple(machine_devices(sysfs, config.host)) if response is None else response.devices
+    devices = response.devices if response else ()
+    # A daemon that is named may be on another machine.
+    if not devices and arguments.daemon in (None, "none"):
+        devices = tuple(machine_devices(sysfs, config.host))
     matrix: Matrix = matrix_of(devices, read_topology(sysfs))
     if arguments.output != "table":
         console.say_result(as_document(matrix), arguments.output)
