@@ -6,6 +6,7 @@ import asyncio
 import io
 import json
 import re
+import socket
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from pathlib import Path
@@ -173,6 +174,37 @@ async def test_no_other_daemon_answers(tmp_path: Path) -> None:
     code, out, err = await command("nodes", "--daemons", str(listed))
     assert (code, out) == (3, "")
     assert "no other daemon can be read: a: " in err
+
+
+@pytest.mark.parametrize("name", ["nodes", "report", "assess", "state"])
+async def test_without_a_local_daemon_the_error_names_the_kubectl_plugin(name, tmp_path):
+    config = tmp_path / "config.yaml"
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        config.write_text(f"http: {{address: '127.0.0.1:{closed.getsockname()[1]}'}}")
+        code, _, err = await command(name, "--config", str(config))
+    assert code == 1
+    assert "kubectl numaplace" in err
+
+
+@pytest.mark.parametrize(
+    ("request_text", "code", "expected"),
+    [
+        ("gpu=2,cpu=1", 0, '"nvidia.com/gpu": 2'),
+        ("vf=1", 2, 'ambiguous resource "vf": expected one of intel.com/vf, mellanox.com/vf'),
+        ("gpus=1", 2, 'unknown resource "gpus": expected one of cpu, intel.com/vf'),
+        ("gpu=1,nvidia.com/gpu=1", 2, "duplicate resource nvidia.com/gpu"),
+    ],
+)
+async def test_fit_takes_a_unique_resource_without_its_domain(request_text, code, expected, tmp_path):
+    listed = tmp_path / "daemons"
+    with listed.open("w") as file:
+        for node, names in {"a": ("nvidia.com/gpu", "intel.com/vf"), "b": ("mellanox.com/vf",)}.items():
+            devices = [{"resource": name, "healthy": 4, "numaNodes": [0]} for name in names]
+            print(node, json.dumps({**NODE, "devices": devices}), file=file)
+    exit_code, out, err = await command("fit", request_text, "--daemons", str(listed), "-o", "json")
+    assert exit_code == code
+    assert expected in out + err
 
 
 def test_the_marker_does_not_count_in_a_request():

@@ -66,6 +66,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     request = parse_request(arguments.request)
     nodes = read_fleet(arguments, console)
+    request = _with_domains(request, nodes)
     answers = sorted(_answers(nodes, request), key=lambda answer: answer.order)
     if arguments.output != "table":
         document = {"request": dict(request), "nodes": [_document(answer) for answer in answers]}
@@ -81,7 +82,9 @@ def parse_request(text: str) -> dict[ResourceName, int]:
     for part in filter(None, (part.strip() for part in text.split(","))):
         name, _, number = (word.strip() for word in part.partition("="))
         is_driver = "." in name and is_extended_resource(f"{name}/device")
-        if name != CPU and not is_memory(name) and not is_extended_resource(name) and not is_driver:
+        if name != CPU and not (
+            is_memory(name) or is_extended_resource(name) or is_driver or _is_short(name)
+        ):
             raise InputError(
                 f'REQUEST: invalid resource "{name}": expected cpu, memory, hugepages-<size>, or a name '
                 "with a domain, such as nvidia.com/gpu or the DRA driver gpu.nvidia.com"
@@ -101,6 +104,29 @@ def parse_request(text: str) -> dict[ResourceName, int]:
     if not request:
         raise InputError("REQUEST: must name a resource, such as nvidia.com/gpu=4,cpu=32")
     return request
+
+
+def _is_short(name: str) -> bool:
+    """Return whether it is an extended resource without its domain, such as ``gpu``."""
+    return name != CPU and not is_memory(name) and "." not in name and is_extended_resource(f"a.b/{name}")
+
+
+def _with_domains(request: dict[ResourceName, int], nodes: Iterable[FleetNode]) -> dict[ResourceName, int]:
+    """Replace each short name by the nodes' resource of that name; ``InputError`` unless it is unique."""
+    if not any(map(_is_short, request)):
+        return request
+    known = sorted({name for node in nodes if node.view for name in node.view.snapshot.resources})
+    complete: dict[ResourceName, int] = {}
+    for name, number in request.items():
+        matches = [full for full in known if full.endswith(f"/{name}")] if _is_short(name) else [name]
+        if len(matches) != 1:
+            expected = ", ".join(matches or known) or "cpu, memory, or a name with a domain"
+            problem = "ambiguous" if matches else "unknown"
+            raise InputError(f'REQUEST: {problem} resource "{name}": expected one of {expected}')
+        if matches[0] in complete:
+            raise InputError(f"REQUEST: duplicate resource {matches[0]}")
+        complete[matches[0]] = number
+    return complete
 
 
 def _answers(nodes: Iterable[FleetNode], request: Amounts) -> Iterator[Answer]:

@@ -71,7 +71,7 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)
         body = asyncio.run(_fetch_states({name: client}))[name]
         if isinstance(body, PeerError):
-            raise PeerError(f"the daemon does not respond at {client.url}: {body}", code=body.code)
+            raise no_local_daemon(client, body)
         return Fleet({name: body})
     lines = _read_list(arguments.daemons)
     # Only the host and the port of a URL count.
@@ -96,6 +96,14 @@ def local_daemon(
     if config.http.listen is None:
         raise InputError("http.address is off: the daemon has no endpoints to read")
     return DaemonClient.local(config.http.listen, timeout_seconds=timeout_seconds)
+
+
+def no_local_daemon(client: DaemonClient, error: PeerError) -> PeerError:
+    return PeerError(
+        f"cannot read this machine's daemon at {client.url}: {error}\n"
+        "For a cluster, use kubectl numaplace. For a daemon with another http.address, use --config.",
+        code=error.code,
+    )
 
 
 async def _fetch_states(clients: Mapping[str, DaemonClient]) -> Mapping[str, bytes | PeerError]:

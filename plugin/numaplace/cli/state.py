@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from numaplace.api.state import State
 from numaplace.cli.console import Console, add_config_option, command_parser
-from numaplace.cli.fleet import local_daemon
+from numaplace.cli.fleet import local_daemon, no_local_daemon
 from numaplace.errors import PeerError
 
 TIMEOUT_SECONDS = 5.0
@@ -32,7 +32,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     try:
         document = json.loads(asyncio.run(client.get(State.PATH)))
     except PeerError as error:
-        raise PeerError(f"{client.url}{State.PATH}: {error}", code=error.code) from error
+        raise no_local_daemon(client, error) from error
     except ValueError as error:
         raise PeerError(f"{client.url}{State.PATH}: the response is not JSON", code="DECODE") from error
     console.say(json.dumps(document, separators=(",", ":")))
