@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from cluster_tools import client_of, raw_server, read_request
-from numaplace.cluster.client import CONFLICT, JSON_PATCH, MERGE_PATCH, ApiClient, Limits
+from numaplace.cluster.client import CONFLICT, MERGE_PATCH, ApiClient, Limits
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.errors import PeerError
 from waiting import until
@@ -205,7 +205,7 @@ async def sent_head(method: str, path: str, **request: Any) -> bytes:
     return seen[0]
 
 
-@pytest.mark.parametrize(("content_type", "body"), [(MERGE_PATCH, {}), (JSON_PATCH, [])])
+@pytest.mark.parametrize(("content_type", "body"), [(MERGE_PATCH, {}), ("application/json-patch+json", [])])
 async def test_a_patch_says_its_type(content_type: str, body: object) -> None:
     head = (await sent_head("PATCH", "/x", body=body, content_type=content_type)).decode()
     assert {f"Content-Type: {content_type}", "Content-Length: 2"} <= set(head.splitlines())

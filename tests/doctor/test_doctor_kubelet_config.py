@@ -376,7 +376,8 @@ def test_a_gate_that_is_not_named_follows_the_group() -> None:
     [("500m", True), (1, True), ("0", False), ("0m", False), ("0.0", False), (None, False)],
 )
 def test_only_an_amount_above_zero_reserves_cpus(cpu: object, *, reserves: bool) -> None:
-    assert settings_of({"systemReserved": {"cpu": cpu, "memory": "1Gi"}}).reserves_cpu is reserves
+    settings = settings_of({"systemReserved": {"cpu": cpu, "memory": "1Gi"}})
+    assert bool(settings.reserved_millicores) is reserves
 
 
 JSON = st.recursive(

@@ -8,8 +8,9 @@ import msgspec
 import pytest
 from numaplace.cluster.objects import read_pod
 from numaplace.errors import ConfigError
+from numaplace.reading.document import read_text
 from numaplace.simulate.scenario.load import parse_scenario
-from numaplace.simulate.scenario.manifests import load_manifests, parse_manifests
+from numaplace.simulate.scenario.manifests import parse_manifests
 from numaplace.simulate.scenario.records import Delete
 from numaplace.simulate.simulator.run import Simulator
 from yaml import safe_dump, safe_dump_all
@@ -67,7 +68,7 @@ def test_a_file_of_several_documents(tmp_path):
     other = {"kind": "JobSet", "metadata": {"name": "set"}, "spec": {"jobs": [TEMPLATE]}}
     file = tmp_path / "app.yaml"
     file.write_text(safe_dump_all([SERVICE, item("Deployment", replicas=3), other]) + "---\n# empty\n")
-    manifests = load_manifests(file, namespace="shop")
+    manifests = parse_manifests(file.read_text(), source=file.name, namespace="shop")
     [workload] = manifests.workloads
     assert (workload.kind, workload.pod.key, workload.replicas) == ("Deployment", ("shop", "web"), 3)
     assert workload.pod.annotations == {"numaplace.io/strategy": "none"}
@@ -81,7 +82,8 @@ def test_a_stream_of_json_objects_as_jq_and_powershell_write_it(tmp_path, encodi
     pods = [item("Pod", name, metadata={"annotations": {"a": "\U0001f600 \\ud83d\\ude00"}}) for name in "ab"]
     file = tmp_path / "pods.json"
     file.write_text("\n".join(json.dumps(pod, indent="\t") for pod in pods), encoding, newline="\r\n")
-    assert [found.pod.name for found in load_manifests(file).workloads] == ["a", "b"]
+    manifests = parse_manifests(read_text(file, max_bytes=1 << 20), source=file.name)
+    assert [found.pod.name for found in manifests.workloads] == ["a", "b"]
 
 
 def test_kubectl_get_all_counts_each_live_or_rejected_pod_once():

@@ -142,11 +142,6 @@ def resources_message(resources: Resources) -> pb.LinuxResources:
     )
 
 
-def adjustment_of(message: pb.ContainerAdjustment) -> Adjustment:
-    cpu = message.linux.resources.cpu
-    return Adjustment(cpu.cpus, cpu.mems, dict(message.annotations), cpu.quota.value)
-
-
 def updates_of(messages: Iterable[pb.ContainerUpdate]) -> tuple[Update, ...]:
     changes = ((message.container_id, message.linux.resources.cpu) for message in messages)
     return tuple(Update(id_, cpu.cpus, cpu.mems, cpu.quota.value) for id_, cpu in changes)

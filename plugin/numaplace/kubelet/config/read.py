@@ -64,9 +64,7 @@ class KubeletSettings:
     """The kubelet's settings that matter here, its defaults where nothing is given.
 
     ``options`` and ``cpu_options`` are those of the policies of the Topology Manager and the CPU manager.
-    ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``. ``reserves_memory``:
-    whether any setting reserves memory per NUMA node.
-    ``gates`` are the feature gates that are named. ``minor`` is the kubelet's minor version, or 0.
+    ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``.
     """
 
     policy: str = "none"
@@ -77,13 +75,8 @@ class KubeletSettings:
     memory_policy: str = "None"
     reserved_cpus: str = ""
     reserved_millicores: int = 0
-    reserves_memory: bool = False
     gates: Mapping[str, bool] = field(default_factory=dict)
     minor: int = 0
-
-    @property
-    def reserves_cpu(self) -> bool:
-        return bool(self.reserved_cpus or self.reserved_millicores)
 
     def alpha(self, gate: str) -> bool:
         """Return whether an alpha gate is on: named, or else all of them by ``AllAlpha``."""
@@ -247,7 +240,6 @@ def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
         memory_policy=_text(document, "memoryManagerPolicy") or "None",
         reserved_cpus=reserved_cpus,
         reserved_millicores=sum(map(_millicores, cpu)),
-        reserves_memory=bool(document.get("reservedMemory")),
         gates=gates,
     )
 

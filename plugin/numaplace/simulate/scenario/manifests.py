@@ -5,12 +5,11 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from numaplace.errors import ConfigError, Problems
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Pod
-from numaplace.reading.document import Items, Node, Scalar, Section, kind_name, parse_documents, read_text
+from numaplace.reading.document import Items, Node, Scalar, Section, kind_name, parse_documents
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import integer
 from numaplace.reading.readers import did_you_mean
@@ -70,16 +69,12 @@ class Manifests:
     notes: tuple[str, ...] = ()
 
 
-def load_manifests(file: Path, *, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
-    """Read a file as ``kubectl apply -f`` takes it, or ``kubectl get -o yaml`` prints it; ``-`` is stdin.
-
-    ``namespace`` is for objects without one. Raises ``ConfigError``, also if the file has no workload.
-    """
-    return parse_manifests(read_text(file, max_bytes=MAX_FILE_BYTES), source=str(file), namespace=namespace)
-
-
 def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
-    """Return the workloads of a text, as ``load_manifests`` does; ``source`` is its name in messages."""
+    """Return the workloads of a text as ``kubectl apply -f`` takes it, or ``kubectl get`` prints it.
+
+    ``source`` is its name in messages, and ``namespace`` is for objects without one. Raises ``ConfigError``,
+    also if the text has no workload.
+    """
     try:
         documents, problems = parse_documents(text, source=source, large=True)
     except ConfigError as error:
