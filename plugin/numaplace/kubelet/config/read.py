@@ -65,6 +65,7 @@ class KubeletSettings:
 
     ``options`` and ``cpu_options`` are those of the policies of the Topology Manager and the CPU manager.
     ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``.
+    ``gates`` are the feature gates that are named. ``minor`` is the kubelet's minor version, or 0.
     """
 
     policy: str = "none"
