@@ -145,7 +145,7 @@ def test_nodes_are_grouped_by_kind_and_only_a_sample_is_replayed(assess):
 def test_the_printed_values_are_a_configuration(assess, tmp_path):
     text = assess({"gpu-1": state(SCATTERED, policy=None)}, "--strategy", "least-allocated")
     assert "estimate" in text
-    assert "config.kubelet.configFile" in text
+    assert "--set config.kubelet.configFile=" in text.partition("\n\nFor ")[0].splitlines()[-1]
     block = "\n".join(line for line in text.partition("chart values:\n")[2].splitlines() if line[:2] == "  ")
     file = tmp_path / "config.yaml"
     file.write_text(yaml.safe_dump(yaml.safe_load(block)["config"]))

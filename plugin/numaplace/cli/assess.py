@@ -32,9 +32,10 @@ ESTIMATE = (
     "gaps that terminated pods leave. It does not model a vendor plugin's own preference, such as NVLink."
 )
 POLICY_UNKNOWN = (
-    "The Topology Manager policy is unknown, and is assumed to be none. Set config.kubelet.configFile, and "
-    "run this command again."
+    "Warning: the Topology Manager policy is unknown. The estimate and the values hold only if it is none. "
+    "To find out, upgrade the chart with these flags (the path is kubeadm's), and run this command again:"
 )
+CONFIG_FILE = "--reuse-values --set config.kubelet.configFile=/var/lib/kubelet/config.yaml"
 NO_REPLAY = (
     "No node was replayed, so the gain is unknown. The values below are the usual choice for this hardware."
 )
@@ -186,8 +187,6 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
     ]
     if now.imbalance:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
-    if not kind.policy:
-        lines.append(textwrap.fill(POLICY_UNKNOWN, WIDTH))
     yield "\n".join(lines)
     if assessed.results:
         rows = {"now": assessed.before} | {_title(one): found for one, found in assessed.results.items()}
@@ -195,6 +194,8 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         yield f"{heading}\n{measures_table(rows, colour=colour)}"
     elif assessed.advice is not None:
         yield NO_REPLAY
+    if not kind.policy:
+        yield f"{textwrap.fill(POLICY_UNKNOWN, WIDTH)}\n  {CONFIG_FILE}"
     if assessed.advice is None:
         yield NO_SETTING
         return
