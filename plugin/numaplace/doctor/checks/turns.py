@@ -45,7 +45,8 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
             Level.WARNING,
             "all requests for a turn were forbidden",
             f"{counted(use.forbidden, 'request')} came from outside the running pods of {account}",
-            "check gate.serviceAccount; the gate must not use the host network, and its address must reach "
+            "if the gate or the daemon has just started, run doctor again in a minute. Otherwise check "
+            "gate.serviceAccount; the gate must not use the host network, and its address must reach "
             "the daemon without NAT",
         )
     elif use.unannounced >= IN_A_ROW:
