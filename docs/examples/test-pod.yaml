@@ -1,15 +1,15 @@
-# Asks for one VF and one GPU in one container, and prints what it was given.
+# Requests one GPU on a node with numaplace, and prints the variables that name its devices.
 apiVersion: v1
 kind: Pod
 metadata:
   name: numaplace-try
 spec:
   restartPolicy: Never
+  nodeSelector: {numaplace.io/enabled: "true"} # the chart's nodeLabel
   containers:
     - name: main
       image: busybox:1.37
       command: [sh, -c, "env | grep -E '^(PCIDEVICE|NVIDIA)_'; sleep 300"]
       resources:
         limits:
-          intel.com/sriov_vf: 1
           nvidia.com/gpu: 1

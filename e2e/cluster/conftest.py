@@ -117,6 +117,21 @@ def gated(gated_session: Any) -> Iterator[Any]:
     gated_session.clear()
 
 
+@pytest.fixture(scope="session")
+def fresh_session() -> Iterator[Any]:
+    from cluster.fresh import fresh_cluster
+
+    with fresh_cluster(_path("SCRATCH")) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def fresh(fresh_session: Any) -> Iterator[Any]:
+    """A cluster without numaplace. It cannot run beside ``site``."""
+    yield fresh_session
+    fresh_session.reset()
+
+
 @pytest.fixture(autouse=True)
 def no_pods_left(request: pytest.FixtureRequest) -> Iterator[None]:
     yield

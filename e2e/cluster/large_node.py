@@ -7,9 +7,11 @@ The kernel is not told of the CPUs: what the container runtime tells runc is in 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import shutil
-from collections.abc import Iterator, Mapping
+import stat
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
@@ -28,6 +30,8 @@ from numaplace.devices.host import parse_cpulist
 
 if TYPE_CHECKING:
     from harness.cri_client import CriClient
+    from numaplace.model.device import Device
+    from personas import Vendor
 
 TOPOLOGY = SimulatedTopology.uniform(2, cpus_each=8)
 ALL = frozenset(TOPOLOGY.node_of_cpu())
@@ -110,6 +114,24 @@ class LargeNode:
         finally:
             honest.unlink()
 
+    def install_driver(self, vendor: Vendor, devices: Sequence[Device]) -> None:
+        """Make the device nodes and CDI devices that the vendor's plugin names: a runtime looks for them."""
+        inside = self.space.socket
+        answer = vendor.content(vendor.resource, list(enumerate(devices)))
+        for mount in answer.mounts:
+            inside(Path(mount.host_path)).mkdir(parents=True, exist_ok=True)
+        for node in (inside(Path(one.host_path)) for one in answer.devices):
+            node.parent.mkdir(parents=True, exist_ok=True)
+            if not node.exists():
+                os.mknod(node, stat.S_IFCHR | 0o666, Path(os.devnull).stat().st_rdev)
+        if answer.cdi_devices:
+            entries = [{"name": one.id, "containerEdits": {"env": ["GPU=1"]}} for one in devices]
+            specs = inside(Path("/run/cdi"))
+            specs.mkdir(exist_ok=True)
+            (specs / f"{vendor.name}.json").write_text(
+                json.dumps({"cdiVersion": "0.6.0", "kind": vendor.resource, "devices": entries})
+            )
+
     def daemon(self, kubelet: Mapping[str, object], *, nri: Mapping[str, object]) -> Daemon:
         """Return numaplace for the node's VFs; ``kubelet`` has the settings of that name."""
         return Daemon(self.folder / f"numaplace-{nri['mode']}", self.configuration(kubelet, nri=nri))
@@ -146,8 +168,11 @@ class LargeNode:
 
 
 @contextlib.contextmanager
-def large_node(runtime: str, scratch: Path, *, number: int) -> Iterator[LargeNode]:
-    """Run a node with one of ``RUNTIMES`` until the block ends; ``number`` is as in ``NodeSpec``."""
+def large_node(runtime: str, scratch: Path, *, number: int, kubelet: str = "KUBELET") -> Iterator[LargeNode]:
+    """Run a node with one of ``RUNTIMES`` until the block ends; ``number`` is as in ``NodeSpec``.
+
+    ``kubelet`` is the name of a build of run.sh.
+    """
     folder = scratch / f"large{number}"
     folder.mkdir()
     oci_runtime = Path(shutil.copy(Path(__file__).with_name("noting_runc.sh"), folder / "runc"))
@@ -164,7 +189,7 @@ def large_node(runtime: str, scratch: Path, *, number: int) -> Iterator[LargeNod
         number,
         numa_nodes=len(TOPOLOGY.nodes),
         cpus_each=8,
-        kubelet=Path(os.environ["NUMAPLACE_CLUSTER_KUBELET"]),
+        kubelet=Path(os.environ[f"NUMAPLACE_CLUSTER_{kubelet}"]),
     )
     with (
         space(spec, scratch) as inside,

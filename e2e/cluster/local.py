@@ -12,7 +12,7 @@ from cluster.anycluster import Cluster, Node
 from cluster.controlplane import WEBHOOK_FLAGS, ControlPlane, control_plane
 from cluster.kubelet import DEVICE_PLUGINS, POD_RESOURCES, kubelet
 from cluster.nodes import NodeSpec, Space, space
-from cluster.runtime import containerd, write_sandbox_image
+from cluster.runtime import Containerd, containerd, write_sandbox_image
 from cluster.trees import NUMA_NODES, simulated_hardware
 
 
@@ -68,6 +68,11 @@ def _start_node(
     images: Sequence[Path],
 ) -> Node:
     runtime = stack.enter_context(containerd(binaries.containerd, space, images=images))
+    return join(stack, space, runtime, plane=plane)
+
+
+def join(stack: contextlib.ExitStack, space: Space, runtime: Containerd, *, plane: ControlPlane) -> Node:
+    """Start the node's kubelet; it runs until ``stack`` is closed."""
     running = stack.enter_context(kubelet(space, plane=plane, runtime_socket=runtime.socket))
     return Node(
         name=space.spec.name,

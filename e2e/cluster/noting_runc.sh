@@ -34,8 +34,9 @@ case $words in
     bundle=${words##* --bundle }
     config=${bundle%% *}/config.json
     # Only a process with CAP_SYS_RESOURCE may lower its OOM score. CRI-O sets limits of huge pages even where no
-    # hierarchy of cgroups has them.
-    document=$(jq -c 'del(.process.oomScoreAdj, .linux.resources.hugepageLimits)' "$config")
+    # hierarchy of cgroups has them. A pod that mounts the node's /sys gets the one with the simulated cgroups.
+    document=$(jq -c --arg sys "$folder/host/sys" 'del(.process.oomScoreAdj, .linux.resources.hugepageLimits)
+        | (.mounts[] | select(.source == "/sys").source) = $sys' "$config")
     if ! honest; then
         path=$folder/host/sys/fs/cgroup$(jq -r .linux.cgroupsPath <<<"$document")
         mkdir -p "$folder/cgroups" "$path"

@@ -84,6 +84,10 @@ class Containerd:
         done = self._ctr("images", "import", str(archive))
         assert done.returncode == 0, f"{archive}: {done.stdout}{done.stderr}"
 
+    def tag_image(self, image: str, name: str) -> None:
+        done = self._ctr("images", "tag", "--force", image, name)
+        assert done.returncode == 0, f"{image}: {done.stdout}{done.stderr}"
+
     def kill(self, container: str, number: signal.Signals = signal.SIGKILL) -> None:
         """Signal the process of a container or sandbox."""
         done = self._ctr("tasks", "kill", "--signal", number.name, container)

@@ -7,9 +7,6 @@ Both have a real kubelet and containerd, 16 simulated CPUs (large_node.py), and 
 from __future__ import annotations
 
 import contextlib
-import json
-import os
-import stat
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +20,7 @@ from harness.daemon import Daemon
 from harness.hardware import VF
 from harness.personas import SPREAD, PersonaProcess
 from harness.pods import Pod, StaticPodFolder
-from personas import NVIDIA, VENDORS, Vendor
+from personas import VENDORS, Vendor
 
 _PODS = "/api/v1/namespaces/default/pods"
 
@@ -135,7 +132,8 @@ def twins(scratch: Path, *, binaries: Path, etcd: Path) -> Iterator[Twins]:
 
 def _worker(stack: contextlib.ExitStack, scratch: Path, plane: ControlPlane, *, number: int) -> Worker:
     large = stack.enter_context(large_node("containerd", scratch, number=number))
-    _install_drivers(large)
+    for vendor in VENDORS.values():
+        large.install_driver(vendor, vendor.devices(SPREAD))
     running = stack.enter_context(kubelet(large.space, plane=plane, runtime_socket=large.runtime.socket))
     return Worker(large, running, plane.api)
 
@@ -149,22 +147,3 @@ def _start_plugins(
         persona = worker.personas[vendor.name] = PersonaProcess(vendor, directory, logs)
         stack.callback(persona.kill)
         persona.start()
-
-
-def _install_drivers(large: LargeNode) -> None:
-    """Make the device nodes and CDI devices that the plugins name: a real runtime looks for them."""
-    inside = large.space.socket
-    for vendor in VENDORS.values():
-        answer = vendor.content(vendor.resource, list(enumerate(vendor.devices(SPREAD))))
-        for mount in answer.mounts:
-            inside(Path(mount.host_path)).mkdir(parents=True, exist_ok=True)
-        for node in (inside(Path(one.host_path)) for one in answer.devices):
-            node.parent.mkdir(parents=True, exist_ok=True)
-            if not node.exists():
-                os.mknod(node, stat.S_IFCHR | 0o666, Path(os.devnull).stat().st_rdev)
-    gpus = [{"name": one.id, "containerEdits": {"env": ["GPU=1"]}} for one in NVIDIA.devices(SPREAD)]
-    specs = inside(Path("/run/cdi"))
-    specs.mkdir(exist_ok=True)
-    (specs / "nvidia.json").write_text(
-        json.dumps({"cdiVersion": "0.6.0", "kind": NVIDIA.resource, "devices": gpus})
-    )

@@ -652,6 +652,7 @@ def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
     for _, arguments in commands:
         words = shlex.split(arguments.replace("charts/numaplace", str(CHART)))
         words = [str(tmp_path / word) if word == "values.yaml" else word for word in words]
+        words = [word for word in words if word != "--reuse-values"]
         assert Rendered(helm("template", *words)).one("DaemonSet")["metadata"]["name"] == "numaplace"
 
 

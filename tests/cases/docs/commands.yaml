@@ -66,10 +66,12 @@
   not run: It is the expression of kubectl numaplace logs on another source.
 - {command: "curl http://localhost:9477/readyz", test: tests/daemon/test_daemon_http.py}
 
-- {command: kubectl create namespace numaplace, test: e2e/cluster/test_install.py}
-- {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_install.py}
-- {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: "e2e/cluster/test_install.py::test_install"}
-- {command: helm install numaplace charts/numaplace --namespace numaplace --set image.repository=registry.example.com/numaplace, test: "tests/chart/test_chart_render.py::test_helm_commands_in_the_documents_are_understood"}
+- {command: kubectl create namespace numaplace, test: e2e/cluster/test_guide.py}
+- {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_guide.py}
+- {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: e2e/cluster/test_guide.py}
+- {command: helm install numaplace charts/numaplace --namespace numaplace --set image.repository=registry.example.com/numaplace, test: e2e/cluster/test_guide.py}
+- {command: helm upgrade numaplace charts/numaplace --namespace numaplace --reuse-values --values values.yaml, test: e2e/cluster/test_guide.py}
+- {command: kubectl -n numaplace rollout status deployment/numaplace-gate, test: e2e/cluster/test_guide.py}
 - {command: install -m 0755 kubectl-plugin/kubectl-numaplace kubectl-plugin/kubectl_complete-numaplace /usr/local/bin/, test: "e2e/cluster/test_kubectl.py::test_kubectl_knows_the_plugin"}
 - {command: kubectl label node worker-1 numaplace.io/enabled=true, cluster: literally}
 - {command: kubectl -n numaplace rollout status ds/numaplace, cluster: literally}
@@ -88,6 +90,7 @@
 - {command: kubectl numaplace config check --node worker-1, cluster: literally}
 - {command: kubectl numaplace scenario --node worker-1 >worker-1.yaml, cluster: literally}
 - {command: kubectl apply -f docs/examples/test-pod.yaml, cluster: literally}
+- {command: kubectl wait --for=condition=Ready pod/numaplace-try, cluster: literally}
 - {command: kubectl describe pod numaplace-try, cluster: literally}
 - {command: kubectl describe pod train, cluster: literally}
 - {command: kubectl numaplace logs worker-1 --since 10m, cluster: literally}
