@@ -2,6 +2,9 @@
 # Builds the image of the top-level Dockerfile without a container engine, and prints the path of its archive.
 # The base image is a Debian with Python, made by debootstrap. Both are kept in the end-to-end tests' cache until what
 # they are made from changes. Needs root, debootstrap and buildah (run.sh installs them).
+#
+#   e2e/cluster/image.sh           localhost/numaplace:e2e, from the working tree
+#   e2e/cluster/image.sh COMMIT    localhost/numaplace:COMMIT, from that commit of this repository
 set -euo pipefail
 self=$(realpath "$0")
 cd "$(dirname "$self")/../.."
@@ -10,7 +13,8 @@ suite=bookworm # its Python is 3.11, as the Dockerfile's own base
 packages=python3,python3-venv,ca-certificates
 mirror=${NUMAPLACE_DEBIAN_MIRROR:-http://deb.debian.org/debian}
 name=localhost/numaplace
-tag=e2e
+commit=${1:-}
+tag=${commit:-e2e}
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 # Where this machine trusts more than Debian does (a proxy's certificate), the build has to as well.
 certificates=/etc/ssl/certs/ca-certificates.crt
@@ -66,7 +70,7 @@ make_image() {
     private bash -euo pipefail -c 'build_image "$@"' build "$archive.part" "$base" "$name:$tag" >"$scratch/log" 2>&1 ||
         { tail -n 40 "$scratch/log" >&2; return 1; }
     grep '^cluster: image:' "$scratch/log" >&2
-    python3 image/check.py "$archive.part" >&2
+    [ -n "$commit" ] || python3 image/check.py "$archive.part" >&2
     mv "$archive.part" "$archive"
     say "image: built in $((SECONDS - started)) s"
 }
@@ -77,6 +81,13 @@ mkdir -p "$cache"
 
 base=$cache/base-$suite-$({ echo "$packages"; sed -n '/^make_base/,/^}/p' "$self"; cat "$certificates"; } | sha256sum | cut -c1-12).tar
 [ -f "$base" ] || make_base
+if [ -n "$commit" ]; then
+    mkdir "$scratch/source"
+    git archive "$commit" | tar -xC "$scratch/source" || { say "no commit $commit: run git fetch --unshallow"; exit 2; }
+    cd "$scratch/source"
+    # That commit's lock of the SBOM's tools omits an extra, which Debian's pip requires with --require-hashes.
+    [ "$commit" != 7a669cb ] || sed -i 's|-r requirements/sbom.lock|--no-deps &|' Dockerfile
+fi
 inputs=$({
     cat Dockerfile .dockerignore
     sed -n '/^build_image/,/^}/p' "$self"
@@ -85,7 +96,7 @@ inputs=$({
     find LICENSE README.md image plugin pyproject.toml requirements -type f ! -path '*/__pycache__/*' ! -path '*.egg-info/*' -print0 |
         sort -z | xargs -0 sha256sum
 } | sha256sum | cut -c1-12)
-archive=$cache/image-$inputs.tar
+archive=$cache/${commit:-image}-$inputs.tar
 if [ -f "$archive" ]; then
     say "image: built already"
 else

@@ -16,7 +16,7 @@ say() { printf 'cluster: %s\n' "$*"; }
 die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 
 . ../debian.sh
-# What each test file needs: names of build.sh, "image" and "shellcheck". A file without a row uses the fixture `site`.
+# What each test file needs: names of build.sh, "image", "image_COMMIT" and "shellcheck". Without a row: those of the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 gated="kubelet etcd controlplane helm"
 declare -A needs=(
@@ -30,6 +30,7 @@ declare -A needs=(
     [test_gate_faults.py]=$gated
     [test_gate_kep.py]=$gated
     [test_offline.py]="kind helm shellcheck"
+    [test_releases.py]="$site image_7a669cb image_a8285d8"
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
 )
@@ -107,6 +108,9 @@ if [[ $wanted == *" image "* ]]; then
     [ -n "${NUMAPLACE_IMAGE:-}" ] || install_missing $'debootstrap debootstrap\nbuildah buildah'
     built+=$'\n'image=${NUMAPLACE_IMAGE:-$(./image.sh)}
 fi
+for name in $wanted; do
+    [[ $name != image_* ]] || built+=$'\n'$name=$(./image.sh "${name#image_}")
+done
 while IFS='=' read -r name path; do export "NUMAPLACE_CLUSTER_${name^^}=$path"; done <<<"$built"
 [[ $wanted != *" controlplane "* ]] || export NUMAPLACE_CLUSTER_KUBECTL=$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl
 cri=$(../cri.sh)

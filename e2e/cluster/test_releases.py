@@ -1,0 +1,127 @@
+"""Each release, with its own chart and image and with running pods, is upgraded with unchanged values."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+from cluster.anycluster import IMAGE_REPOSITORY as BUILT_REPOSITORY
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, Fresh, built
+from cluster.large_node import ALL
+from cluster.shell import REPOSITORY
+from cluster.testsite import NodeSite
+from harness.hardware import NVIDIA, SOURCES, VF
+from harness.waiters import until
+from numaplace import __version__
+from numaplace.allocation.annotation import ANNOTATION
+from numaplace.devices.host import parse_cpulist
+
+SAME_FILE, REUSED = "--values values.yaml", "--reuse-values"
+_RELEASED_VERSION = "0.1.0"
+_BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
+
+pytestmark = pytest.mark.timeout(900)
+
+
+def install(fresh: Fresh, commit: str, config: dict[str, object]) -> None:
+    image = f"{IMAGE_REPOSITORY}:{_RELEASED_VERSION}"
+    fresh.push(built(f"image_{commit}"), f"{BUILT_REPOSITORY}:{commit}", image)
+    # On a busy machine, the default deadline may split a container over two NUMA nodes.
+    config = {"strategy": "least-allocated", "deadline": "1s", **config}
+    values = {"image": {"repository": IMAGE_REPOSITORY}, "config": config}
+    (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
+    fresh.shell(f"git -C {REPOSITORY} archive --prefix={commit}/ {commit} charts | tar -x")
+    fresh.shell(
+        f"helm install numaplace {commit}/charts/numaplace -n numaplace --create-namespace {SAME_FILE}"
+    )
+    wait_for_daemons(fresh, _RELEASED_VERSION)
+
+
+def wait_for_daemons(fresh: Fresh, version: str) -> None:
+    fresh.site.kubectl("rollout", "status", "ds/numaplace", limit_seconds=300)
+    for node in fresh.site.nodes:
+        until(lambda node=node: len(node.daemon_pods()) == 1, f"one daemon on {node.name}")
+        assert node.execute("numaplace", "--version").split() == ["numaplace", version]
+
+
+def upgrade(fresh: Fresh, flags: str, pods: list[str]) -> None:
+    """Upgrade, and check that these pods keep their containers, devices and cpusets."""
+
+    def holdings() -> list[object]:
+        held = fresh.site.both.held()
+        containers = {pod: fresh.container(pod) for pod in pods}
+        return [
+            (id_, held[pod], node.cpus(id_), node.memory_nodes(id_))
+            for pod, (node, id_) in containers.items()
+        ]
+
+    before = holdings()
+    fresh.shell(f"helm upgrade numaplace charts/numaplace -n numaplace {flags}")
+    wait_for_daemons(fresh, __version__)
+    fresh.wait_for_devices(VF, NVIDIA)
+    fresh.shell("kubectl numaplace doctor --all-nodes")
+    assert holdings() == before
+
+
+def limits(count: int) -> dict[str, str | int]:
+    return {VF: count, NVIDIA: count, "cpu": count, "memory": "64Mi"}
+
+
+def spread(fresh: Fresh, node: NodeSite, running: str) -> list[str]:
+    """Start two pods. Both belong on the other NUMA node only if the running pod's share counts."""
+    (home,) = fresh.numa_nodes(running)
+    pods = fresh.run(node, limits(1), limits(1))
+    assert [fresh.numa_nodes(pod) for pod in pods] == [{1 - home}] * 2
+    return pods
+
+
+@pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
+def test_7a669cb(fresh: Fresh, flags: str) -> None:
+    """Its chart required no node label, and the nodes have none."""
+    install(fresh, "7a669cb", {"resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]})
+    fresh.wait_for_devices(VF, NVIDIA)
+    running = [pod for node in fresh.site.nodes for pod in fresh.run(node, limits(2))]
+    upgrade(fresh, flags, running)
+    for node, pod in zip(fresh.site.nodes, running, strict=True):
+        spread(fresh, node, pod)
+
+
+@pytest.mark.parametrize(("flags", "mode"), [(SAME_FILE, "exclusive"), (REUSED, "follow")])
+def test_a8285d8(fresh: Fresh, flags: str, mode: str) -> None:
+    """With its own VFs, relayed GPUs and NRI."""
+    nodes = fresh.site.nodes
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    nri = {"mode": mode, "memory": True} | ({"reservedCPUs": "0,8"} if mode == "exclusive" else {})
+    install(
+        fresh,
+        "a8285d8",
+        {"resources": [{"name": VF, **SOURCES[VF]}, {"name": NVIDIA, "relay": {}}], "nri": nri},
+    )
+    fresh.deploy(GPU_OPERATOR, host_directory=RELAY)
+    running = [fresh.run(node, limits(2), {"cpu": "10m"}) for node in nodes]
+    for node, (pinned, _) in zip(nodes, running, strict=True):
+        large, container = fresh.container(pinned)
+        bundle = large.space.socket(_BUNDLES / container / "config.json")
+        assert ANNOTATION in json.loads(bundle.read_text())["annotations"]
+        assert len(fresh.cpus(pinned)) == (2 if mode == "exclusive" else 8), node.name
+        assert json.loads(large.space.outside(RELAY.parent / "relay.json").read_text())["version"] == 2
+
+    upgrade(fresh, flags, [pod for pods in running for pod in pods])
+
+    for node, (pinned, sharing) in zip(nodes, running, strict=True):
+        # A plugin has been away only if relay.json named it.
+        connected = next(one for one in node.daemon_log() if one["event"].startswith("connected to a vendor"))
+        assert connected["away_seconds"] is not None
+        table = fresh.shell(f"kubectl numaplace inspect {node.name}").out.partition("PINNED POD")[2]
+        (cpus,) = re.findall(rf"^default/{pinned} +main +(\S+)", table, re.MULTILINE)
+        assert parse_cpulist(cpus) == fresh.cpus(pinned)
+        cpusets = [fresh.cpus(pod) for pod in (pinned, *spread(fresh, node, pinned))]
+        if mode == "exclusive":
+            assert [len(one) for one in cpusets] == [2, 1, 1]
+            assert fresh.cpus(sharing) == ALL.difference(*cpusets)
+            assert len(fresh.cpus(sharing)) == len(ALL) - 4
+        else:
+            assert [len(one) for one in (*cpusets, fresh.cpus(sharing))] == [8, 8, 8, 16]
