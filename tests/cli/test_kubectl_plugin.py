@@ -334,6 +334,17 @@ def test_the_pod_that_runs_is_asked_and_not_the_one_that_ends(plugin: Plugin) ->
     assert plugin("inspect") == Done(0, "fine\n", "")
 
 
+@pytest.mark.parametrize(
+    ("old_is_ready", "serving", "address"), [("true", "z-old", 1), ("false", "a-new", 2)]
+)
+def test_of_two_pods_on_a_node_the_oldest_ready_one_is_asked(plugin, old_is_ready, serving, address):
+    pods = (pod("worker-1", "z-old", ready=old_is_ready), pod("worker-1", "a-new", address="10.1.0.2"))
+    plugin.site(pods, said={serving: ("a table\n", "", 0)})
+    assert plugin("nodes") == Done(0, "a table\n", "")
+    assert (plugin.folder / "stdin").read_text().split() == ["worker-1", f"http://10.1.0.{address}:9477"]
+    assert ".metadata.creationTimestamp" in plugin.calls("get")[0]
+
+
 def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
     return pytest.param(arguments, {"pods": TWO, **site}, code, text, id=text)
 
