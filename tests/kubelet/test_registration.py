@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
 
 from kubelet_side import KubeletSide
 from numaplace.kubelet.plugin.registration import RegistrationTimes
@@ -94,6 +95,31 @@ async def test_an_old_kubelet_that_confuses_two_servers_of_a_resource_ends_with_
         plugin.handler.publish("kept")
         await until(lambda: ["kept"] in kubelet.last.lists)
         assert kubelet.attempts == 3
+
+
+async def test_after_a_handover_on_an_old_kubelet_it_registers_again_without_a_pause(short_dir, kubelet):
+    kubelet.confuses_servers = True
+    old = Plugin(short_dir)
+    new = Plugin(short_dir, times=RegistrationTimes(first_retry_seconds=3600, after_stream_seconds=3600))
+    async with AsyncExitStack() as first:
+        await first.enter_async_context(running(old))
+        await settled(kubelet, old, registrations=1)
+        async with running(new):
+            await until(lambda: len(kubelet.accepted) == 2 and kubelet.last.lists)
+            await first.aclose()
+            await until(lambda: new.registrar.registrations == 2)
+
+
+async def test_a_retired_registrar_leaves_a_restarted_kubelet_to_its_successor(short_dir, kubelet):
+    old, new = Plugin(short_dir), Plugin(short_dir)
+    async with running(old), running(new):
+        await until(lambda: old.registrar.registered and new.registrar.registered)
+        old.registrar.retire()
+        for number in (2, 3):
+            await kubelet.stop()
+            await kubelet.start()
+            await until(lambda number=number: new.registrar.registrations >= number)
+        assert old.registrar.registrations == 1
 
 
 async def test_a_stream_that_the_kubelet_ends_leads_to_a_new_registration(short_dir, kubelet):

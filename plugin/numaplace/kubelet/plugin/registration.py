@@ -203,14 +203,15 @@ class Registrar:
         reason = await self._watch.until(lambda: self._loss(server, kubelet, accepted_at))
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
-        if reason == STREAM_ENDED and overlaps and not self._hurried:
+        stable = self._clock() - accepted_at >= self._times.stable_seconds
+        if reason == STREAM_ENDED and overlaps and not (stable or self._hurried):
             # Only once in a row: two daemons without locks must not displace each other at full speed.
             self._hurried = True
             return True
         self._hurried = False
         if reason == STREAM_ENDED:
             await self._pause(kubelet, self._times.after_stream_seconds)
-        return self._clock() - accepted_at >= self._times.stable_seconds
+        return stable
 
     async def _prepare(self) -> PluginServer | None:
         """Return a server that is ready to be registered; ``None`` if there can be none."""
