@@ -36,6 +36,8 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: numaplace}
+  # The new daemon starts first, and takes over from the old one.
+  updateStrategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   template:
     metadata:
       labels: {app.kubernetes.io/name: numaplace}
