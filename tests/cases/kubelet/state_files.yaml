@@ -79,7 +79,7 @@
   config: *pinned
   memory: *memory
   edit: ['[1],"memoryMap":{', '[1],"memoryMap":{"hugepages-16Gi":{},']
-  problem: in having hugepages-16Gi
+  problem: "differ from the machine's: hugepages-16Gi"
 - {id: other NUMA nodes, config: *pinned, memory: *memory, edit: ['"1":{', '"2":{'], problem: "it has NUMA nodes 0,2"}
 - {id: sums differ, config: *pinned, memory: *memory, edit: ['"size":1024', '"size":2048'], problem: do not add up}
 - id: an assignment elsewhere
