@@ -17,7 +17,7 @@ from harness.hardware import Hardware, install
 from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.plugin import SmallPlugin
-from harness.pods import Pod
+from harness.pods import Pod, unique
 from harness.steering import outcomes, wait_decided, withheld
 from harness.topology import SimulatedTopology
 from harness.waiters import until
@@ -99,6 +99,8 @@ class EquippedNode:
         config |= settings or {}
         if cluster is not None:
             config |= cluster.config
+        if self.node.kubelet.minor == 31:
+            self._admit_empty_pod()
         daemon = Daemon(folder, config, env={} if cluster is None else cluster.env)
         with self.logs.watching("numaplace", daemon.log):
             try:
@@ -112,6 +114,14 @@ class EquippedNode:
                 finally:
                     daemon.kill()
         self._wait_gone()
+
+    def _admit_empty_pod(self) -> None:
+        """Stand in for the daemon's own pod: kubelet 1.31 keeps the resources of the last pod it admitted."""
+        pod = Pod.of(unique("daemon"), {})
+        self.node.create(pod)
+        until(lambda: self.node.running(pod.name), "the stand-in for the daemon's pod to run")
+        self.node.delete(pod.name)
+        until(lambda: pod.name not in self.node.known(), "the kubelet to forget the stand-in")
 
     @contextlib.contextmanager
     def alone(self) -> Iterator[None]:

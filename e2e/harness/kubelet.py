@@ -9,9 +9,11 @@ outside, in the scratch folder. The namespace goes with the kubelet, and with it
 
 from __future__ import annotations
 
+import functools
 import json
 import socket
 import ssl
+import subprocess
 import urllib.request
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -20,6 +22,7 @@ from typing import Any
 
 import grpc
 import yaml
+from numaplace.kubelet.versions import minor_number
 
 from harness import podresources
 from harness.ports import free_ports
@@ -141,6 +144,10 @@ class Kubelet:
             **self.options.configuration(),
         }
 
+    @property
+    def minor(self) -> int:
+        return kubelet_minor(self._binary)
+
     def _mounts(self) -> list[tuple[Path, str]]:
         host = self._host
         return [
@@ -222,6 +229,11 @@ class Kubelet:
 
     def tail(self, lines: int = 15) -> str:
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-lines:])
+
+
+@functools.cache
+def kubelet_minor(binary: Path) -> int:
+    return minor_number(subprocess.check_output([binary, "--version"], text=True).split()[-1])
 
 
 def kubelet_page(address: str, name: str) -> bytes:

@@ -60,6 +60,7 @@ class Pod:
     name: str
     containers: tuple[Container, ...]
     init_containers: tuple[Container, ...] = ()
+    restart_policy: str = "Always"
 
     @classmethod
     def of(cls, name: str, limits: Mapping[str, str | int]) -> Pod:
@@ -79,6 +80,7 @@ class Pod:
             "metadata": {"name": self.name, "namespace": "default"},
             "spec": {
                 "hostNetwork": True,
+                "restartPolicy": self.restart_policy,
                 "enableServiceLinks": False,
                 "automountServiceAccountToken": False,
                 "terminationGracePeriodSeconds": 1,

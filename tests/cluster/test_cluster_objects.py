@@ -142,14 +142,19 @@ def test_a_change_of_status_or_labels_is_no_news() -> None:
     assert told.changes == 3
 
 
-def test_of_ended_pods_nothing_is_kept_and_nothing_is_told() -> None:
+def test_of_ended_pods_only_the_uid_is_kept() -> None:
     told = Told()
     told.see("ADDED", pod_json("p"))
     for phase in ("Succeeded", "Succeeded", "Failed"):
         told.see("MODIFIED", pod_json("p", phase=phase))
     assert (told.changes, told.names) == (2, set())
-    told.store.replace(read_page(text(pod_json("p", phase="Failed"), pod_json("q"))).items)
-    assert told.names == {"q"}
+    assert told.store.phases.ended.keys() == {("default", "p")}
+    told.store.replace(read_page(text(*(pod_json(n, phase="Failed") for n in "pr"), pod_json("q"))).items)
+    assert (told.names, len(told.store.phases.ended)) == ({"q"}, 2)
+    told.see("ADDED", pod_json("p", uid="successor"))
+    told.see("MODIFIED", pod_json("p", phase="Failed"))
+    told.see("DELETED", pod_json("r", phase="Failed"))
+    assert not told.store.phases.ended
 
 
 def test_a_refused_pod_is_told_once() -> None:

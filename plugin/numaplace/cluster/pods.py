@@ -1,4 +1,4 @@
-"""The pods of this node that have not ended, as the API server last reported them."""
+"""The pods of this node, as the API server last reported them."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from numaplace.managers.pod_size import SpecBudget, size_bytes
 from numaplace.model.names import PodKey
 from numaplace.slices import at_once
 from numaplace.state.attribution import Specs
+from numaplace.state.ended_pods import Phases
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,11 +30,12 @@ class Refused:
 
 @dataclass(slots=True)
 class _Seen:
-    """What is known of each pod that has not ended: its uid and its spec's digest, and specs in budget."""
+    """Each active pod's UID and its spec's digest, the specs in budget, and each ended pod's UID."""
 
     marks: dict[PodKey, tuple[PodUid, bytes]] = field(default_factory=dict)
     pods: dict[PodKey, Pod] = field(default_factory=dict)
     budget: SpecBudget = field(default_factory=SpecBudget)
+    ended: dict[PodKey, PodUid] = field(default_factory=dict)
 
     def put(self, known: KnownPod, before: _Seen) -> bool:
         """Take a pod in; what ``before`` has of it is not read again. Return whether it is another one."""
@@ -43,6 +45,7 @@ class _Seen:
             return False
         pod = before.pods.get(key) if same else known.read()
         self.drop(key)
+        self.ended.pop(key, None)
         self.marks[key] = mark
         if pod is not None and self.budget.take(size_bytes(pod)):
             self.pods[key] = pod
@@ -78,9 +81,11 @@ class Listing:
         for known in pods:
             if self.bound is not None:
                 self.bound.put(known)
-            if not known.terminal:
+            if known.terminal:
+                self._seen.ended[known.key] = known.uid
+            else:
                 self._seen.put(known, self._before)
-            elif _is_refused(known):
+            if _is_refused(known):
                 self._refused.add(known.uid)
                 if self._refused_before is not None and known.uid not in self._refused_before:
                     self._news.extend(_refused(known))
@@ -119,6 +124,10 @@ class PodStore:
     def specs(self) -> Specs:
         """All of them, as they are now."""
         return Specs(self._seen.pods)
+
+    @property
+    def phases(self) -> Phases:
+        return Phases(self._seen.marks, self._seen.ended)
 
     @property
     def bound(self) -> Mapping[PodKey, BoundPod]:
@@ -166,6 +175,10 @@ class PodStore:
             changed = mark is not None and mark[0] == known.uid
             if changed:
                 self._seen.drop(known.key)
+            if change.deleted and self._seen.ended.get(known.key) == known.uid:
+                del self._seen.ended[known.key]
+            elif not change.deleted and known.key not in self._seen.marks:
+                self._seen.ended[known.key] = known.uid
         refused = self._refused = self._refused or set()
         new = _is_refused(known) and not change.deleted and known.uid not in refused
         if new:

@@ -403,6 +403,9 @@ class Node:
         )
 
     def _observed(self, observation: Observation) -> None:
+        if self.probe.known.may_list_ended_pods:
+            phases = None if self._cluster is None else self._cluster.phases
+            observation = self._node_state.without_ended(observation, phases)
         self._node_state.observed(observation)
         self._pods.listed(self._node_state.now.listed)
         # A decision may be waiting for this List: steering and Events come after it.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 
 from numaplace.model.device import Device
 from numaplace.model.located import LocatedResources
@@ -12,6 +13,7 @@ from numaplace.model.observation import Observation
 from numaplace.model.topology import NumaTopology
 from numaplace.state.attribution import Specs
 from numaplace.state.claims import Claims
+from numaplace.state.ended_pods import EndedPods, Phases
 from numaplace.state.node_state import NodeState
 from numaplace.state.question import Requester
 
@@ -22,10 +24,16 @@ class NodeStateHolder:
     def __init__(self, topology: NumaTopology, *, clock: Callable[[], float]) -> None:
         self._clock = clock
         self.now = NodeState(topology)
+        self._ended = EndedPods()
         self.first_list = asyncio.Event()
         """Set by the first List, and when it was waited for in vain."""
         self.on_granted: Callable[[], None] = lambda: None
         """Called while the kubelet waits for the answer: it may only take note."""
+
+    def without_ended(self, observation: Observation, phases: Phases | None) -> Observation:
+        """Return the next List without ended pods. ``phases`` is ``None`` without an API server."""
+        self._ended = self._ended.after_list(observation.pods, phases or Phases())
+        return replace(observation, pods=self._ended.active)
 
     def observed(self, observation: Observation) -> None:
         self.now = self.now.observed(observation)
@@ -86,4 +94,5 @@ class NodeStateHolder:
         self.now = self.now.kubelet_lost(now_seconds=self._clock())
 
     def kubelet_restarted(self) -> None:
+        self._ended = EndedPods()
         self.now = self.now.kubelet_restarted(now_seconds=self._clock())

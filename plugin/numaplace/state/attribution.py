@@ -26,7 +26,7 @@ from numaplace.state.admission import Admission, can_ask, has_resource, is_done,
 class Specs:
     """The pods of the node as the kubelet or the API server has them, without those that have ended.
 
-    Kubelets list no pod that has ended, so what a List shows under its name is another pod.
+    Ended pods are not listed, or are removed (``ended_pods``), so an entry with such a name is another pod.
     """
 
     pods: Mapping[PodKey, Pod] = field(default_factory=dict)

@@ -33,6 +33,7 @@ from numaplace.placement.reasons import Placement
 from numaplace.process.logs import EventLog
 from numaplace.process.trouble_log import TroubleLog
 from numaplace.state.attribution import Specs
+from numaplace.state.ended_pods import Phases
 from numaplace.state.node_state import NodeState
 from numaplace.state.placed_pods import PlacedPodsLog
 from numaplace.state.pods_fingerprint import ExclusiveRequests
@@ -149,6 +150,10 @@ class ClusterPart:
     @property
     def specs(self) -> Specs:
         return self._store.specs
+
+    @property
+    def phases(self) -> Phases:
+        return self._store.phases
 
     @property
     def watching(self) -> bool:

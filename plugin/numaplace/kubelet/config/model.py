@@ -15,6 +15,7 @@ from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import policy_for
 from numaplace.errors import InputError
 from numaplace.kubelet.config.read import KubeletSettings
+from numaplace.kubelet.versions import minor_number
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.options import CpuPolicyOptions, check_cpu_options, parse_cpu_options
 from numaplace.managers.cpu.policy import CPU_POLICIES, CpuPolicy, NoneCpuPolicy
@@ -54,6 +55,12 @@ class KnownKubelet:
     passing: bool = False
     version: str = ""
     version_problem: str = ""
+
+    @property
+    def may_list_ended_pods(self) -> bool:
+        """False if PodResources is known to list only active pods: from 1.34, unless its gate is off."""
+        gates = {} if self.settings is None else self.settings.gates
+        return minor_number(self.version) < 34 or not gates.get("KubeletPodResourcesListUseActivePods", True)
 
 
 def steering_node(
