@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
+import yaml
 from cluster_site import NODE, connected
 from daemon_site import GPU, SOURCES, http_anywhere, pod, until
 from numaplace.cli.console import Console
@@ -66,13 +67,16 @@ async def observing(site, api):
 
 
 async def explain(site, served, document, *more):
-    file, config = site.root / "manifest.json", site.root / "cli.json"
+    file = site.root / "manifest.json"
     file.write_text(json.dumps(document))
+    return await command(site, served, "explain", "-f", str(file), *more)
+
+
+async def command(site, served, *arguments):
+    config = site.root / "cli.json"
     config.write_text(json.dumps({"http": {"address": f"127.0.0.1:{served.node.port}"}}))
     console = Console(out=io.StringIO(), err=io.StringIO(), env={"NODE_NAME": NODE})
-    code = await asyncio.to_thread(
-        main, ["explain", "-f", str(file), "--config", str(config), *more], console
-    )
+    code = await asyncio.to_thread(main, [*arguments, "--config", str(config)], console)
     return code, console.out.getvalue() + console.err.getvalue()
 
 
@@ -216,3 +220,18 @@ async def test_kubelet_1_38_rejects_for_a_manager_and_for_a_full_node_with_one_r
         (found,) = json.loads((await explain(site, served, rejected, "-o", "json"))[1])["pods"]
         assert (found["state"], found["nodes"][0]["cause"]["reason"]) == ("rejected", reason)
         assert "no resource manager rejected it" in (await explain(site, served, full))[1]
+
+
+@pytest.mark.parametrize(("weights", "numa"), [("", 1), (f"{GPU}=1", 0)])
+async def test_explain_and_fit_use_the_strategy_of_kubelet_1_38(root, api, weights, numa):
+    """NUMA node 1 has more CPUs in use, and as many GPUs."""
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.38.0"}}}
+    site, file = steering_site(root), root / "kubelet.yaml"
+    options = {"numa-allocation-strategy": "most-allocated", "numa-score-weights": weights}
+    gates = {"TopologyManagerPolicyAlphaOptions": True}
+    keys = {"topologyManagerPolicyOptions": options, "featureGates": gates}
+    file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | keys))
+    async with observing(site, api) as served:
+        explained = json.loads((await explain(site, served, manifest(spec("p", 1)), "-o", "json"))[1])
+        fitted = json.loads((await command(site, served, "fit", f"{GPU}=1,cpu=1", "-o", "json"))[1])
+    assert explained["pods"][0]["nodes"][0]["numaNodes"] == fitted["nodes"][0]["numaNodes"] == [numa]

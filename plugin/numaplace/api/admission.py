@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from numaplace.api.codec import Record
-from numaplace.engine.options import PolicyOptions
 from numaplace.model.names import ResourceName
 from numaplace.prediction.cause import KnownNode
 from numaplace.prediction.model import KubeletModel, model_of
@@ -40,8 +39,10 @@ class Admission(Record, frozen=True):
         """Join this record with the view of the same response."""
         if self.problem:
             return KnownNode(KubeletModel(view.topology, None, problem=self.problem), view)
+        model = model_of(view)
         model = replace(
-            model_of(view, PolicyOptions(prefer_closest=self.distances is not None)),
+            model,
+            options=replace(model.options, prefer_closest=self.distances is not None),
             topology=replace(view.topology, distances=self.distances or {}),
         )
         requests = {(namespace, name): amounts for namespace, name, amounts in self.requests}

@@ -17,7 +17,8 @@ import msgspec
 from numaplace.api.admission import Admission
 from numaplace.api.codec import Endpoint, Record
 from numaplace.devices.host import parse_cpulist
-from numaplace.engine.options import V1_38, PolicyName
+from numaplace.engine.options import V1_38, PolicyName, PolicyOptions
+from numaplace.engine.weights import parse_kubelet_weights
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.bits import cpu_list
 from numaplace.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
@@ -25,7 +26,7 @@ from numaplace.managers.cpu.static import StaticCpuPolicy
 from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.model.device import Device
 from numaplace.model.mask import MAX_NODE, nodes_of
-from numaplace.model.names import DeviceId, PodKey, ResourceName
+from numaplace.model.names import DeviceId, PodKey, ResourceName, Strategy
 from numaplace.model.podresources import (
     Allocatable,
     ContainerUse,
@@ -143,6 +144,7 @@ class State(Endpoint, frozen=True):
 
     ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
     ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
+    ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -163,17 +165,22 @@ class State(Endpoint, frozen=True):
     nri: bool = False
     admission: Admission | None = None
     kubelet_minor: int = 0
+    kubelet_strategy: Strategy = Strategy.NONE
+    kubelet_weights: str = ""
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
         snapshot = view.snapshot
         numbers = _shared_numbers(snapshot)
+        scoring = (view.policy and view.policy.scoring) or PolicyOptions()
         return msgspec.structs.replace(
             self,
             policy=view.policy.name if view.policy else None,
             scope=view.policy.scope if view.policy else Scope.CONTAINER,
             nri=view.nri,
             kubelet_minor=view.kubelet_minor,
+            kubelet_strategy=scoring.strategy,
+            kubelet_weights=scoring.weights.text,
             cpus=_write_cpus(view),
             memory=_write_memory(view.allocatable.memory),
             machine_memory=tuple(
@@ -206,9 +213,13 @@ class State(Endpoint, frozen=True):
         for block in self.machine_memory:
             (node,) = block.numa_nodes
             machine[node][block.type] = block.size_bytes
+        scoring = None
+        if self.kubelet_strategy is not Strategy.NONE:
+            weights = parse_kubelet_weights(self.kubelet_weights)
+            scoring = PolicyOptions(strategy=self.kubelet_strategy, weights=weights)
         return replace(
             view,
-            policy=AlignmentPolicy(self.policy, self.scope) if self.policy else None,
+            policy=AlignmentPolicy(self.policy, self.scope, scoring=scoring) if self.policy else None,
             nri=self.nri,
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),

@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from numaplace.engine.options import PolicyName
+from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.errors import OptionError
 from numaplace.kubelet.config.model import KnownKubelet
+from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.policy import CpuPolicy
 from numaplace.managers.cpu.static import StaticCpuPolicy
+from numaplace.model.names import Strategy
 from numaplace.prediction.cause import KnownNode
 from numaplace.prediction.model import KubeletModel, model_of
 from numaplace.state.attribution import Specs
@@ -53,4 +56,14 @@ def _kubelet_policy(kubelet: KnownKubelet) -> AlignmentPolicy | None:
         limit = int(settings.options.get("max-allowable-numa-nodes", policy.max_numa_nodes))
     except ValueError:
         return None
-    return replace(policy, max_numa_nodes=limit)
+    return replace(policy, max_numa_nodes=limit, scoring=_scoring(settings.of_version(kubelet.version)))
+
+
+def _scoring(settings: KubeletSettings) -> PolicyOptions | None:
+    try:
+        options = settings.policy_options()
+    except OptionError:
+        return None
+    if options.strategy is Strategy.NONE:
+        return None
+    return PolicyOptions(strategy=options.strategy, weights=options.weights)

@@ -57,7 +57,7 @@ def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletMod
         view.topology,
         None if policy is None else policy.name,
         Scope.CONTAINER if policy is None else policy.scope,
-        options or PolicyOptions(),
+        options or (policy and policy.scoring) or PolicyOptions(),
         cpu,
         memory_policy_from(
             allocatable, view.topology, static=bool(allocatable.memory), minor=view.kubelet_minor

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from numaplace.engine.options import PolicyName
+from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.managers.admission import Scope
 from numaplace.managers.cpu.static import StaticCpuPolicy
 from numaplace.model.device import Device
@@ -26,11 +26,15 @@ Devices = Mapping[ResourceName, Mapping[DeviceId, Device]]
 
 @dataclass(frozen=True, slots=True)
 class AlignmentPolicy:
-    """The policy that admits pods: the kubelet's Topology Manager, or ``placement`` under NRI."""
+    """The policy that admits pods: the kubelet's Topology Manager, or ``placement`` under NRI.
+
+    ``scoring`` has the kubelet's own strategy and weights (from 1.38), if it has a strategy.
+    """
 
     name: PolicyName
     scope: Scope = Scope.CONTAINER
     max_numa_nodes: int = 8
+    scoring: PolicyOptions | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
