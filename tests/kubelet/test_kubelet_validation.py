@@ -60,7 +60,9 @@ def test_a_kubelet_starts_with_its_state_file_or_not(case: Any) -> None:
 @pytest.mark.parametrize(
     ("gate", "rejected_by"),
     [
-        ("PerPodPIDLimit", [37]),
+        ("PerPodPIDLimit", [33, 37]),
+        ("PodsAPI", [33]),
+        ("AppArmorFields", [33, 37, 38]),
         ("SidecarContainers", [37, 38]),
         ("NodeSwap", [38]),
         ("ContextualLogging", []),
@@ -73,6 +75,12 @@ def test_gates_are_judged_only_for_known_versions(gate: str, rejected_by: list[i
     assert [
         minor for minor in minors if start_up_refusals(config, replace(MACHINE, minor=minor))
     ] == rejected_by
+
+
+@pytest.mark.parametrize(("gate", "certain"), [("PodsAPI", False), ("AppArmorFields", True), ("Odd", True)])
+def test_an_older_kubelet_may_have_a_backported_gate(gate: str, certain: bool) -> None:
+    (refusal,) = start_up_refusals({"featureGates": {gate: True}}, replace(MACHINE, minor=33))
+    assert refusal.certain is certain
 
 
 VALUES = st.recursive(

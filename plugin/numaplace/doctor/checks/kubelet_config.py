@@ -149,8 +149,8 @@ def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> I
             yield Finding(
                 Level.WARNING,
                 f"the kubelet may not start with this setting: {refusal.key}: {refusal.text}",
-                "the kubelet's version is not known here",
-                "check kubelet --version; if the gate is locked there, remove it",
+                "this depends on the kubelet's exact version and distribution",
+                "remove the gate if the kubelet's log rejects it",
                 sets_kubelet=True,
             )
     off = [gate for gate in _NEEDED_GATES if gates.get(gate) is False]

@@ -1,11 +1,12 @@
 """The feature gates that kubelets accept, by minor version; 0 stands for a version that is not known.
 
-Those of 1.37 and 1.38 are complete, and compared with the kubelets' own code by the differential tests.
+``make e2e-kubelets`` compares the names with each tested kubelet. Locked values are known for 1.37 and 1.38,
+and compared with the kubelets' own code by the differential tests.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 
 from numaplace.reading.kubernetes_fields import names
 from numaplace.reading.readers import did_you_mean
@@ -122,31 +123,112 @@ _REMOVED_IN_1_38 = names("""
     ServiceAccountTokenNodeBindingValidation ServiceAccountTokenPodNodeInfo SupplementalGroupsPolicy
     SystemdWatchdog WinDSR WinOverlay WindowsHostNetwork
 """)
-_REMOVED_EARLIER = names("""
-    APIListChunking APIServerTracing AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint
-    AllowServiceLBStatusOnNonLB AnonymousAuthConfigurableEndpoints AnyVolumeDataSource AppArmor
-    AppArmorFields AuthorizeNodeWithSelectors AuthorizeWithSelectors BtreeWatchCache CPUCFSQuotaPeriod
-    CPUManager CSIMigrationPortworx CloudDualStackNodeIPs ComponentSLIs ConsistentListFromCache
-    CronJobsScheduledAnnotation DRAControlPlaneController DevicePluginCDIDevices DisableCloudProviders
-    DisableKubeletCloudCredentialProviders EfficientWatchResumption ElasticIndexedJob GangScheduling
-    HPAContainerMetrics HonorPVReclaimPolicy InPlacePodVerticalScalingAllocatedStatus
-    InTreePluginPortworxUnregister JobBackoffLimitPerIndex JobPodFailurePolicy JobPodReplacementPolicy
-    JobSuccessPolicy KMSv2 KMSv2KDF KubeProxyDrainingTerminatingNodes LegacyServiceAccountTokenCleanUp
-    LegacySidecarContainers LoadBalancerIPMode LogarithmicScaleDown MemoryManager
-    MinDomainsInPodTopologySpread MyFeature NewVolumeManagerReconstruction NodeOutOfServiceVolumeDetach
-    OrderedNamespaceDeletion PDBUnhealthyPodEvictionPolicy PersistentVolumeLastPhaseTransitionTime
-    PodDisruptionConditions PodHostIPs PodIndexLabel PodLifecycleSleepAction
-    PodLifecycleSleepActionAllowZero PreventStaticPodAPIReferences ProbeHostPodSecurityStandards
-    RelaxedDNSSearchValidation RemainingItemCount ResilientWatchCacheInitialization RetryGenerateName
-    RuntimeClassInImageCriAPI SchedulerQueueingHints ServerSideApply ServerSideFieldValidation
-    ServiceTrafficDistribution SidecarContainers SizeMemoryBackedVolumes StableLoadBalancerNodeSet
-    StatefulSetAutoDeletePVC StatefulSetStartOrdinal StreamingCollectionEncodingToJSON
-    StreamingCollectionEncodingToProtobuf StrictCostEnforcementForVAP StrictCostEnforcementForWebhooks
-    StructuredAuthenticationConfiguration StructuredAuthorizationConfiguration TopologyAwareHints
-    UserNamespacesPodSecurityStandards ValidatingAdmissionPolicy VolumeCapacityPriority WatchBookmark
-    WatchFromStorageWithoutResourceVersion WorkloadAwarePreemption ZeroLimitedNominalConcurrencyShares
-""")
-"""In some kubelet from 1.31 to 1.36, and not in 1.37."""
+_ADDED_IN = {
+    32: names("""
+        AllowOverwriteTerminationGracePeriodSeconds AllowUnsafeMalformedObjectDeletion BtreeWatchCache
+        CBORServingAndStorage ClientsAllowCBOR ClientsPreferCBOR ComponentFlagz ComponentStatusz
+        DRAAdminAccess DRAResourceClaimDeviceStatus ExternalServiceAccountTokenSigner
+        InPlacePodVerticalScalingAllocatedStatus InPlacePodVerticalScalingExclusiveCPUs
+        KubeletCrashLoopBackOffMax KubeletFineGrainedAuthz KubeletRegistrationGetOnExistsOnly
+        OrderedNamespaceDeletion PodLevelResources PodLifecycleSleepActionAllowZero PodLogsQuerySplitStreams
+        RelaxedDNSSearchValidation RemoteRequestHeaderUID SELinuxChangePolicy SchedulerAsyncPreemption
+        ServiceAccountNodeAudienceRestriction SystemdWatchdog WindowsCPUAndMemoryAffinity
+        WindowsGracefulNodeShutdown
+    """),
+    33: names("""
+        AggregatedDiscoveryRemoveBetaType AllowParsingUserUIDFromCertAuth ContainerStopSignals DRADeviceTaints
+        DRAPartitionableDevices DRAPrioritizedList DeclarativeValidation DeclarativeValidationTakeover
+        DeploymentReplicaSetTerminatingReplicas DisableCPUQuotaWithExclusiveCPUs GitRepoVolumeDriver
+        HPAConfigurableTolerance InOrderInformers KubeletEnsureSecretPulledImages KubeletPSI
+        KubeletServiceAccountTokenForCredentialProviders LegacySidecarContainers ListFromCacheSnapshot
+        MutableCSINodeAllocatableCount PodObservedGenerationTracking PodTopologyLabelsAdmission
+        PreferSameTrafficDistribution ReduceDefaultCrashLoopBackOffDecay SchedulerPopFromBackoffQ
+        StorageCapacityScoring StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf
+        StrictIPCIDRValidation
+    """),
+    34: names("""
+        ClearingNominatedNodeNameAfterBinding ContainerRestartRules DRAConsumableCapacity
+        DRADeviceBindingConditions DRAExtendedResource DRASchedulerFilterTimeout DetectCacheInconsistency
+        EnvFiles HostnameOverride InPlacePodVerticalScalingExclusiveMemory
+        KubeletPodResourcesListUseActivePods MatchLabelKeysInPodTopologySpreadSelectorMerge
+        NominatedNodeNameForExpectation PodCertificateRequest PreventStaticPodAPIReferences
+        ProbeHostPodSecurityStandards RelaxedServiceNameValidation SchedulerAsyncAPICalls
+        SizeBasedListCostEstimate StatefulSetSemanticRevisionComparison
+        StructuredAuthenticationConfigurationEgressSelector TokenRequestServiceAccountUIDValidation
+    """),
+    35: names("""
+        AuthorizePodWebsocketUpgradeCreatePermission CRDObservedGenerationTracking
+        CSIServiceAccountTokenSecrets ChangeContainerStatusOnKubeletRestart
+        CloudControllerManagerWatchBasedRoutesReconciliation ConstrainedImpersonation DRADeviceTaintRules
+        GangScheduling GenericWorkload InOrderInformersBatchProcess InPlacePodLevelResourcesVerticalScaling
+        MutablePVNodeAffinity MutablePodResourcesForSuspendedJobs MutableSchedulingDirectivesForSuspendedJobs
+        NodeDeclaredFeatures OpportunisticBatching RestartAllContainersOnContainerExits
+        StructuredAuthenticationConfigurationJWKSMetrics TaintTolerationComparisonOperators
+        UserNamespacesHostNetworkSupport VolumeLimitScaling
+    """),
+    36: names("""
+        AllowServiceExternalIPs AtomicFIFO CRIListStreaming ClientsAllowCARotation ClientsAllowTLSCacheGC
+        ControllerManagerReleaseLeaderElectionLockOnExit DRAListTypeAttributes DRANodeAllocatableResources
+        DRAResourceClaimGranularStatusAuthorization DRAResourcePoolStatus DRAWorkloadResourceClaims
+        DeclarativeValidationBeta ExtendWebSocketsToKubelet ImageVolumeWithDigest
+        InPlacePodVerticalScalingInitContainers ManifestBasedAdmissionControlConfig NativeHistograms
+        PLEGOnDemandRelist PersistentVolumeClaimUnusedSinceTime PodLevelResourceManagers PodsAPI
+        ReloadKubeletClientCAFile ResourceHealthStatusMessage ServiceCIDRStatusFieldWiping ShardedListAndWatch
+        StaleControllerConsistencyDaemonSet StaleControllerConsistencyJob StaleControllerConsistencyReplicaSet
+        StaleControllerConsistencyStatefulSet TopologyAwareWorkloadScheduling UnlockWhileProcessingFIFO
+        WorkloadAwarePreemption WorkloadWithJob
+    """),
+    37: names("""
+        APIServerWebhookAuthenticationToken AtomicWriteVolumeUserFields CompositePodGroup
+        ConsistentListFromCacheSkipTimeoutFallback DRADerivedAttributes DRADeviceCompatibilityGroups
+        DRAFractionalCapacityRange DRAOptionalNodeOperations DRAPartitionableDevicesType DefaultPodSysctls
+        EmptyDirVolumeMode EtcdRangeStream EvictionRequestAPI ExcludeAdmissionWebhookVirtualResources
+        GRPCContainerProbeTLS H2CContainerProbe HPAGeneration HPAOptimizedSelectorStore HugepageAwareEviction
+        InPlacePodVerticalScalingMemoryBackedVolumes InPlacePodVerticalScalingSchedulerPreemption
+        InterPodAffinityHostnameFastPath KubeProxyIPVS KubeProxyNFTablesLocalhostNodePorts
+        KubeletAllocatedPodsEndpoint NFTablesNetlink NodeControllerLeaseCircuitBreaker NodeLifecycleConditions
+        PodGroupPreemptionPolicy PodLevelResourcesFixDefaulting PodLevelResourcesFixKubeletQOSClass
+        SchedulerPreQueueingHints StaleControllerConsistencyHPA StatefulSetRecreateStrategy
+        VolumeBindMountOptions WatchListCompression WebhookRoundTripLoadBalancing
+    """),
+}
+_REMOVED_IN = {
+    32: names("""
+        CloudDualStackNodeIPs DRAControlPlaneController HPAContainerMetrics KMSv2 KMSv2KDF
+        LegacyServiceAccountTokenCleanUp MinDomainsInPodTopologySpread NewVolumeManagerReconstruction
+        NodeOutOfServiceVolumeDetach PodHostIPs ServerSideApply ServerSideFieldValidation
+        StableLoadBalancerNodeSet ValidatingAdmissionPolicy ZeroLimitedNominalConcurrencyShares
+    """),
+    33: names("""
+        APIListChunking AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint AppArmor AppArmorFields
+        CPUManager DisableCloudProviders DisableKubeletCloudCredentialProviders EfficientWatchResumption
+        JobPodFailurePolicy KubeProxyDrainingTerminatingNodes PDBUnhealthyPodEvictionPolicy
+        PersistentVolumeLastPhaseTransitionTime RemainingItemCount VolumeCapacityPriority WatchBookmark
+    """),
+    34: names("""
+        DevicePluginCDIDevices ElasticIndexedJob LegacySidecarContainers PodDisruptionConditions
+        StatefulSetStartOrdinal
+    """),
+    35: names("""
+        AllowServiceLBStatusOnNonLB ComponentSLIs CronJobsScheduledAnnotation LoadBalancerIPMode PodIndexLabel
+        ProbeHostPodSecurityStandards SizeMemoryBackedVolumes StatefulSetAutoDeletePVC
+        StrictCostEnforcementForVAP StrictCostEnforcementForWebhooks UserNamespacesPodSecurityStandards
+    """),
+    36: names("""
+        CSIMigrationPortworx HonorPVReclaimPolicy InPlacePodVerticalScalingAllocatedStatus
+        InTreePluginPortworxUnregister MemoryManager ServiceTrafficDistribution
+        StructuredAuthorizationConfiguration TopologyAwareHints WatchFromStorageWithoutResourceVersion
+    """),
+    37: names("""
+        APIServerTracing AnonymousAuthConfigurableEndpoints AnyVolumeDataSource AuthorizeNodeWithSelectors
+        AuthorizeWithSelectors BtreeWatchCache ConsistentListFromCache GangScheduling JobBackoffLimitPerIndex
+        JobPodReplacementPolicy JobSuccessPolicy LogarithmicScaleDown OrderedNamespaceDeletion
+        PodLifecycleSleepAction PodLifecycleSleepActionAllowZero PreventStaticPodAPIReferences
+        RelaxedDNSSearchValidation ResilientWatchCacheInitialization RetryGenerateName SchedulerQueueingHints
+        SidecarContainers StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf
+        StructuredAuthenticationConfiguration WorkloadAwarePreemption
+    """),
+}
 
 _OF_OPENSHIFT = names("""
     AdminNetworkPolicy AlibabaPlatform BuildCSIVolumes GatewayAPI MachineConfigNodes ManagedBootImages NewOLM
@@ -163,15 +245,30 @@ GATES: Mapping[int, Mapping[str, bool | None]] = {
 }
 """Each gate, with the value that it is locked to, if any."""
 
-KNOWN_GATES = frozenset[str]().union(_REMOVED_EARLIER, *GATES.values())
-OLDEST_MINOR = 31
+KNOWN_GATES = frozenset[str]().union(*_REMOVED_IN.values(), *GATES.values())
+
+
+def gates_of(minor: int) -> Set[str] | None:
+    """Return the gates of a tested kubelet; ``None`` for other versions."""
+    if minor in GATES:
+        return GATES[minor].keys()
+    if minor + 1 not in _ADDED_IN:
+        return None
+    later = range(minor + 1, min(GATES) + 1)
+    removed, added = ({name for one in later for name in table[one]} for table in (_REMOVED_IN, _ADDED_IN))
+    return (_1_37.keys() | removed) - added
 
 
 def is_unknown(name: str, minor: int) -> bool:
     """Return whether an upstream kubelet has no such gate. False where that cannot be told."""
-    if minor in GATES:
-        return name not in GATES[minor]
-    return (not minor or OLDEST_MINOR <= minor < max(GATES)) and name not in KNOWN_GATES
+    gates = gates_of(minor) if minor else KNOWN_GATES
+    return gates is not None and name not in gates
+
+
+def may_be_backported(name: str, minor: int) -> bool:
+    """Return whether a kubelet before 1.37 may have this later gate from a patch release or a distributor."""
+    gone = any(name in gates for since, gates in _REMOVED_IN.items() if since <= minor)
+    return minor not in GATES and name in KNOWN_GATES and not gone
 
 
 def unknown_text(name: str, minor: int) -> str:

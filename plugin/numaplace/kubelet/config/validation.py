@@ -13,7 +13,7 @@ from functools import partial
 from posixpath import normpath
 
 from numaplace.engine.options import V1_38
-from numaplace.kubelet.config.gates import GATES, is_openshift, is_unknown, unknown_text
+from numaplace.kubelet.config.gates import GATES, is_openshift, is_unknown, may_be_backported, unknown_text
 from numaplace.kubelet.config.values import (
     Document,
     Problems,
@@ -35,7 +35,7 @@ class Refusal:
     """One reason why the kubelet does not start: the key, what is wrong, and the upstream function.
 
     ``advice`` is what to do, where that is more than to correct the key. It is not ``certain`` if it
-    depends on the kubelet's version, and that is not known.
+    depends on the kubelet's exact version, and that is not known.
     """
 
     key: str
@@ -138,7 +138,8 @@ def gate_refusals(document: Document, *, minor: int = 0, openshift: bool = False
     if not (openshift or is_openshift(gates)):
         for name in map(str, gates):
             if is_unknown(name, minor):
-                yield Refusal(f"featureGates.{name}", unknown_text(name, minor), _SET_GATES)
+                certain = not may_be_backported(name, minor)
+                yield Refusal(f"featureGates.{name}", unknown_text(name, minor), _SET_GATES, certain=certain)
     yield from locked_gates(document, minor=minor)
 
 
