@@ -8,7 +8,7 @@ RUNS   := $(VENV)/.runs
 STAMP  := $(VENV)/.installed
 PIP    := $(BIN)/pip --quiet --disable-pip-version-check
 
-.PHONY: demo test chart e2e e2e-cluster e2e-guest e2e-kind e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
+.PHONY: demo test chart e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
 
 # What numaplace needs to run, and no more: `make demo` is quick on a machine that has nothing yet.
 $(RUNS): requirements/run.lock requirements/build.lock pyproject.toml
@@ -55,8 +55,10 @@ e2e-guest: $(STAMP)
 e2e-cluster: $(STAMP)
 	e2e/cluster/run.sh
 	for suite in cause dra gate_faults gate_kep twin; do e2e/cluster/run.sh --$$suite || exit; done
-	NUMAPLACE_KUBELET=$$(e2e/cluster/build.sh older_kubelet | cut -d= -f2) \
-		e2e/run.sh test_topology_manager.py test_strategies.py test_containers.py test_followed_cpus.py test_known_memory.py
+
+# The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
+e2e-kubelets: $(STAMP)
+	$(BIN)/python e2e/kubelets.py $(KUBELETS)
 
 # The same tests on kind, where there is docker (e2e/kind/README.md).
 e2e-kind: $(STAMP)

@@ -26,7 +26,7 @@ _REPORT = pytest.StashKey[Report]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.stash[_LOGS] = LogKeeper(HERE / "logs")
+    config.stash[_LOGS] = LogKeeper(HERE / os.environ.get("NUMAPLACE_E2E_LOGS", "logs"))
     config.stash[_REPORT] = Report()
     # A polite end from outside tears the fixtures down, as Ctrl-C does.
     signal.signal(signal.SIGTERM, _interrupt)

@@ -16,7 +16,7 @@ from harness.landing import land, landings, settle
 from harness.logs import LogKeeper
 from harness.pods import Pod
 from harness.scenario_node import load_case, merged, pod_of, scenario_node
-from harness.steering import count
+from harness.steering import count, samples
 from harness.waiters import until
 from numaplace.model.mask import nodes_of
 from numaplace.model.names import MARKER
@@ -73,7 +73,9 @@ def test_mixed_pods_land_where_the_kep_puts_them(
             site.node.create(pod)
         settle(site, pods)
         assert [one.nodes for one in landings(site, pods)] == wanted, responses
-        assert count(daemon, "turns_total", end="admitted", interrupted="false") == len(pods)
+        until(lambda: count(daemon, "turns_total") == len(pods), "the last turn to end")
+        ends = samples(daemon, "turns_total")
+        assert count(daemon, "turns_total", end="admitted", interrupted="false") == len(pods), ends
         assert not site.hidden()
 
         large = pod_of({"name": "large", "containers": [{"name": "a", "cpu": 16, "memory": "1Gi", VF: 1}]})

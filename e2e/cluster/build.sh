@@ -4,7 +4,7 @@
 #
 #   build.sh [name ...]     all of these without names:
 #
-#   kubelet       the file (the one that e2e/run.sh builds)
+#   kubelet       the file (../kubelet/get.sh), or NUMAPLACE_KUBELET
 #   older_kubelet the file, two minor versions older
 #   pause         the file, the process of a pod's sandbox
 #   controlplane  a folder: kube-apiserver, kube-controller-manager, kube-scheduler, kubectl
@@ -19,9 +19,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 wanted=" ${*:-kubelet older_kubelet pause controlplane etcd containerd crio pinns kind helm scheduler} "
 
-tested() { sed -n "s/^$1 = \"\(.*\)\"\$/\1/p" ../../plugin/numaplace/kubelet/versions.py; }
-kubernetes_version=$(tested NEWEST)
-older_version=$(tested OLDER)
+kubernetes_version=$(sed -n 's/^require k8s.io\/kubernetes //p' controlplane/go.mod)
 export GOTOOLCHAIN=${GOTOOLCHAIN:-auto} # Debian's Go would not fetch a newer one by itself
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 
@@ -38,12 +36,12 @@ build() {
     [[ $wanted == *" $name "* ]] || return 0
     go_version=$(cd "$folder" && go env GOVERSION)
     key=$({ cat "$folder"/go.mod "$folder"/go.sum "$folder"/*.go; echo "$go_version $flags${tags:+ $tags}"; } | sha256sum | cut -c1-12)
-    target=$cache/${name#older_}-$version-$key
+    target=$cache/$name-$version-$key
     if [ ! -e "$target" ]; then
         echo "cluster: building $name $version; this takes minutes, once" >&2
         mkdir -p "$cache"
         rm -rf "$target.part"
-        case $name in kubelet | older_kubelet | pause | etcd | crio | kind | scheduler) ;; *) mkdir "$target.part" ;; esac
+        case $name in pause | etcd | crio | kind | scheduler) ;; *) mkdir "$target.part" ;; esac
         env -C "$folder" CGO_ENABLED=0 GOFLAGS=-mod=readonly \
             nice go build -trimpath -tags "$tags" -ldflags "$flags" -o "$target.part" "$@" >&2
         mv "$target.part" "$target"
@@ -52,7 +50,7 @@ build() {
     echo "$name=$target"
 }
 
-# Without a version, clients cannot tell what the API server serves. The same flags as for the kubelet of e2e/run.sh.
+# Without a version, clients cannot tell what the API server serves.
 version_flags() {
     local version=$1 stamp="-X k8s.io/component-base/version" minor
     minor=${version#v1.}
@@ -60,8 +58,14 @@ version_flags() {
 }
 kubernetes_flags=$(version_flags "$kubernetes_version")
 
-build kubelet "$kubernetes_version" ../kubelet "$kubernetes_flags" k8s.io/kubernetes/cmd/kubelet
-build older_kubelet "$older_version" kubelet-1.35 "$(version_flags "$older_version")" k8s.io/kubernetes/cmd/kubelet
+if [[ $wanted == *" kubelet "* ]]; then
+    kubelet=${NUMAPLACE_KUBELET:-$(../kubelet/get.sh)}
+    echo "kubelet=$kubelet"
+fi
+if [[ $wanted == *" older_kubelet "* ]]; then
+    kubelet=$(../kubelet/get.sh 1.35)
+    echo "older_kubelet=$kubelet"
+fi
 build pause v1 pause "-s -w" .
 build etcd v3.7.3 etcd "-s -w" go.etcd.io/etcd/server/v3
 containerd_module=github.com/containerd/containerd/v2

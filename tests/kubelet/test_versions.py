@@ -6,8 +6,10 @@ import re
 from pathlib import Path
 
 import pytest
+from numaplace.kubelet.config.model import KnownKubelet
+from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.kubelet.config.running_version import running_version
-from numaplace.kubelet.versions import NEWEST, OLDER, TESTED, TESTED_MINORS, minor_of, untested_text
+from numaplace.kubelet.versions import TESTED, TESTED_MINORS, minor_number, minor_of, untested_text
 
 ROOT = Path(__file__).parent.parent.parent
 
@@ -30,29 +32,40 @@ def test_the_minor_version(version: str, minor: str) -> None:
 
 
 def test_what_is_said_of_a_kubelet() -> None:
-    assert [untested_text(one) for one in (*TESTED, "v1.37.99", "v1.35.0+rke2r1", "")] == [""] * 5
-    assert "kubelet v1.38.0 was not tested" in untested_text("v1.38.0")
-    assert " and ".join(TESTED_MINORS) in untested_text("v1.38.0")
-    assert untested_text("v1.38.0", allowed=["1.38"]) == ""
-    assert untested_text("v1.38.0", allowed=["1.39"])
+    assert {untested_text(one) for one in (*TESTED, "v1.37.99", "v1.35.0+rke2r1", "")} == {""}
+    assert "kubelet v1.99.0 was not tested" in untested_text("v1.99.0")
+    assert "1.31 to 1.38 were" in untested_text("v1.30.14")
+    assert untested_text("v1.99.0", allowed=["1.99"]) == ""
+    assert untested_text("v1.99.0", allowed=["1.98"])
     assert untested_text("odd")
 
 
+def test_the_tested_versions_have_no_gap() -> None:
+    numbers = list(map(minor_number, TESTED))
+    assert numbers == list(range(numbers[0], numbers[-1] + 1)), "untested_text names a range"
+
+
+def test_the_go_modules_pin_the_tested_versions() -> None:
+    def pinned(module: Path) -> str:
+        return re.findall(r"^\s*(?:require )?k8s\.io/kubernetes (\S+)$", module.read_text(), re.M)[0]
+
+    e2e = ROOT / "e2e"
+    (default,) = {pinned(e2e / one / "go.mod") for one in ("kubelet", "conformance", "cluster/controlplane")}
+    others = {module.parent.name: pinned(module) for module in e2e.glob("kubelet/*/go.mod")}
+    assert (others | {minor_of(default): default}).items() <= {(minor_of(one), one) for one in TESTED}
+
+
 @pytest.mark.parametrize(
-    ("module", "version"),
+    ("version", "gates", "lists"),
     [
-        ("e2e/kubelet", NEWEST),
-        ("e2e/conformance", NEWEST),
-        ("e2e/cluster/controlplane", NEWEST),
-        ("e2e/cluster/kubelet-1.35", OLDER),
+        ("v1.33.4", {}, True),
+        ("", {}, True),
+        ("v1.34.0", {}, False),
+        ("v1.37.2", {"KubeletPodResourcesListUseActivePods": False}, True),
     ],
 )
-def test_the_tests_run_these_kubelets(module: str, version: str) -> None:
-    found = re.search(
-        r"^\s*(?:require )?k8s\.io/kubernetes (\S+)$", (ROOT / module / "go.mod").read_text(), re.M
-    )
-    assert found is not None
-    assert found[1] == version
+def test_kubelets_that_may_list_ended_pods(version: str, gates: dict[str, bool], lists: bool) -> None:
+    assert KnownKubelet(KubeletSettings(gates=gates), version=version).may_list_ended_pods is lists
 
 
 def test_the_page_on_compatibility_names_them() -> None:

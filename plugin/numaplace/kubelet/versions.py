@@ -1,6 +1,6 @@
 """The kubelets that steering was tested with, and what another one's version means.
 
-The end-to-end tests read here which kubelets to build.
+``make e2e-kubelets`` runs each of ``TESTED``; ``e2e/kubelet/get.sh`` reads that line.
 """
 
 from __future__ import annotations
@@ -9,9 +9,7 @@ import re
 from collections.abc import Collection
 from functools import cache
 
-NEWEST = "v1.37.2"
-OLDER = "v1.35.4"
-TESTED = (OLDER, NEWEST)
+TESTED = ("v1.31.4", "v1.32.3", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.8", "v1.37.2", "v1.38.0-rc.0")
 
 _MINOR = re.compile(r"v?(\d+\.\d+)(?:\D.*)?", re.ASCII | re.DOTALL)
 
@@ -40,6 +38,5 @@ def untested_text(version: str, *, allowed: Collection[str] = ()) -> str:
     minor = minor_of(version)
     if not version or minor in TESTED_MINORS or minor in allowed:
         return ""
-    return (
-        f"kubelet {version} was not tested with this version of numaplace: {' and '.join(TESTED_MINORS)} were"
-    )
+    tested = f"{TESTED_MINORS[0]} to {TESTED_MINORS[-1]}"
+    return f"kubelet {version} was not tested with this version of numaplace: {tested} were"
