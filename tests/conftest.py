@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import gc
+import os
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,9 @@ from in_memory import short_folder
 
 # Collecting tests creates almost no garbage.
 gc.disable()
+
+# Each API client would take 30 ms to load the system's certificate authorities.
+os.environ["SSL_CERT_FILE"] = os.devnull
 
 # The same examples in each run: what fails, fails again. Being slow on a busy machine is no failure.
 settings.register_profile(
@@ -45,6 +49,18 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, A
         return (yield)
 
 
+@pytest.hookimpl(wrapper=True, specname="pytest_runtest_protocol")
+def pytest_collect_garbage(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, Any, Any]:
+    """Collect after each test: a closed gRPC channel with a cancelled call reconnects until then."""
+    result = yield
+    if nextitem is not None and nextitem.path == item.path:
+        gc.collect(1)
+    else:
+        gc.collect()
+        gc.freeze()
+    return result
+
+
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
     """In an xdist worker, report setup and teardown only if they do not pass: each report costs 0.5 ms."""
     if not hasattr(item.config, "workerinput"):
@@ -56,7 +72,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 
 
 def pytest_collection_finish() -> None:
-    """Exempt the collected tests from garbage collection, and run it rarely: it took 6 % of the CPU time."""
+    """Exempt the collected tests from garbage collection, and run it rarely within a test."""
     gc.freeze()
     gc.set_threshold(200_000, 20, 100)
     gc.enable()
