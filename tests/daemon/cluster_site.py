@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
 
-import yaml
 from daemon_site import Served, Site, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import OBJECTS
 from numaplace.state.placed_pods import SETTLED_SECONDS
+from yaml_text import write_yaml
 
 NODE = "worker-1"
 
@@ -24,7 +24,7 @@ def env_of(site: Site, api: FakeApiServer) -> dict[str, str]:
         "contexts": [context],
         "users": [{"name": "u", "user": {"token": "t"}}],
     }
-    file.write_text(yaml.safe_dump({"current-context": "c", **document}))
+    file.write_text(write_yaml({"current-context": "c", **document}))
     return {"KUBECONFIG": str(file), "NODE_NAME": NODE}
 
 

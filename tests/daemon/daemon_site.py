@@ -166,9 +166,11 @@ class Served:
 
     async def shows(self, value: float, name: str, **labels: str) -> None:
         """Wait until the page of metrics shows this sum."""
-        end = time.monotonic() + LIMIT_SECONDS
-        while (found := total(await self.scrape(), name, **labels)) != value:
-            assert time.monotonic() < end, f"{name} is {found}"
+
+        async def shown() -> bool:
+            return total(await self.scrape(), name, **labels) == value
+
+        await until(shown, f"{name} {labels} to be {value}")
 
     def count(self, name: str, **labels: str) -> float:
         """A counter's value without a scrape; the sum over labels that are not given."""
@@ -199,11 +201,15 @@ class Served:
 
 
 def samples(text: str) -> dict[tuple[str, frozenset[tuple[str, str]]], float]:
-    return {
-        (sample.name, frozenset(sample.labels.items())): sample.value
-        for family in text_string_to_metric_families(text)
-        for sample in family.samples
-    }
+    return dict(_sample(line) for line in text.splitlines() if not line.startswith("#"))
+
+
+@cache
+def _sample(line: str) -> tuple[tuple[str, frozenset[tuple[str, str]]], float]:
+    """The parser is slow, and most lines are the same in all scrapes."""
+    [family] = text_string_to_metric_families(line)
+    [sample] = family.samples
+    return (sample.name, frozenset(sample.labels.items())), sample.value
 
 
 def total(found: Mapping[tuple[str, frozenset[tuple[str, str]]], float], name: str, **labels: str) -> float:
@@ -214,7 +220,7 @@ def total(found: Mapping[tuple[str, frozenset[tuple[str, str]]], float], name: s
 async def fetch(port: int | None, path: str) -> tuple[int, str]:
     def get() -> tuple[int, str]:
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=LIMIT_SECONDS) as answer:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             with error:

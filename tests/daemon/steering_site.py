@@ -9,7 +9,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import yaml
 from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, pod, until
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
@@ -17,6 +16,7 @@ from numaplace.kubelet.emulator import Admission, ContainerSpec
 from numaplace.managers.admission import Scope
 from numaplace.model.names import ResourceName
 from numaplace.state.stability import QUIET_SECONDS
+from yaml_text import write_yaml
 
 GIB = 1 << 30
 RESERVED = frozenset({0, 8})
@@ -42,7 +42,7 @@ def steering_site(
     site = build_site(root, machine=machine)
     site.poll_seconds = 0.1
     file = root / "kubelet.yaml"
-    file.write_text(yaml.safe_dump(kubelet_document(policy=policy, scope=scope, managers=managers)))
+    file.write_text(write_yaml(kubelet_document(policy=policy, scope=scope, managers=managers)))
     return site
 
 

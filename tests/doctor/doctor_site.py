@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import yaml
 from daemon.daemon_site import Site, build_site
 from numaplace.cli.doctor import reach_of
 from numaplace.devices.fake import FakeHost
@@ -19,6 +18,7 @@ from numaplace.doctor.findings import Finding, Level, is_ok
 from numaplace.doctor.look import look
 from numaplace.kubelet.emulator import EmulatedNode, KubeletEmulator
 from numaplace.model.topology import NumaTopology
+from yaml_text import write_yaml
 
 TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(8)), 1: frozenset(range(8, 16))})
 VF_ONLY = [{"name": "intel.com/vf", "sriov": {"drivers": ["iavf"]}}]
@@ -72,7 +72,7 @@ class Patient:
     def kubelet_file(self, name: str = "kubelet.yaml", **keys: Any) -> Path:
         file = self.site.root / name
         document = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", **keys}
-        file.write_text(yaml.safe_dump(document))
+        file.write_text(write_yaml(document))
         os.utime(file, (0, 0))  # from before the kubelet's start
         return file
 

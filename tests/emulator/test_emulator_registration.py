@@ -111,7 +111,7 @@ async def test_changes_of_the_list_are_followed(kubelet: KubeletEmulator, plugin
 
 
 async def test_an_oversized_list_ends_the_stream(kubelet: KubeletEmulator, plugin: SmallPlugin) -> None:
-    plugin.publish([device(f"{n:05}" + "x" * 58, [0]) for n in range(70_000)])
+    plugin.publish([device(f"{n:05}" + "x" * 5000, [0]) for n in range(1000)])
     await kubelet.wait_until(lambda: not kubelet.endpoints)
     assert kubelet.allocatable(VF) == frozenset()
 

@@ -300,6 +300,8 @@ class Persona:
             # The vendor's seconds are longer than it takes to register, at any pace.
             await self.changed.until(lambda: not self._restarting or None)
             self.service.publish()
+            # Fifty lists a second would cost more than the rest of a test: slow down to the real interval.
+            every = min(2 * every, self.vendor.list_every_seconds / self._pace)
 
     async def _pause(self, seconds: float) -> None:
         await asyncio.sleep(seconds * self._pace)
