@@ -6,6 +6,7 @@ there, what the PodResources API shows is taken instead; what differs even then 
 
 from __future__ import annotations
 
+import json
 import textwrap
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -101,7 +102,7 @@ def first_state(document: dict[str, Any]) -> tuple[NodeUse, ...]:
 
 
 def _parsed(document: dict[str, Any]) -> Scenario:
-    return parse_scenario(yaml_text(document), source="the node's scenario")
+    return parse_scenario(json.dumps(document), source="the node's scenario")
 
 
 def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
