@@ -1,4 +1,4 @@
-"""How many seeds and examples are tried: a third of all. NUMAPLACE_TEST_SEEDS=1 tries all, as CI does.
+"""How many seeds and examples are tried: a sixth of all. NUMAPLACE_TEST_SEEDS=1 tries all, as CI does.
 
 A larger number tries more than that, for fuzzing: NUMAPLACE_TEST_SEEDS=20.
 """
@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-EFFORT = Fraction(os.environ.get("NUMAPLACE_TEST_SEEDS") or "1/3")
+EFFORT = Fraction(os.environ.get("NUMAPLACE_TEST_SEEDS") or "1/6")
 LEAST_EXAMPLES = 10
 
 _T = TypeVar("_T")
@@ -45,10 +45,11 @@ def combinations_of(*axes: Iterable[Any]) -> list[tuple[Any, ...]]:
     return list(islice(zip(*map(cycle, values), strict=True), max(map(len, values))))
 
 
-def in_chunks(count: int, *, size: int) -> pytest.MarkDecorator:
+def in_chunks(count: int, *, size: int, least: int = 1) -> pytest.MarkDecorator:
     """Parametrize a test with ``seeds``: ranges of ``size`` that cover the tried part of ``count`` seeds.
 
-    A test that counts how often something has happened can rely on whole ranges.
+    If fewer are tried, the single range is shorter, down to ``least`` seeds: some tests count rare events.
     """
+    size = min(size, max(part(count), least))
     ranges = [range(first, first + size) for first in range(0, part(count), size)]
     return pytest.mark.parametrize("seeds", ranges, ids=lambda one: f"{one.start}-{one.stop - 1}")

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
-from effort import EFFORT, examples
+from effort import EFFORT, examples, part
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from numaplace.config.load import load_config
@@ -27,6 +26,7 @@ from numaplace.kubelet.checkpoint import NAME, read_checkpoint
 from numaplace.kubelet.config.read import look_at_kubelet
 from numaplace.model.names import ResourceName
 from numaplace.simulate.scenario.load import load_scenario
+from yaml_text import read_yaml, write_yaml
 
 Read = Callable[[Path], Any]
 
@@ -60,6 +60,7 @@ READERS: dict[str, Read] = {
     "CDI": cdi,
 }
 
+MANY = min(part(20_000), 20_000)
 BOMB = "a0: &a0 [x, x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}, *a{n - 1}]\n" for n in range(1, 60))
 TEXTS = {
     "empty": "",
@@ -74,10 +75,10 @@ TEXTS = {
     "a bomb as a device": BOMB + "kind: *a40\ndevices: [{name: *a40}, {id: *a40}]",
     "a long key": "k" * 500_000 + ": {" + ", ".join(f"a{n}: b" for n in range(1000)) + "}",
     "a long value": "strategy: " + "v" * 500_000,
-    "many keys": "\n".join(f"k{n}: x" for n in range(20_000)),
-    "many resources": "resources:\n" + "- {name: a.com/x, gpu: {vendor: nvidia}}\n" * 5000,
-    "many requests": "steering:\n  requests:\n" + "  - {a.com/x: 1}\n" * 20_000,
-    "many devices": "devices:\n" + "- {id: x}\n" * 20_000,
+    "many keys": "\n".join(f"k{n}: x" for n in range(MANY)),
+    "many resources": "resources:\n" + "- {name: a.com/x, gpu: {vendor: nvidia}}\n" * (MANY // 4),
+    "many requests": "steering:\n  requests:\n" + "  - {a.com/x: 1}\n" * MANY,
+    "many devices": "devices:\n" + "- {id: x}\n" * MANY,
     "binary": "\0\x01\x02",
 }
 
@@ -214,8 +215,8 @@ def with_an_odd_value(document: Any, chance: random.Random) -> Any:
 
 @pytest.mark.parametrize("name", USUAL)
 def test_any_value(name: str, root: Path) -> None:
-    file, usual = root / "file", yaml.safe_load(USUAL[name])
-    dump = json.dumps if name in ("checkpoint", "relay memory") else yaml.safe_dump
+    file, usual = root / "file", read_yaml(USUAL[name])
+    dump = json.dumps if name in ("checkpoint", "relay memory") else write_yaml
     chance = random.Random(name)
     for _ in range(examples(150)):
         file.write_text(dump(with_an_odd_value(usual, chance)))
@@ -227,5 +228,5 @@ def test_problems_beyond_the_first_are_counted(tmp_path: Path) -> None:
     file.write_text(TEXTS["many keys"])
     with pytest.raises(ConfigError) as refused:
         load_config(file, env={}, flags={})
-    assert refused.value.total == 20_000
-    assert refused.value.problems[-1] == f"... and {20_000 - MAX_PROBLEMS} more"
+    assert refused.value.total == MANY
+    assert refused.value.problems[-1] == f"... and {MANY - MAX_PROBLEMS} more"

@@ -146,7 +146,7 @@ async def test_churn_admits_every_pod_that_fits(site: Site, strategy: str) -> No
     chance = random.Random(7)
     async with site.serving(strategy=strategy) as served:
         running: dict[str, dict] = {}
-        for number in range(part(200)):
+        for number in range(max(part(200), 40)):
             wanted = {VF: chance.choice([1, 1, 2, 4]), GPU: chance.choice([0, 0, 1, 2])}
             wanted = {name: count for name, count in wanted.items() if count}
             while running and any(

@@ -8,13 +8,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
-from effort import combinations_of
+from effort import combinations_of, sample
 from numaplace.engine.pod_overrides import PodOverride
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.scenario.records import Create
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator, simulate
+from yaml_text import read_yaml
 
 VF, GPU, MARKER = "example.com/vf", "example.com/gpu", "numaplace.io/numa"
 POLICIES = ["single-numa-node", "restricted", "best-effort"]
@@ -94,7 +94,8 @@ def masks(played):
 @pytest.mark.parametrize(("policy", "scope"), combinations_of(POLICIES, ["container", "pod"]))
 def test_mixed_histories_land_where_the_kep_puts_them(policy, scope, strategy):
     differs_from_stock = False
-    for seed, weights in enumerate(["", "cpu=0", f"{VF}=5,memory=0"]):
+    all_weights = list(enumerate(["", "cpu=0", f"{VF}=5,memory=0"]))
+    for seed, weights in sample(all_weights, seed=f"{policy} {strategy}"):
         steps = history(random.Random(f"{policy} {scope} {strategy} {seed}"))
         settings = {"policy": policy, "scope": scope, "strategy": strategy, "weights": weights}
         wanted = places(scenario(steps, "kubelet", **settings))
@@ -108,7 +109,7 @@ def test_mixed_histories_land_where_the_kep_puts_them(policy, scope, strategy):
 
 @pytest.mark.parametrize("name", ["stories-steering", "example-1", "example-2"])
 def test_the_stories_of_the_kep_need_nothing_but_the_marker(name):
-    case = yaml.safe_load((Path(__file__).parents[1] / f"cases/scenarios/kep-6007-{name}.yaml").read_text())
+    case = read_yaml((Path(__file__).parents[1] / f"cases/scenarios/kep-6007-{name}.yaml").read_text())
     variants = [one for one in case["variants"] if one["placement"].get("enforcement") == "kubelet"]
     assert variants
     for variant in variants:

@@ -254,7 +254,7 @@ def generated(rng):
 
 
 @pytest.mark.parametrize("strategy", [LEAST, MOST])
-@in_chunks(72, size=24)
+@in_chunks(72, size=24, least=24)
 def test_all_of_a_history_is_admitted_and_aligned_as_without(strategy, seeds):
     """Not a decision by itself, but all of them together."""
     several = single = 0

@@ -59,12 +59,12 @@ POLICIES = [PolicyName.SINGLE_NUMA_NODE, PolicyName.RESTRICTED, PolicyName.BEST_
 @pytest.mark.parametrize("policy", POLICIES)
 def test_no_pod_of_a_burst_comes_off_worse(policy, specs):
     """One container each: where the first one goes decides what room is left for the second."""
-    assert bursts(policy, range(part(30)), specs=specs, always=True) > 10
+    assert bursts(policy, range(part(30)), specs=specs, always=True) > part(30)
 
 
 @pytest.mark.parametrize("policy", POLICIES)
 def test_no_pod_of_several_containers_comes_off_worse_by_default(policy):
-    assert bursts(policy, range(500, 500 + part(15)), specs=False, always=False) > 2
+    assert bursts(policy, range(500, 500 + part(15)), specs=False, always=False) > part(6)
 
 
 def bursts(policy, seeds, *, specs, always):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-import yaml
 from effort import part, sample
 from numaplace.engine.options import PolicyName
 from numaplace.model.names import CPU, DeviceId, Strategy
 from numaplace.simulate.scenario.records import Enforcement
+from yaml_text import read_yaml
 
 from study.arms import Arm, arms_for
 from study.best_linked import best_linked, by_numa_node
@@ -53,7 +53,7 @@ def test_the_lowest_id_breaks_an_empty_node_that_packing_keeps() -> None:
 
 
 def test_the_best_linked_gpus_are_those_of_nvidias_own_code() -> None:
-    cases = yaml.safe_load((CASES / "study/best_linked.yaml").read_text())
+    cases = read_yaml((CASES / "study/best_linked.yaml").read_text())
     for case in cases:
         node_of = {DeviceId(str(number)): node for number, node in enumerate(case["nodes"])}
         required = [DeviceId(str(one)) for one in case["required"]]
@@ -174,7 +174,7 @@ def test_the_warm_up_is_played_and_not_counted() -> None:
 
 @pytest.mark.parametrize("world", WORLDS, ids=lambda world: world.name)
 def test_the_arms_of_every_world(world: World) -> None:
-    trace = generate(world, world.loads[0], seed=3, jobs=part(40))
+    trace = generate(world, world.loads[0], seed=3, jobs=max(part(40), 14))
     for arm in sample(arms_for(world), seed=world.name):
         jobs = play(world, arm, trace, seed=3).jobs
         found = {job.fate for job in jobs}
