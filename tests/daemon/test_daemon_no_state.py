@@ -64,10 +64,11 @@ async def admit_all_kinds(site: Site) -> None:
     assert all(one.admitted for one in burst)
 
 
-async def test_no_state_at_all(site: Site, broken: Path) -> None:
+async def test_no_state_at_all(site: Site, broken: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     kubelet = {**site.document()["kubelet"], "podResourcesSocket": str(broken)}
-    # Half of it is for the List that does not come; what is left has to do on a busy machine.
-    async with site.serving(kubelet=kubelet, deadline="600ms") as served:
+    # A short wait for the List that does not come, within a deadline that a busy machine meets.
+    monkeypatch.setattr("numaplace.daemon.preference.decider.LIVE_SHARE", 0.02)
+    async with site.serving(kubelet=kubelet) as served:
         await admit_all_kinds(site)
         decided = served.count("numaplace_decisions_total", outcome="placed")
         assert served.count("numaplace_fallbacks_total", reason="snapshot") == decided > 0

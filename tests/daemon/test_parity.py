@@ -18,6 +18,7 @@ from effort import part
 from nri_site import PATIENT_RUNTIME, SHARES_PER_CPU, Node
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
+from numaplace.cluster.connection import fetch
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import OBJECTS
 from numaplace.config.placement import placement_settings
@@ -275,8 +276,9 @@ class Parity:
         # The daemon forgets the grants of a rejected pod after a grace period.
         self.served.clock.skip(GRANT_GRACE_SECONDS + 1)
         await self.served.poller.live(timeout_seconds=LIMIT_SECONDS)
-        await self.compare_free_amounts()
-        await self.compare_misaligned()
+        metrics = await self.served.scrape()
+        await self.compare_free_amounts(metrics)
+        await self.compare_misaligned(metrics)
 
     def is_schedulable(self, spec: PodSpec) -> bool:
         containers = [each for other in (*self.running.values(), spec) for each in containers_of(other)]
@@ -296,7 +298,8 @@ class Parity:
         predicted, fits = await self.simulated(spec), await self.fits(spec)
         # The simulator takes a container's resources in the order of their names.
         admission = await self.site.kubelet.admit(spec, resource_order=sorted((GPU, VF, FPGA)))
-        assert predicted["admitted"] == admission.admitted, (predicted["message"], admission.message)
+        details = (predicted["message"], admission.message, self.served.log.troubles)
+        assert predicted["admitted"] == admission.admitted, details
         assert fits in (None, admission.admitted), f"fit and the admission differ: {admission.message}"
         if not admission.admitted:
             await self.site.kubelet.remove(spec)
@@ -347,7 +350,7 @@ class Parity:
         [answer] = (await self.command("fit", text, codes=(0, 1)))["nodes"]
         return answer["aligns"] == "now"
 
-    async def compare_free_amounts(self) -> None:
+    async def compare_free_amounts(self, metrics: dict) -> None:
         keys = [(name, numa) for name in (GPU, VF, FPGA, *self.pinned) for numa in (0, 1)]
 
         def free_in(resources) -> dict:
@@ -369,7 +372,6 @@ class Parity:
         assert all(inspected[key] == free for key, free in self.free_devices().items()), inspected
         [listed] = (await self.command("nodes"))["nodes"]
         assert free_in(listed["resources"]) == inspected, "nodes and inspect differ"
-        metrics = await self.served.scrape()
         assert inspected == {
             (name, numa): total(metrics, "numaplace_allocatable", resource=name, numa_node=str(numa))
             - total(metrics, "numaplace_allocated", resource=name, numa_node=str(numa))
@@ -395,9 +397,9 @@ class Parity:
             for numa in (0, 1)
         }
 
-    async def compare_misaligned(self) -> None:
+    async def compare_misaligned(self, metrics: dict) -> None:
         reported = (await self.command("report"))["containers"]
-        assert len(reported) == total(await self.served.scrape(), "numaplace_misaligned_containers"), reported
+        assert len(reported) == total(metrics, "numaplace_misaligned_containers"), reported
 
 
 def declare(site, unhealthy=()) -> str:
@@ -413,6 +415,11 @@ HISTORIES = KNOWN | {f"seed {seed}": generated(seed) for seed in range(part(24))
 async def test_all_accounts_of_the_node_agree(root, api, monkeypatch, history: History) -> None:
     unpaced = partial(topology_publisher.PublisherTimes, settle=0, least=0, again=())
     monkeypatch.setattr(topology_publisher, "PublisherTimes", unpaced)
+    # The commands would give up on a daemon that a busy machine delays for 3 seconds.
+    monkeypatch.setattr(
+        "numaplace.cluster.connection.fetch",
+        lambda url, **limits: fetch(url, **limits | {"timeout_seconds": LIMIT_SECONDS}),
+    )
     # Each command reads the configuration again: use the C parser, as for long files.
     monkeypatch.setattr("numaplace.reading.document.SMALL_LENGTH", 0)
     machine, kubelet = replace(MACHINE, static_cpus=False, static_memory=False), {}

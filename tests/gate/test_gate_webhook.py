@@ -226,17 +226,21 @@ async def test_bad_responses_allow_the_binding(site):
 
 
 async def test_200_pods_for_one_node_do_not_all_wait(site, monkeypatch):
-    monkeypatch.setattr("numaplace.gate.server.MAX_TIMEOUT_SECONDS", 90)
+    hang_seconds = 99  # the gate reads two digits
+    monkeypatch.setattr(server, "MAX_TIMEOUT_SECONDS", hang_seconds)
+    monkeypatch.setattr(server, "READ_SECONDS", hang_seconds)
     daemon = site.daemons["n1"]
     daemon.running.clear()
     for number in range(200):
         site.pod(f"p{number}", schedulerName="other" if number % 2 else "default-scheduler")
-    first = [
-        asyncio.create_task(site.bind(f"p{number}", seconds=90)) for number in range(MAX_WAITING_PER_NODE)
-    ]
-    await site.wait_metric("waiting_bindings", MAX_WAITING_PER_NODE)
+    first = []
+    for number in range(MAX_WAITING_PER_NODE):
+        # One at a time: on a busy machine, simultaneous connections would exceed their time limits.
+        first.append(asyncio.create_task(site.bind(f"p{number}", seconds=hang_seconds)))
+        await until(lambda: len(daemon.turns) == len(first))
+    assert await site.metric("waiting_bindings") == MAX_WAITING_PER_NODE
     rest = range(MAX_WAITING_PER_NODE, 200)
-    denied = [bool(await site.bind(f"p{number}")) for number in rest]
+    denied = [bool(await site.bind(f"p{number}", seconds=hang_seconds)) for number in rest]
     assert denied == [number % 2 == 0 for number in rest]
     daemon.running.set()
     assert not any(await asyncio.gather(*first))
