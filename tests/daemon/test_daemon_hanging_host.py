@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from daemon_site import GPU, LIMIT_SECONDS, SIZES, VF, Site, until
-from numaplace.simulate.process import running_daemon
+from forked_daemon import forked_daemon
 
 
 @pytest.fixture
@@ -50,14 +50,14 @@ def resources(site: Site, gpus: Any) -> list[dict[str, Any]]:
 
 async def test_sigterm_ends_a_daemon_whose_look_hangs(site: Site, hang: Callable[[], None]) -> None:
     hang()
-    async with running_daemon(site.write(site.document())) as daemon:
+    async with forked_daemon(site.write(site.document())) as daemon:
         await site.registered(VF)
         assert await daemon.stop() == 0
 
 
 async def test_sigterm_ends_a_daemon_that_reads_a_configuration_that_hangs(site: Site) -> None:
     config = site.write(site.document())
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         config.unlink()
         os.mkfifo(config)
@@ -70,7 +70,7 @@ async def test_sigterm_ends_a_daemon_whose_kubelet_configuration_hangs(site: Sit
     """Steering looks for it; placement goes on without."""
     os.mkfifo(file := site.root / "kubelet.yaml")
     kubelet = {**site.document()["kubelet"], "configFile": str(file)}
-    async with running_daemon(site.write(site.document(kubelet=kubelet))) as daemon:
+    async with forked_daemon(site.write(site.document(kubelet=kubelet))) as daemon:
         await site.registered()
         await site.admit("meanwhile", {VF: 1})
         assert await daemon.stop() == 0
@@ -110,7 +110,7 @@ async def test_sigterm_ends_a_daemon_whose_credentials_hang(
     file = site.write(kubeconfig("http://127.0.0.1:1", **user), "kubeconfig.yaml")
     monkeypatch.setenv("KUBECONFIG", str(file))
     monkeypatch.setenv("NODE_NAME", "n")
-    async with running_daemon(site.write(site.document())) as daemon:
+    async with forked_daemon(site.write(site.document())) as daemon:
         await until(Path(f"{called}-again").exists)
         await site.registered()
         await site.admit("meanwhile", {VF: 1})

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 from daemon_site import GPU, http_anywhere, pod
+from forked_daemon import forked_daemon
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.kubelet.constants import OWN_FOLDER
-from numaplace.simulate.process import running_daemon
 from personas import AMD, NVIDIA, SQUAT, SRIOV, Persona
 from relay_site import QUICK, SPREAD, relay_site, soon
 
@@ -185,7 +185,7 @@ async def test_reloads_keep_the_connections_and_lose_no_health_event_and_no_pod(
         {"strategy": "most-allocated"},
         {"relay": settings | {"directory": str(relay.folder / "other")}},
     ]
-    async with running_daemon(relay.site.write(document)) as daemon:
+    async with forked_daemon(relay.site.write(document)) as daemon:
         await relay.listening()
         plugin = await relay.vendor(NVIDIA)
         await relay.at_kubelet(GPU)
@@ -220,7 +220,7 @@ async def test_reloads_keep_the_connections_and_lose_no_health_event_and_no_pod(
 async def test_reloads_switch_the_relay_on_and_off(relay):
     document = relay.site.document(relay={"directory": str(relay.directory)})
     own = document["resources"][:1]
-    async with running_daemon(relay.site.write(document | {"resources": own})) as daemon:
+    async with forked_daemon(relay.site.write(document | {"resources": own})) as daemon:
         await soon(lambda: endpoints(relay))
         before = endpoints(relay)
         relay.site.write(document | {"resources": [*own, {"name": GPU, "relay": {}}]})

@@ -29,13 +29,14 @@ from daemon_site import (
     total,
     until,
 )
+from forked_daemon import forked_daemon
 from grpc import aio
 from numaplace.errors import InputError
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.emulator import Faults, KubeletEmulator, Registration
 from numaplace.model.names import ResourceName
 from numaplace.process.logs import MAX_LINE_LENGTH
-from numaplace.simulate.process import DaemonProcess, running_daemon
+from numaplace.simulate.process import DaemonProcess
 
 PLAIN = {"weights": "cpu=0,memory=0"}
 
@@ -180,7 +181,7 @@ async def reloaded(daemon: DaemonProcess, event: str) -> dict[str, Any]:
 async def test_by_signal(site: Site) -> None:
     http = http_anywhere()
     config = site.write(site.document(http=http, strategy="most-allocated", **PLAIN))
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         await site.admit("there", {VF: 1}, affinity=0b10)
         before = site.kubelet.endpoints
@@ -275,7 +276,7 @@ async def test_a_reload_that_needs_another_node_keeps_the_servers(site: Site) ->
         site.write(site.document(http={"address": address}, pollInterval=f"{number + 1}s", **PLAIN))
 
     change(0)
-    async with running_daemon(site.root / "config.yaml") as daemon:
+    async with forked_daemon(site.root / "config.yaml") as daemon:
         await site.registered()
         before = site.kubelet.endpoints, registrations(site)
         for number in range(1, 4):
@@ -296,7 +297,7 @@ async def test_a_reload_that_needs_another_node_keeps_the_servers(site: Site) ->
 
 async def test_a_reload_moves_the_servers_to_another_kubelet_directory(site: Site) -> None:
     document = site.document()
-    async with running_daemon(site.write(document)) as daemon:
+    async with forked_daemon(site.write(document)) as daemon:
         await site.registered()
         async with KubeletEmulator(site.root / "k", MACHINE) as other:
             document["kubelet"]["devicePluginDirectory"] = str(other.device_plugins_dir)
@@ -323,7 +324,7 @@ async def test_devices_from_elsewhere_need_no_new_socket(site: Site) -> None:
 
 async def test_sigterm_answers_what_is_in_flight(site: Site) -> None:
     site.kubelet.faults = Faults(delays_seconds={"List": 0.2})
-    async with running_daemon(site.write(site.document(**PLAIN))) as daemon:
+    async with forked_daemon(site.write(site.document(**PLAIN))) as daemon:
         await site.registered()
         available = sorted(site.kubelet.allocatable(VF))
         async with site.plugin(VF) as stub:
@@ -341,7 +342,7 @@ async def test_sigterm_answers_what_is_in_flight(site: Site) -> None:
 async def test_no_file_ends_the_daemon_or_fills_its_log(site: Site) -> None:
     config = site.write(site.document(**PLAIN))
     good = config.read_text()
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         for text in (
             "a: " + "[" * 330 + "]" * 330,

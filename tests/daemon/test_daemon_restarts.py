@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 from daemon_site import GPU, LIMIT_SECONDS, SIZES, VF, Served, Site, http_anywhere, pod, preferred, until
+from forked_daemon import forked_daemon
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.simulate.process import running_daemon
 
 
 def sockets(site: Site) -> list[str]:
@@ -78,7 +78,7 @@ def config(site: Site) -> Path:
 
 
 async def test_a_killed_daemon_comes_back_knowing_what_is_in_use(site: Site, config: Path) -> None:
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         assert await site.nodes("before", {GPU: 1}) == {0}
         daemon.send(signal.SIGKILL)
@@ -86,7 +86,7 @@ async def test_a_killed_daemon_comes_back_knowing_what_is_in_use(site: Site, con
     left = sockets(site)
     assert len(left) == 3
     await site.kubelet.wait_until(lambda: not site.kubelet.endpoints)
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         assert await site.nodes("after", {GPU: 1}) == {1}
         await until(lambda: not {*left[1:]} & {*sockets(site)}, "the removal of the dead daemon's sockets")
@@ -102,7 +102,7 @@ async def test_sigterm_ends_streams_without_an_empty_list_and_removes_the_socket
         async for message in stub.ListAndWatch(pb.Empty()):
             sizes.append(len(message.devices))  # noqa: PERF401 - read while it grows
 
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         await site.kubelet.restart()
         await site.registered()
@@ -122,7 +122,7 @@ async def test_sigterm_ends_streams_without_an_empty_list_and_removes_the_socket
 
 async def test_sigterm_while_no_kubelet_is_there(site: Site, config: Path) -> None:
     await site.kubelet.stop()
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await daemon.wait_line(lambda line: line["event"] == "devices changed", timeout_seconds=LIMIT_SECONDS)
         assert await daemon.stop() == 0
 
@@ -135,7 +135,7 @@ async def test_sockets_and_files_are_for_their_owner_alone(site: Site) -> None:
     before = {*site.root.rglob("*")}
     umask = os.umask(0)
     try:
-        async with running_daemon(config):
+        async with forked_daemon(config):
             await site.registered()
             await until((relayed / "kubelet.sock").is_socket)
             made = {path: path.lstat().st_mode for path in {*site.root.rglob("*")} - before}
@@ -149,7 +149,7 @@ async def test_sockets_and_files_are_for_their_owner_alone(site: Site) -> None:
 
 async def test_an_idle_daemon_is_quiet(site: Site) -> None:
     config = site.write(site.document(pollInterval="500ms", rescanInterval="1s", http=http_anywhere()))
-    async with running_daemon(config) as daemon:
+    async with forked_daemon(config) as daemon:
         await site.registered()
         await daemon.wait_line(lambda line: line["event"] == "registered", timeout_seconds=LIMIT_SECONDS)
         await until(lambda: sum(line["event"] == "registered" for line in daemon.lines) == 2)
