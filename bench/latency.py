@@ -27,7 +27,7 @@ from bench.stats import Row, middle_round
 CALLS_PER_SECOND = 33.0
 """Below the daemon's own rate limit for PodResources: what is measured is latency, not waiting."""
 ROUNDS = 3
-PODS_API_RATIO = 1.3
+PODS_API_RATIO = 1.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +73,10 @@ def measure(setting: Setting, folder: Path, *, calls: int, warm_up: int) -> list
 
 
 def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
-    """Return a decision with the kubelet's Pods API beside one without, in milliseconds.
+    """Return a decision with the kubelet's Pods API, in milliseconds.
 
-    Each is for a new pod, whose request has to be read among those of all pods. The last row is a
-    daemon that receives them and reads nothing.
+    Each is for a new pod, whose request has to be read among those of all pods. The reference is a daemon
+    that receives the reply and does not read it; that of the last row is a daemon without the Pods API.
     """
     folder.mkdir()
     machines = [Machine(SETTINGS[0].request) for _ in range(3)]
@@ -92,18 +92,18 @@ def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
             for one in order:
                 samples[one].append(_answer(machines[one], peers[one]) * 1000)
             time.sleep(max(0.0, due - time.perf_counter()))
-    ours, reference, unread = (one[warm_up:] for one in samples)
+    ours, without, unread = (one[warm_up:] for one in samples)
     rows = [
         Row(
-            f"decision with the Pods API, {SETTINGS[0].request} of 8 KiB: p{percent}",
+            f"decision with the Pods API, {SETTINGS[0].request} of 8 KiB, beside an unread reply: p{percent}",
             "ms",
-            *middle_round(ours, reference, percent, rounds=ROUNDS),
+            *middle_round(ours, unread, percent, rounds=ROUNDS),
             max_ratio=PODS_API_RATIO if percent == 50 else None,
         )
         for percent in (50, 99)
     ]
-    name = "the same, if the reply is received and not read: p50"
-    return [*rows, Row(name, "ms", *middle_round(unread, reference, 50, rounds=ROUNDS))]
+    name = "the same, beside a decision without the Pods API: p50"
+    return [*rows, Row(name, "ms", *middle_round(ours, without, 50, rounds=ROUNDS))]
 
 
 def _answer(machine: Machine, peers: Peers) -> float:

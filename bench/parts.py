@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 import grpc
 import yaml
@@ -22,7 +23,6 @@ from numaplace.kubelet.channel import RECEIVE_LIMIT_BYTES, unix_target
 from bench.child import CONTROL_SERVICE
 
 ROOT = Path(__file__).resolve().parent.parent
-CLOCK_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 STOP_SECONDS = 10.0
 FACT_SECONDS = 20.0
 
@@ -78,7 +78,7 @@ class Daemon:
     def __init__(
         self,
         folder: Path,
-        config: dict[str, object],
+        config: Mapping[str, Any],
         *,
         pods_api: bool = False,
         module: str = "numaplace",
@@ -89,6 +89,7 @@ class Daemon:
             "devicePluginDirectory": str(folder / "device-plugins"),
             "podResourcesSocket": str(folder / "list.sock"),
             "podsSocket": str(folder / "list.sock") if pods_api else "",
+            **config.get("kubelet", {}),
         }
         file.write_text(yaml.safe_dump({**config, "kubelet": kubelet, "http": {"address": "127.0.0.1:0"}}))
         kept = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
@@ -170,6 +171,8 @@ def rss_mib(pid: int, field: str = "VmRSS") -> float:
 
 
 def cpu_seconds(pid: int) -> float:
-    """Return the CPU time of a process, all threads, user and system."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS_PER_SECOND
+    """Return the CPU time of a process, all threads, user and system.
+
+    The clock id is that of ``clock_getcpuclockid``: ``/proc`` counts in steps of 10 ms.
+    """
+    return time.clock_gettime(~pid << 3 | 2)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from statistics import median
+from typing import Any
 
 from numaplace.devices.fake import FakeHost
 
 from bench.machine import Machine, Request
 from bench.parts import Child, Daemon, PodResources, channel, cpu_seconds, rss_mib
+from bench.release import beside_release, release_environment
 from bench.stats import Row
 
 NODES = 4
@@ -22,6 +25,7 @@ SETTLE_SECONDS, IDLE_SECONDS = 3.0, 30.0
 LISTINGS = 8
 
 MAX_RSS_MIB, MAX_START_SECONDS, MAX_IDLE_PERCENT = 60.0, 1.5, 0.5
+MAX_IDLE_RATIO = 0.5
 
 
 def measure_size(folder: Path) -> list[Row]:
@@ -32,28 +36,47 @@ def measure_size(folder: Path) -> list[Row]:
     bare_starts: list[float] = []
     for number in range(STARTS):
         with contextlib.ExitStack() as stack:
-            kubelet = Child("kubelet", folder, *RESOURCES)
-            stack.callback(kubelet.stop)
-            kubelet.fact()
-            pod_resources = PodResources(stack.enter_context(channel(folder / "list.sock")))
-            machine = Machine(LISTED)
-            pod_resources.set_allocatable(machine.allocatable())
-            pod_resources.show(*(machine.listing() for _ in range(LISTINGS)))
             bare = Child("reference", folder)
             stack.callback(bare.stop)
             bare_starts.append(_seconds(bare.fact()["ready"]) - bare.spawned)
-            daemon = Daemon(folder, config)
-            stack.callback(daemon.stop)
-            starts.append(_seconds(kubelet.fact(hint=daemon.log)["registered"]) - daemon.spawned)
-            if number == STARTS - 1:
-                time.sleep(SETTLE_SECONDS)
-                ours, base = _idle(daemon.pid, bare.pid)
-                rss, bare_rss = rss_mib(daemon.pid), rss_mib(bare.pid)
+            daemon, seconds = stack.enter_context(_registered(folder, config))
+            starts.append(seconds)
+            if number < STARTS - 1:
+                continue
+            daemons = [daemon]
+            if (environment := release_environment()) is not None:
+                (other := folder / "release").mkdir()
+                # The release has no such key.
+                del config["host"]["deviceInfoDirectory"]
+                daemons.append(stack.enter_context(_registered(other, config, environment))[0])
+            time.sleep(SETTLE_SECONDS)
+            base, *idle = _idle(bare.pid, *(one.pid for one in daemons))
+            bare_rss, *rss = (rss_mib(one.pid) for one in (bare, *daemons))
     return [
-        Row("resident memory after start", "MiB", rss, bare_rss, max_value=MAX_RSS_MIB),
+        Row("resident memory after start", "MiB", rss[0], bare_rss, max_value=MAX_RSS_MIB),
+        beside_release("resident memory after start", "MiB", *rss, max_ratio=None),
         Row("start to registered", "s", median(starts), median(bare_starts), max_value=MAX_START_SECONDS),
-        Row("idle CPU, of one core", "%", ours, base, max_value=MAX_IDLE_PERCENT),
+        Row("idle CPU, of one core", "%", idle[0], base, max_value=MAX_IDLE_PERCENT),
+        beside_release("idle CPU, of one core", "%", *idle, max_ratio=MAX_IDLE_RATIO),
     ]
+
+
+@contextlib.contextmanager
+def _registered(
+    folder: Path, config: Mapping[str, Any], environment: Mapping[str, str] | None = None
+) -> Iterator[tuple[Daemon, float]]:
+    """Run a daemon with its own kubelet; yield it and the seconds until the kubelet had all devices."""
+    with contextlib.ExitStack() as stack:
+        kubelet = Child("kubelet", folder, *RESOURCES)
+        stack.callback(kubelet.stop)
+        kubelet.fact()
+        pod_resources = PodResources(stack.enter_context(channel(folder / "list.sock")))
+        machine = Machine(LISTED)
+        pod_resources.set_allocatable(machine.allocatable())
+        pod_resources.show(*(machine.listing() for _ in range(LISTINGS)))
+        daemon = Daemon(folder, config, environment=environment)
+        stack.callback(daemon.stop)
+        yield daemon, _seconds(kubelet.fact(hint=daemon.log)["registered"]) - daemon.spawned
 
 
 def _idle(*pids: int) -> list[float]:
@@ -71,7 +94,7 @@ def _seconds(value: object) -> float:
     return value
 
 
-def host_of(folder: Path) -> dict[str, object]:
+def host_of(folder: Path) -> dict[str, Any]:
     """Write a host with 64 VFs of kernel drivers, 48 of vfio-pci and 16 GPUs; return the configuration."""
     host = FakeHost(folder / "host")
     for node in range(NODES):

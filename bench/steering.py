@@ -8,9 +8,10 @@ decision, the new lists and their delivery included.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
-from collections.abc import Mapping
-from itertools import product
+from collections.abc import AsyncIterator, Mapping, Sequence
+from itertools import count, product
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -20,8 +21,9 @@ from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec, EmulatedNode, KubeletEmulator, PodSpec
 from numaplace.model.names import CPU, MEMORY, ResourceName
 from numaplace.model.topology import NumaTopology
-from numaplace.simulate.process import running_daemon
 
+from bench.parts import Daemon
+from bench.release import beside_release, release_environment
 from bench.stats import Row, percentile
 
 NODES, RESOURCES, DEVICES_PER_NODE, CPUS_PER_NODE = 8, 6, 8, 16
@@ -29,6 +31,9 @@ REQUESTS = 50
 KEPT_PODS = 30
 PODS_PER_SECOND = 15.0
 """Few enough for the daemon's own rate limit for PodResources: latency is measured, not waiting."""
+TURNS = 10
+REST_SECONDS, START_SECONDS = 0.3, 60.0
+MAX_RATIO = 0.5
 
 GIB = 1 << 30
 
@@ -37,21 +42,46 @@ Request = Mapping[ResourceName, int]
 
 def measure_steering(folder: Path, *, calls: int) -> list[Row]:
     """Return p50 and p99 of Allocate, in milliseconds, with one request and with many."""
+    release = release_environment()
+    environments = [{}] if release is None else [{}, release]
     rows: list[Row] = []
     for number, requests in enumerate((1, REQUESTS)):
-        (part := folder / str(number)).mkdir(parents=True)
-        taken = asyncio.run(_measured(part, requests=requests, calls=calls))
+        taken = asyncio.run(_measured(folder / str(number), environments, _requests(requests), calls=calls))
         kinds = f"{NODES} nodes, {RESOURCES} resources, {requests} request{'s' if requests > 1 else ''}"
         rows += [
-            Row(f"Allocate while steering, {kinds}: p{percent}", "ms", percentile(taken, percent), 0.0)
+            beside_release(
+                f"Allocate while steering, {kinds}: p{percent}",
+                "ms",
+                *(percentile(one, percent) for one in taken),
+                max_ratio=MAX_RATIO if percent == 50 else None,
+            )
             for percent in (50, 99)
         ]
     return rows
 
 
-async def _measured(folder: Path, *, requests: int, calls: int) -> list[float]:
+async def _measured(
+    folder: Path, environments: Sequence[Mapping[str, str]], requests: list[Request], *, calls: int
+) -> list[list[float]]:
+    """Return the milliseconds of Allocate for each daemon. They take turns, so none slows down another."""
+    async with contextlib.AsyncExitStack() as stack:
+        kubelets = [
+            await stack.enter_async_context(_steered(folder / str(number), environment, requests))
+            for number, environment in enumerate(environments)
+        ]
+        churns = [_Churn(kubelet, requests) for kubelet in kubelets]
+        for turn in range(1, TURNS + 1):
+            for churn in churns:
+                await churn.until(calls=calls * turn // TURNS)
+    return [churn.allocate_ms()[:calls] for churn in churns]
+
+
+@contextlib.asynccontextmanager
+async def _steered(
+    folder: Path, environment: Mapping[str, str], requests: list[Request]
+) -> AsyncIterator[KubeletEmulator]:
+    """Yield a kubelet whose daemon is ready to steer."""
     host, cpus = _host(folder)
-    requests = _requests(requests)
     machine = EmulatedNode(
         NumaTopology(tuple(cpus), {node: frozenset(of_node) for node, of_node in cpus.items()}),
         memory_bytes=dict.fromkeys(cpus, 64 * GIB),
@@ -59,45 +89,67 @@ async def _measured(folder: Path, *, requests: int, calls: int) -> list[float]:
         topology_policy=PolicyName.SINGLE_NUMA_NODE,
     )
     kubelet = KubeletEmulator(folder, machine, seed=1)
+    # The daemon distrusts a kubelet's configuration file that is newer than the kubelet.
     config = _config(folder, host, kubelet, requests)
-    async with kubelet, running_daemon(config) as daemon:
-        for resource in _names():
-            await kubelet.wait_registered(resource, count=NODES * DEVICES_PER_NODE)
-        # With a reason to withhold nothing, steering would not be measured.
-        await daemon.wait_line(
-            lambda line: line["event"] == "steering" and not line["why"], timeout_seconds=30
-        )
-        await _churn(kubelet, requests, calls=calls)
-    return [1000 * one.seconds for one in kubelet.calls if one.method == "Allocate"][-calls:]
+    async with kubelet:
+        daemon = Daemon(folder, config, environment=environment)
+        try:
+            async with asyncio.timeout(START_SECONDS):
+                while not _steers(daemon):  # noqa: ASYNC110 - the log is a file
+                    await asyncio.sleep(0.1)
+            for resource in _names():
+                await kubelet.wait_registered(resource, count=NODES * DEVICES_PER_NODE)
+            yield kubelet
+        finally:
+            await asyncio.to_thread(daemon.stop)
 
 
-async def _churn(kubelet: KubeletEmulator, requests: list[Request], *, calls: int) -> None:
-    """Admit pods until ``calls`` Allocate calls were made; the oldest pods are deleted."""
-    rng, number, alive = Random(1), 0, []
-    loop = asyncio.get_running_loop()
-    while sum(one.method == "Allocate" for one in kubelet.calls) < calls:
-        due = loop.time() + 1 / PODS_PER_SECOND
-        request, number = dict(rng.choice(requests)), number + 1
-        cpu, memory = request.pop(CPU), request.pop(MEMORY)
-        pod = PodSpec("bench", f"p{number}", (ContainerSpec("c", request, cpu, memory),))
-        if (await kubelet.admit(pod)).admitted:
-            alive.append(pod)
-        if len(alive) > KEPT_PODS:
-            await kubelet.remove(alive.pop(rng.randrange(len(alive))))
-        await asyncio.sleep(max(0.0, due - loop.time()))
+def _steers(daemon: Daemon) -> bool:
+    """Return whether the daemon has no reason to withhold nothing: otherwise steering is not measured."""
+    lines = (json.loads(one) for one in daemon.log.read_text().split("\n")[:-1] if one.startswith("{"))
+    return any(line["event"] == "steering" and not line["why"] for line in lines)
+
+
+class _Churn:
+    """Admits pods, and deletes one at random when the node is full. Each kubelet gets the same pods."""
+
+    def __init__(self, kubelet: KubeletEmulator, requests: list[Request]) -> None:
+        self._kubelet = kubelet
+        self._requests = requests
+        self._random = Random(1)
+        self._numbers = count(1)
+        self._alive: list[PodSpec] = []
+
+    def allocate_ms(self) -> list[float]:
+        return [1000 * one.seconds for one in self._kubelet.calls if one.method == "Allocate"]
+
+    async def until(self, *, calls: int) -> None:
+        """Return after that many Allocate calls in all, once the daemon is at rest again."""
+        loop, alive = asyncio.get_running_loop(), self._alive
+        while len(self.allocate_ms()) < calls:
+            due = loop.time() + 1 / PODS_PER_SECOND
+            request = dict(self._random.choice(self._requests))
+            cpu, memory = request.pop(CPU), request.pop(MEMORY)
+            pod = PodSpec("bench", f"p{next(self._numbers)}", (ContainerSpec("c", request, cpu, memory),))
+            if (await self._kubelet.admit(pod)).admitted:
+                alive.append(pod)
+            if len(alive) > KEPT_PODS:
+                await self._kubelet.remove(alive.pop(self._random.randrange(len(alive))))
+            await asyncio.sleep(max(0.0, due - loop.time()))
+        await asyncio.sleep(REST_SECONDS)
 
 
 def _names() -> list[ResourceName]:
     return [ResourceName(f"bench.example.com/r{number}") for number in range(RESOURCES)]
 
 
-def _requests(count: int) -> list[Request]:
-    """Return ``count`` different requests: one to three resources, with CPUs and memory."""
+def _requests(number: int) -> list[Request]:
+    """Return ``number`` different requests: one to three resources, with CPUs and memory."""
     names = _names()
     kinds = product(range(RESOURCES), (1, 2, 3), (1, 2, 4))
     return [
         {**{names[(first + more) % RESOURCES]: 1 for more in range(wide)}, CPU: cpus, MEMORY: cpus * GIB}
-        for first, wide, cpus in list(kinds)[:count]
+        for first, wide, cpus in list(kinds)[:number]
     ]
 
 
@@ -110,7 +162,9 @@ def _host(folder: Path) -> tuple[FakeHost, Mapping[int, range]]:
     return host, cpus
 
 
-def _config(folder: Path, host: FakeHost, kubelet: KubeletEmulator, requests: list[Request]) -> Path:
+def _config(
+    folder: Path, host: FakeHost, kubelet: KubeletEmulator, requests: list[Request]
+) -> dict[str, Any]:
     resources = []
     for index, name in enumerate(_names()):
         file = folder / f"r{index}.yaml"
@@ -123,7 +177,7 @@ def _config(folder: Path, host: FakeHost, kubelet: KubeletEmulator, requests: li
         resources.append({"name": name, "declared": {"file": str(file)}})
     reserved = ",".join(str(cpu) for cpu in range(0, NODES * CPUS_PER_NODE, CPUS_PER_NODE))
     (folder / "kubelet.yaml").write_text(json.dumps(_kubelet(reserved)))
-    document: dict[str, Any] = {
+    return {
         "strategy": "least-allocated",
         "resources": resources,
         "steering": {"mode": "always", "requests": requests, "trustRequests": True},
@@ -137,11 +191,7 @@ def _config(folder: Path, host: FakeHost, kubelet: KubeletEmulator, requests: li
             "devfs": str(host.roots.devfs),
             "procfs": str(host.roots.procfs),
         },
-        "http": {"address": "off"},
     }
-    file = folder / "config.yaml"
-    file.write_text(json.dumps(document))
-    return file
 
 
 def _kubelet(reserved: str) -> dict[str, str]:
