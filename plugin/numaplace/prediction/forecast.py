@@ -11,21 +11,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import cached_property
 
-from numaplace.engine.compare import Criteria, compare, criteria_for
-from numaplace.engine.hint import Hint
+from numaplace.engine.compare import Criteria, criteria_for, score_wins
 from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.score import weighted_mean
 from numaplace.errors import AllocationError
 from numaplace.managers.admission import NO_AFFINITY, TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR
 from numaplace.managers.cpu.static import StaticCpuPolicy
-from numaplace.model.mask import width
+from numaplace.model.mask import MAX_NODE
 from numaplace.model.names import CPU, ResourceName, Strategy
 from numaplace.prediction.demand import Demand
 from numaplace.prediction.harm import Harm, Prediction, harm
 from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.predict import NOTHING_WITHHELD, Withheld, predict
-from numaplace.prediction.preferred_masks import Offer, PreferredMasks
+from numaplace.prediction.preferred_masks import NO_MASK, Offer, PreferredMasks
 from numaplace.prediction.state import SteeringState
 
 PLAIN_COST = 120
@@ -61,6 +61,7 @@ class Budget:
 
 REFUSED = Prediction(admitted=False, reason=TOPOLOGY_AFFINITY_ERROR)
 NEVER = Prediction(admitted=False, reason=UNEXPECTED_ADMISSION_ERROR)
+_SINGLE_NODES = frozenset(1 << node for node in range(MAX_NODE + 1))
 
 
 class Forecast:
@@ -70,7 +71,6 @@ class Forecast:
         self, node: KubeletModel, state: SteeringState, *, strategic: PolicyOptions, budget: Budget
     ) -> None:
         self.state = state
-        self.preferred = PreferredMasks(node, state)
         self._node = node
         self._strategic = strategic
         self._budget = budget
@@ -85,6 +85,11 @@ class Forecast:
         self._full: dict[Demand, Mapping[ResourceName, int]] = {}
         self._found: dict[tuple[Demand, tuple[int, ...]], Prediction] = {}
         self._wanted: dict[Demand, Prediction] = {}
+
+    @cached_property
+    def preferred(self) -> PreferredMasks:
+        """Made on first use: most decisions end before they reach the less likely states."""
+        return PreferredMasks(self._node, self.state)
 
     def outcome(self, demand: Demand, withheld: Withheld = NOTHING_WITHHELD) -> Prediction:
         """Return what the stock kubelet does with the request."""
@@ -124,7 +129,7 @@ class Forecast:
         return found
 
     def score(self, demand: Demand, mask: int) -> int:
-        return self._score(demand, mask, self._scored)
+        return 0 if self._scored.strategy is Strategy.NONE else self._scores(demand, (mask,))[0]
 
     def check_budget(self, demands: Iterable[Demand]) -> None:
         """Raise ``OutOfBudgetError`` at once where what the requests need at least goes beyond the budget.
@@ -143,8 +148,7 @@ class Forecast:
             return False
         if self._by_socket or not self.preferred.holds_memory(demand.memory):
             return True
-        masks, _ = self._common(demand, withheld)
-        return masks is not None and not masks and self._node.policy == PolicyName.BEST_EFFORT
+        return self._node.policy == PolicyName.BEST_EFFORT and self._common(demand, withheld)[0] == NO_MASK
 
     def _criteria(self, options: PolicyOptions) -> Criteria:
         return criteria_for(
@@ -187,7 +191,7 @@ class Forecast:
             else:
                 common = offer if common is None else common & offer
         if self._single and common:
-            common = frozenset(mask for mask in common if width(mask) == 1)
+            common &= _SINGLE_NODES
         return common, loose
 
     def _fixed_offer(self, demand: Demand) -> Offer:
@@ -230,31 +234,36 @@ class Forecast:
         return False
 
     def _best(self, demand: Demand, masks: Iterable[int], criteria: Criteria) -> int:
+        """Return the winner of ``engine.compare`` among preferred masks, which are equally wide."""
         rising = sorted(masks)
-        if len(rising) == 1 or (criteria.strategy is Strategy.NONE and criteria.distance is None):
+        if criteria.distance is not None and len(rising) > 1:
+            closest = min(map(criteria.distance, rising))
+            rising = [mask for mask in rising if criteria.distance(mask) == closest]
+        if len(rising) == 1 or criteria.strategy is Strategy.NONE:
             return rising[0]
-        best: Hint | None = None
-        for mask in rising:
-            hint = Hint(mask, preferred=True, score=self._score(demand, mask, criteria))
-            if compare(best, hint, criteria).candidate_wins:
-                best = hint
-        return best.mask or 0 if best else 0
+        scores, best = self._scores(demand, tuple(rising)), 0
+        for place, score in enumerate(scores):
+            if score_wins(criteria.strategy, score, over=scores[best]):
+                best = place
+        return rising[best]
 
-    def _score(self, demand: Demand, mask: int, criteria: Criteria) -> int:
-        if criteria.strategy is Strategy.NONE:
-            return 0
-        weight_of = self._strategic.weights.of
+    def _scores(self, demand: Demand, masks: tuple[int, ...]) -> list[int]:
+        """Return the score of each mask: the weighted mean over the resources that give hints."""
+        preferred, weight_of = self.preferred, self._strategic.weights.of
         names = [
             name
             for name, size in demand.devices
-            if name in self.state.devices and self.preferred.devices(name, size) is not None
+            if name in self.state.devices and preferred.devices(name, size) is not None
         ]
-        if self.preferred.cpus(demand.cpus) is not None:
+        if preferred.cpus(demand.cpus) is not None:
             names.append(CPU)
-        if self.preferred.memory(demand.memory) is not None:
+        if preferred.memory(demand.memory) is not None:
             names.extend(type_ for type_, _ in demand.memory)
-        scores = [(self.preferred.score(name, mask), weight_of(name)) for name in names]
-        return weighted_mean([pair for pair in scores if pair[0] > 0])
+        columns = [(preferred.scores(name, masks), weight_of(name)) for name in names]
+        return [
+            weighted_mean([(scores[place], weight) for scores, weight in columns if scores[place] > 0])
+            for place in range(len(masks))
+        ]
 
     def _full_amounts(self, demand: Demand) -> Mapping[ResourceName, int]:
         full = self._full.get(demand)

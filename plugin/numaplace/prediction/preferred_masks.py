@@ -10,7 +10,7 @@ yet; the tests compare them with a kubelet of these managers.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import cache
 from itertools import accumulate, combinations
 
@@ -42,7 +42,8 @@ class PreferredMasks:
         self._devices: dict[tuple[ResourceName, int, int], Offer] = {}
         self._cpus: dict[int, Offer] = {}
         self._bytes: dict[AmountPairs, Offer] = {}
-        self._scores: dict[tuple[ResourceName, int], int] = {}
+        self._scores: dict[tuple[ResourceName, tuple[int, ...]], list[int]] = {}
+        self._free_devices: dict[ResourceName, int] = {}
         self._free_cpus = 0 if self._cpu is None else self._cpu.available_bits(state.cpu)
         self._exclusive = state.cpu.exclusive_bits
         self._open: frozenset[int] = NO_MASK
@@ -52,7 +53,9 @@ class PreferredMasks:
             self._open = frozenset(open_masks(machine, capacity.masks))
 
     def free_devices(self, resource: ResourceName) -> int:
-        return sum(group.free for group in self._state.devices[resource])
+        if resource not in self._free_devices:
+            self._free_devices[resource] = sum([group.free for group in self._state.devices[resource]])
+        return self._free_devices[resource]
 
     def free_nodes(self, resource: ResourceName) -> int:
         mask = 0
@@ -109,17 +112,21 @@ class PreferredMasks:
             return True
         return any(self._fits(mask, requests) for mask in self._open)
 
-    def score(self, resource: ResourceName, mask: int) -> int:
-        key = (resource, mask)
+    def scores(self, resource: ResourceName, masks: tuple[int, ...]) -> Sequence[int]:
+        key = (resource, masks)
         if key not in self._scores:
-            self._scores[key] = utilization_score(*self.use(resource, mask))
+            self._scores[key] = [utilization_score(*self.use(resource, mask)) for mask in masks]
         return self._scores[key]
 
     def use(self, resource: ResourceName, mask: int) -> tuple[int, int]:
         groups = self._state.devices.get(resource)
         if groups is not None:
-            touching = [group for group in groups if group.mask & mask]
-            return sum(group.healthy for group in touching), sum(group.allocated for group in touching)
+            healthy = allocated = 0
+            for group in groups:
+                if group.mask & mask:
+                    healthy += group.healthy
+                    allocated += group.allocated
+            return healthy, allocated
         if resource == CPU and self._cpu is not None:
             local = self._cpu.topology.bits_in_numa(nodes_of(mask))
             allocatable = self._cpu.allocatable_bits & local
@@ -153,18 +160,24 @@ def device_offer(groups: DeviceGroups, size: int, *, hidden: int, known: int) ->
     """
     total: list[tuple[int, int]] = []
     free: list[tuple[int, int]] = []
-    bearing = 0
+    bearing, one_each = 0, size > 0
     for group in groups:
-        withheld = group.free if group.mask & hidden else 0
+        mask, count = group.mask, group.free
+        withheld = count if mask & hidden else 0
         shown = group.total - withheld
-        if not group.mask or shown <= 0:
+        if not mask or shown <= 0:
             continue
-        bearing |= group.mask
-        total.append((group.mask, shown))
-        if group.free > withheld:
-            free.append((group.mask, group.free))
+        if mask & (bearing | mask - 1):
+            one_each = False
+        bearing |= mask
+        total.append((mask, shown))
+        if count > withheld:
+            free.append((mask, count))
     if not bearing:
         return None
+    if one_each and not bearing & ~known and max([count for _, count in total]) >= size:
+        # The usual case: each group has one NUMA node of its own, and one node can hold the request.
+        return frozenset([mask for mask, count in free if count >= size])
     nodes = nodes_of(bearing & known) or nodes_of(known)
     narrowest: tuple[int, ...] = ()
     for number in range(_least_width(total, nodes, size), len(nodes) + 1):

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 
 from numaplace.managers.admission import Scope
 from numaplace.managers.device_manager import PodUid
@@ -40,18 +41,14 @@ class Request:
 
     @property
     def total(self) -> Mapping[ResourceName, int]:
-        total: Counter[ResourceName] = Counter()
-        for amounts in self.containers:
-            for resource, amount in amounts:
-                total[resource] += amount
-        return total
+        return _total(self.containers)
 
     def units(self, scope: Scope) -> tuple[Request, ...]:
         """Return what the Topology Manager decides on: the pod as a whole, or each container by itself.
 
         Under scope ``container`` the withheld set is renewed before the next container is admitted.
         """
-        if scope is Scope.POD:
+        if scope is Scope.POD or len(self.containers) == 1:
             return (self,) if self.containers else ()
         return tuple(Request((amounts,)) for amounts in self.containers)
 
@@ -66,6 +63,15 @@ class Request:
                 for number, amounts in enumerate(self.containers)
             ),
         )
+
+
+@lru_cache(maxsize=256)
+def _total(containers: tuple[AmountPairs, ...]) -> Mapping[ResourceName, int]:
+    total: Counter[ResourceName] = Counter()
+    for amounts in containers:
+        for resource, amount in amounts:
+            total[resource] += amount
+    return total
 
 
 def is_compute(resource: ResourceName) -> bool:

@@ -9,7 +9,6 @@ GetAllocatableResources is asked, which shows the topology of the devices as it 
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Collection
 
 from numaplace.daemon.steering.context import SteeringContext
@@ -99,9 +98,11 @@ class Publisher:
     async def _arrived(self, least_seconds: float, *, ask_anyway: bool) -> bool:
         """Return once the kubelet has all lists, as far as that has to be asked; False if it does not."""
         resources = tuple(self._context.resources().values())
-        limit = max(self._times.delivery_seconds, least_seconds)
-        if not all(await asyncio.gather(*(one.delivered(limit) for one in resources))):
-            return False
+        end = self._clock() + max(self._times.delivery_seconds, least_seconds)
+        # The lists leave at the same time, so waiting for each in turn takes no longer.
+        for one in resources:
+            if not await one.delivered(end - self._clock()):
+                return False
         recent = self._recent()
         if not recent or (len(recent) <= LISTS_WITHOUT_QUESTION and not ask_anyway):
             return True

@@ -93,6 +93,8 @@ class DeviceListBroadcaster:
         What is written is on its way to the kubelet, not yet in its memory.
         """
         version = self._current.version
+        if self._all_have(version):
+            return True
         try:
             async with asyncio.timeout(timeout_seconds):
                 await self._written.until(lambda: self._all_have(version) or None)

@@ -12,7 +12,7 @@ Reimplements kubelet v1.37.2 ``memorymanager/state`` (``MemoryTable``, ``NUMANod
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from numaplace.model.mask import mask_of, nodes_of
 from numaplace.model.names import HUGEPAGES_PREFIX, MEMORY, ResourceName
@@ -37,7 +37,13 @@ class MemoryTable:
 
     def taking(self, size_bytes: int) -> MemoryTable:
         """Return the table with ``size_bytes`` (negative: given back) moved from free to reserved."""
-        return replace(self, reserved=self.reserved + size_bytes, free=self.free - size_bytes)
+        return MemoryTable(
+            self.total,
+            self.system_reserved,
+            self.allocatable,
+            self.reserved + size_bytes,
+            self.free - size_bytes,
+        )
 
 
 NO_MEMORY = MemoryTable()
@@ -60,7 +66,7 @@ class NodeMemory:
         return self.tables.get(type_, NO_MEMORY)
 
     def with_table(self, type_: ResourceName, table: MemoryTable) -> NodeMemory:
-        return replace(self, tables={**self.tables, type_: table})
+        return NodeMemory({**self.tables, type_: table}, self.cells, self.assignments)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +101,7 @@ class MachineMemory:
         changed = dict(self.nodes)
         for id_ in nodes:
             node = changed[id_]
-            node = replace(node, assignments=node.assignments + blocks, cells=nodes)
+            node = NodeMemory(node.tables, nodes, node.assignments + blocks)
             taken = min(node.table(type_).free, size_bytes)
             if taken:
                 node = node.with_table(type_, node.table(type_).taking(taken))
@@ -113,7 +119,7 @@ class MachineMemory:
         for id_ in block.nodes:
             node = changed[id_]
             left = node.assignments - 1
-            node = replace(node, assignments=left, cells=node.cells if left else (id_,))
+            node = NodeMemory(node.tables, node.cells if left else (id_,), left)
             given = min(node.table(block.type).reserved, size_bytes)
             if given:
                 node = node.with_table(block.type, node.table(block.type).taking(-given))

@@ -18,6 +18,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from numaplace.managers.admission import Scope
 from numaplace.model.names import DeviceId, ResourceName
@@ -31,7 +32,7 @@ from numaplace.state.snapshot import Snapshot
 from numaplace.steering.admission.next_states import next_states
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class PossibleHoldings:
     """Devices that the container under admission may hold by now, counted by resource and mask.
 
@@ -41,8 +42,8 @@ class PossibleHoldings:
     devices: Mapping[ResourceName, Mapping[int, int]]
     mask: int
 
-    @property
-    def held(self) -> dict[ResourceName, int]:
+    @cached_property
+    def held(self) -> Mapping[ResourceName, int]:
         return {resource: sum(counts.values()) for resource, counts in self.devices.items()}
 
     def may_be(self, unit: Request) -> bool:
@@ -125,7 +126,9 @@ def _undone(state: SteeringState, holdings: PossibleHoldings) -> SteeringState:
     devices = dict(state.devices)
     for resource, counts in holdings.devices.items():
         devices[resource] = tuple(
-            replace(group, allocated=max(0, group.allocated - counts.get(group.mask, 0)))
+            replace(group, allocated=max(0, group.allocated - counts[group.mask]))
+            if group.mask in counts
+            else group
             for group in devices.get(resource, ())
         )
     return replace(state, devices=devices)

@@ -16,7 +16,7 @@ from numaplace.managers.admission import Scope
 from numaplace.managers.device_manager import PodUid
 from numaplace.model.names import ResourceName
 from numaplace.prediction.model import KubeletModel
-from numaplace.prediction.request import Request, is_compute
+from numaplace.prediction.request import AmountPairs, Request, is_compute
 from numaplace.prediction.state import DeviceGroup, DeviceGroups, SteeringState
 
 ADMITTED_UID = PodUid("numaplace.under-admission")
@@ -40,26 +40,32 @@ def next_states(
     if node.cpu is None or node.memory is None:
         return ()
     found: list[SteeringState] = []
+    with_compute: dict[AmountPairs, SteeringState | None] = {}
     for unit in dict.fromkeys(unit for request in requests for unit in request.units(node.scope)):
         if node.scope is Scope.POD and len(unit.containers) > 1:
             if any(resource in unit.total for resource in held):
                 return ()
             continue
-        if any(unit.total.get(resource, 0) != count for resource, count in held.items()):
+        total = unit.total
+        if any(total.get(resource, 0) != count for resource, count in held.items()):
             continue
-        completed = _completed(node, state, unit, held=held, mask=mask)
-        if completed is not None and completed not in found:
+        devices = _with_devices(state, unit, held=held, mask=mask)
+        if devices is None:
+            continue
+        # Many requests differ only in their devices.
+        compute = tuple(pair for pair in total.items() if is_compute(pair[0]))
+        if compute not in with_compute:
+            with_compute[compute] = _with_compute(node, state, Request((compute,)), mask=mask)
+        if (after := with_compute[compute]) and (completed := replace(after, devices=devices)) not in found:
             found.append(completed)
     if found and state not in found:
         found.append(state)
     return tuple(found)
 
 
-def _completed(
-    node: KubeletModel, state: SteeringState, unit: Request, *, held: Mapping[ResourceName, int], mask: int
-) -> SteeringState | None:
-    assert node.cpu is not None  # noqa: S101 - checked by the caller
-    assert node.memory is not None  # noqa: S101
+def _with_devices(
+    state: SteeringState, unit: Request, *, held: Mapping[ResourceName, int], mask: int
+) -> Mapping[ResourceName, DeviceGroups] | None:
     devices = dict(state.devices)
     for resource, size in unit.total.items():
         if is_compute(resource) or resource in held or resource not in devices:
@@ -68,12 +74,19 @@ def _completed(
         if groups is None:
             return None
         devices[resource] = groups
+    return devices
+
+
+def _with_compute(
+    node: KubeletModel, state: SteeringState, unit: Request, *, mask: int
+) -> SteeringState | None:
+    assert node.cpu is not None  # noqa: S101 - checked by the caller
+    assert node.memory is not None  # noqa: S101
     pod = replace(unit.pod(), uid=ADMITTED_UID)
     affinity = Hint(mask, preferred=True)
     try:
         return replace(
             state,
-            devices=devices,
             cpu=node.cpu.allocate(state.cpu, pod, pod.containers[0], affinity),
             memory=node.memory.allocate(state.memory, pod, pod.containers[0], affinity),
         )
