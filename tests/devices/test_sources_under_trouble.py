@@ -19,7 +19,7 @@ from numaplace.devices.vendor_numa import make_numa_lookup
 from numaplace.model.names import DeviceId, ResourceName
 
 OURS = (errno.EMFILE, errno.ENOMEM, errno.EACCES, errno.EPERM, errno.EIO, errno.ETIMEDOUT, errno.ESTALE)
-CALLS = ("open", "read", "readlink", "listdir", "stat", "lstat", "fstat")
+CALLS = ("open", "read", "readlink", "listdir", "scandir", "stat", "fstat")
 
 
 class Faults:

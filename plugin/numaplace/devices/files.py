@@ -2,17 +2,20 @@
 
 Anything there can vanish, be unreadable or hold garbage between two reads; every function here answers
 with an empty value then, and the caller decides what that means. Whether something is really not there, or
-could only not be read, ``noting_trouble`` says.
+could only not be read, ``noting_trouble`` says. With ``noting_reads``, a caller can check later whether
+anything that it read has changed.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial, wraps
 from pathlib import Path
+from typing import ParamSpec, TypeVar
 
 from numaplace.reading.files import read_regular
 
@@ -34,6 +37,46 @@ _NOT_THERE = frozenset(
 
 _trouble: ContextVar[list[str] | None] = ContextVar("trouble", default=None)
 
+_P = ParamSpec("_P")
+_T = TypeVar("_T", bound=Hashable)
+
+
+class Reads:
+    """Reads of the host, each with its result."""
+
+    def __init__(self) -> None:
+        self.calls: dict[Hashable, tuple[Callable[[], object], object]] = {}
+
+    def unchanged(self) -> bool:
+        """Repeat the reads; return whether there are any, and all have their former results."""
+        return bool(self.calls) and all(read() == result for read, result in self.calls.values())
+
+
+_reads: ContextVar[Reads | None] = ContextVar("reads", default=None)
+
+
+@contextmanager
+def noting_reads() -> Iterator[Reads]:
+    """Collect the reads of this module while the context is open."""
+    found = Reads()
+    token = _reads.set(found)
+    try:
+        yield found
+    finally:
+        _reads.reset(token)
+
+
+def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
+    @wraps(read)
+    def noting(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        result = read(*args, **kwargs)
+        if (reads := _reads.get()) is not None:
+            # With the result in the key, a file that changes between two reads never counts as unchanged.
+            reads.calls[read, args, result] = partial(read, *args, **kwargs), result
+        return result
+
+    return noting
+
 
 @contextmanager
 def noting_trouble() -> Iterator[list[str]]:
@@ -52,6 +95,7 @@ def _note(path: StrPath, error: OSError) -> None:
         found.append(f"{os.fspath(path)}: {error.strerror}")
 
 
+@_noted
 def read_text(path: StrPath) -> str:
     """Return the file's text without surrounding blanks; empty when it cannot be read, or has no end.
 
@@ -77,6 +121,7 @@ def read_text(path: StrPath) -> str:
     return content.decode("utf-8", errors="replace").strip()
 
 
+@_noted
 def read_foreign(path: StrPath, *, max_bytes: int) -> bytes:
     """Return a file that is not the kernel's, as ``read_regular`` does; empty when it cannot be read."""
     try:
@@ -111,6 +156,7 @@ def link_name(path: StrPath) -> str:
     return link_target(path).rpartition("/")[2]
 
 
+@_noted
 def link_target(path: StrPath) -> str:
     """Return where the link leads, as it is written; empty without a link."""
     try:
@@ -120,6 +166,7 @@ def link_target(path: StrPath) -> str:
         return ""
 
 
+@_noted
 def names_in(path: StrPath) -> tuple[str, ...]:
     """Return the sorted names in a directory; empty when it cannot be read."""
     try:
@@ -129,6 +176,7 @@ def names_in(path: StrPath) -> tuple[str, ...]:
         return ()
 
 
+@_noted
 def exists(path: StrPath) -> bool:
     """Return whether the path exists, following links; False when that cannot be read."""
     try:
@@ -139,6 +187,7 @@ def exists(path: StrPath) -> bool:
     return True
 
 
+@_noted
 def file_stamp(path: StrPath) -> tuple[int, ...] | None:
     """Return what changes when the file does; ``None`` when that cannot be read."""
     try:
@@ -149,15 +198,21 @@ def file_stamp(path: StrPath) -> tuple[int, ...] | None:
     return (found.st_ino, found.st_mtime_ns, found.st_ctime_ns, found.st_size)
 
 
-def entry_stamp(path: StrPath) -> tuple[int, int] | None:
-    """Return what tells a directory entry from a later one of its name; ``None`` when it cannot be read."""
+@_noted
+def inodes_in(path: StrPath) -> tuple[tuple[str, int], ...]:
+    """Return the sorted names in a directory, each with its inode; empty when it cannot be read."""
     try:
-        found = os.lstat(path)
+        with os.scandir(path) as entries:
+            return tuple(sorted([(entry.name, entry.inode()) for entry in entries]))
     except OSError as error:
         _note(path, error)
-        return None
-    return (found.st_ino, found.st_ctime_ns)
+        return ()
+
+
+@_noted
+def is_directory(path: StrPath) -> bool:
+    return os.path.isdir(path)
 
 
 def existing_directories(*paths: Path) -> tuple[Path, ...]:
-    return tuple(dict.fromkeys(path for path in paths if os.path.isdir(path)))
+    return tuple(dict.fromkeys(filter(is_directory, paths)))

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from numaplace.devices.files import entry_stamp, link_name, names_in, read_int, read_text
+from numaplace.devices.files import file_stamp, inodes_in, is_directory, link_name, read_int, read_text
 
 _HEX = frozenset("0123456789abcdef")
 
@@ -22,8 +22,7 @@ class PciFunction:
 
     ``vendor`` and ``device`` are four hexadecimal digits, ``pci_class`` the first four (class and
     subclass: ``0200`` Ethernet); all are empty when unreadable. ``driver`` and ``physfn`` (the PF of a VF)
-    are empty when there is none. ``numa_node`` is as the kernel gives it, None without a number.
-    ``numvfs`` is None on functions that are not a PF.
+    are empty when there is none. ``numvfs`` is None on functions that are not a PF.
     """
 
     address: str
@@ -33,8 +32,12 @@ class PciFunction:
     pci_class: str
     driver: str
     physfn: str
-    numa_node: int | None
     numvfs: int | None
+
+    @property
+    def numa_node(self) -> int | None:
+        """As the kernel gives it, None without a number. Read on use: a resource selects few functions."""
+        return read_int(f"{self.path}/numa_node")
 
     @property
     def is_vf(self) -> bool:
@@ -53,10 +56,11 @@ class _Identity:
     Without a stamp, something could not be read and is read again.
     """
 
-    stamp: tuple[int, int] | None
+    stamp: object
     pci_class: str
     vendor: str
     device: str
+    physfn: str = ""
 
 
 class PciBus:
@@ -68,7 +72,7 @@ class PciBus:
 
     @property
     def readable(self) -> bool:
-        return self.directory.is_dir()
+        return is_directory(self.directory)
 
     def functions(
         self, *, classes: Iterable[str], vendor: str = "", all_vfs: bool = False
@@ -79,12 +83,23 @@ class PciBus:
         """
         wanted = tuple(classes)
         known, self._known = self._known, {}
-        for address in names_in(self.directory):
+        # sysfs gives a new entry a new inode. Other file systems reuse inodes, but change the directory.
+        directory = file_stamp(self.directory)
+        for address, inode in inodes_in(self.directory):
             path = f"{self.directory}/{address}"
-            identity = self._known[address] = _identify(path, known.get(address))
-            if vendor not in ("", identity.vendor):
+            identity = known.get(address)
+            stamp = directory and (directory, inode)
+            if identity is None or stamp is None or identity.stamp != stamp:
+                identity = _identify(path, stamp)
+            selected = identity.pci_class.startswith(wanted)
+            if vendor not in ("", identity.vendor) or not (selected or all_vfs):
+                self._known[address] = identity
                 continue
-            if identity.pci_class.startswith(wanted) or (all_vfs and link_name(f"{path}/physfn")):
+            # The kernel adds the link after the function has appeared on the bus.
+            if not identity.physfn and (physfn := link_name(f"{path}/physfn")):
+                identity = replace(identity, physfn=physfn)
+            self._known[address] = identity
+            if selected or identity.physfn:
                 yield _look(path, address, identity)
 
 
@@ -93,12 +108,7 @@ def read_numa_node(sysfs: Path, address: str) -> int | None:
     return read_int(f"{sysfs}/{PCI_DEVICES}/{address}/numa_node")
 
 
-def _identify(path: str, known: _Identity | None) -> _Identity:
-    stamp = entry_stamp(path)
-    if stamp is None:
-        return _Identity(None, "", "", "")
-    if known is not None and known.stamp == stamp:
-        return known
+def _identify(path: str, stamp: object) -> _Identity:
     pci_class = _hex(f"{path}/class", digits=6)
     vendor, device = _hex(f"{path}/vendor"), _hex(f"{path}/device")
     complete = pci_class and vendor and device
@@ -106,8 +116,6 @@ def _identify(path: str, known: _Identity | None) -> _Identity:
 
 
 def _look(path: str, address: str, identity: _Identity) -> PciFunction:
-    # Read every time: the kernel adds it after the function has appeared on the bus.
-    physfn = link_name(f"{path}/physfn")
     return PciFunction(
         address=address,
         path=path,
@@ -115,10 +123,9 @@ def _look(path: str, address: str, identity: _Identity) -> PciFunction:
         device=identity.device,
         pci_class=identity.pci_class[:4],
         driver=link_name(f"{path}/driver"),
-        physfn=physfn,
-        numa_node=read_int(f"{path}/numa_node"),
+        physfn=identity.physfn,
         # A VF has no VFs.
-        numvfs=None if physfn else read_int(f"{path}/sriov_numvfs"),
+        numvfs=None if identity.physfn else read_int(f"{path}/sriov_numvfs"),
     )
 
 

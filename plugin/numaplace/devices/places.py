@@ -7,12 +7,11 @@ nodes count only where sysfs has none.
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from numaplace.devices.files import link_name, link_target, read_text
+from numaplace.devices.files import file_stamp, link_name, link_target, read_text
 from numaplace.devices.host import read_nodes
 from numaplace.devices.pci import PCI_DEVICES, PciBus, read_numa_node
 from numaplace.devices.roots import HostRoots
@@ -60,7 +59,7 @@ class PciPlaces:
         self._sysfs = roots.sysfs
         self._directory = roots.sysfs / PCI_DEVICES
         self._file = roots.topology_file
-        self._stamp: tuple[int, int, int] | None = None
+        self._stamp: tuple[int, ...] | None = None
         self._stated: Mapping[str, PciPath] = {}
         self._stated_nodes: Mapping[str, int] = {}
         self._absent_nodes: list[int] = []
@@ -75,14 +74,11 @@ class PciPlaces:
         from numaplace.devices.topology_file import load_topology_file
 
         try:
-            found = os.stat(self._file)
-            stamp = (found.st_ino, found.st_size, found.st_mtime_ns)
-            if stamp != self._stamp:
+            stamp = file_stamp(self._file)
+            if stamp is None or stamp != self._stamp:
                 self._stamp, self.problems = stamp, ()
                 self._stated, self._stated_nodes = load_topology_file(self._file)
             self._absent_nodes = sorted(set(self._stated_nodes.values()) - set(read_nodes(self._sysfs)))
-        except OSError as error:
-            self.problems = (f"{self._file}: cannot be read: {error.strerror}",)
         except ConfigError as error:
             # It may be the reading that failed, not the file: it is read again.
             self._stamp, self.problems = None, error.problems

@@ -54,7 +54,10 @@ class Source(Protocol):
     """Where a resource's devices come from."""
 
     def scan(self) -> Scan:
-        """Scan the host now. Never raises for what the host shows; may block on file reads."""
+        """Scan the host now. Never raises for what the host shows; may block on file reads.
+
+        Every change of the result must show in a read of ``devices.files``: the daemon scans again only then.
+        """
         ...
 
     @property

@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.devices.files import noting_trouble
+from numaplace.devices.files import Reads, noting_reads, noting_trouble
 from numaplace.devices.scan import Scan, Source
 from numaplace.model.names import ResourceName
 from numaplace.threads import in_thread
@@ -29,12 +29,18 @@ class Look:
 
 
 class HostLook:
-    """Scans when called, never twice at a time."""
+    """Scans when called, never twice at a time.
+
+    Once two scans in a row agree, only their reads are repeated until one has another result. That notices
+    every change as soon as a scan would, at a third of the cost.
+    """
 
     def __init__(self, source: Source, resource: ResourceName) -> None:
         self._source = source
         self._thread = f"look {resource}"
         self._running: asyncio.Future[Look] | None = None
+        self._last: Look | None = None
+        self._reads: Reads | None = None
 
     async def take(self) -> Look:
         """Scan; ``TimeoutError`` if that takes too long. The source's exceptions are passed on."""
@@ -53,5 +59,16 @@ class HostLook:
             self._running = None
 
     def _look(self) -> Look:
-        with noting_trouble() as trouble:
-            return Look(self._source.scan(), self._source.watch_paths, tuple(trouble))
+        if self._reads is not None:
+            with noting_trouble() as trouble:
+                if self._last is not None and self._reads.unchanged() and not trouble:
+                    return self._last
+            # The first scan after a change also reads what a source reads only once.
+            self._last = self._reads = None
+        with noting_trouble() as trouble, noting_reads() as reads:
+            look = Look(self._source.scan(), self._source.watch_paths, tuple(trouble))
+        # After a warning, a source may retry a file that has not changed.
+        if look == self._last and not (look.trouble or look.scan.failed or look.scan.warnings):
+            self._reads = reads
+        self._last = look
+        return look

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
 
 from numaplace.devices.files import link_name, names_in, read_int, read_text
 from numaplace.devices.pci import PciFunction
@@ -15,14 +17,26 @@ _VIRTIO = "virtio-pci"
 _NOIOMMU = "vfio-noiommu"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class PhysicalFunction:
-    """A PF: its network devices' names and link type (empty: unknown), and the index of each VF address."""
+    """A PF in one scan: its directory, and its network devices' names and link type (empty: unknown)."""
 
-    address: str
+    path: str
     names: tuple[str, ...] = ()
     link_type: str = ""
-    indexes: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def address(self) -> str:
+        return self.path.rpartition("/")[2]
+
+    @cached_property
+    def indexes(self) -> Mapping[str, int]:
+        """The index of each VF address. The links are listed, not counted: numbers may have gaps."""
+        return {
+            link_name(f"{self.path}/{name}"): int(match[1])
+            for name in names_in(self.path)
+            if (match := _VIRTFN.fullmatch(name))
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,13 +80,7 @@ def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> Physica
     names, link_type = _network_devices(path, link_name(f"{path}/driver"))
     if not names and remembered:
         names, link_type = remembered.names, remembered.link_type
-    # The links are listed, not counted: numbers may have gaps.
-    indexes = {
-        link_name(f"{path}/{name}"): int(match[1])
-        for name in names_in(path)
-        if (match := _VIRTFN.fullmatch(name))
-    }
-    return PhysicalFunction(path.rpartition("/")[2], names, link_type, indexes)
+    return PhysicalFunction(path, names, link_type)
 
 
 def iommu_group(function: PciFunction) -> tuple[str, bool]:

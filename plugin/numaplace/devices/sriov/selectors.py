@@ -117,7 +117,7 @@ def _of_pf(key: str, wanted: Sequence[PfSelector], card: NetworkFunction, *, nam
     named = [entry for entry in wanted if entry.name in names]
     if wanted and not named:
         return f"{key}: its PF {'/'.join(names)} is not in [{', '.join(entry.text for entry in wanted)}]"
-    if not wanted or any(entry.covers(card.index) for entry in named):
+    if not wanted or any(not entry.ranges or entry.covers(card.index) for entry in named):
         return ""
     indexes = ", ".join(ranges(one) for entry in named for one in entry.ranges)
     index = "unknown" if card.index is None else card.index
