@@ -13,7 +13,7 @@ from contextlib import suppress
 
 KEPT_BYTES = 4 << 20
 
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 
 
 def keep_freed() -> None:
@@ -23,6 +23,8 @@ def keep_freed() -> None:
         libc.mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
         # Larger blocks have pages of their own, which go back with them.
         libc.mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
+        # Otherwise each thread keeps freed memory in a heap of its own.
+        libc.mallopt(_M_ARENA_MAX, 1)
 
 
 def give_back() -> None:

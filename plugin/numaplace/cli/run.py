@@ -62,6 +62,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     from numaplace.daemon.app import serve
 
     # What is imported stays to the end: each search through it would hold up a decision for 20 ms.
+    gc.collect()
     gc.freeze()
     gc.enable()
     keep_freed()

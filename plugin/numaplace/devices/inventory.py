@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from numaplace.devices.scan import LeftOut, Scan
 from numaplace.model.device import Device, natural_key
@@ -48,7 +49,7 @@ class Tracked:
     missing: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Inventory:
     """What one resource offers. A value: ``update`` returns the next one."""
 
@@ -57,7 +58,7 @@ class Inventory:
     left_out: tuple[LeftOut, ...] = ()
     named_without_topology: frozenset[DeviceId] = frozenset()
 
-    @property
+    @cached_property
     def devices(self) -> tuple[Device, ...]:
         """The devices to publish, in natural order of their ids."""
         return tuple(self.tracked[device_id].device for device_id in sorted(self.tracked, key=natural_key))

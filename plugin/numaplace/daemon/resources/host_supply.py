@@ -59,6 +59,8 @@ class HostSupply:
         self._never_seen: set[DeviceId] = set()
         self._gone: dict[DeviceId, Device] = {}
         self._looked = self._complete = False
+        self._settled: object = None
+        """The inputs of the last scan, if the same inputs would change nothing."""
         self._seen: Mapping[DeviceId, Device] = {}
         self._hides_nothing: frozenset[str] = frozenset()
         self._retry = Backoff(first_seconds=RETRY_SECONDS, longest_seconds=math.inf)
@@ -101,7 +103,7 @@ class HostSupply:
 
     async def look(self) -> None:
         """Scan the host once; what cannot be read for a reason of ours changes nothing."""
-        self._complete = False
+        settled, self._settled, self._complete = self._settled, None, False
         try:
             look = await self._host.take()
         except TimeoutError:
@@ -114,6 +116,10 @@ class HostSupply:
             self._changes.follow(look.watch_paths)
             self._log.looked(look)
         state = self._context.node_state.now
+        basis = (look, state.version, frozenset(self._context.external()))
+        if basis == settled:
+            self._settled, self._complete = basis, True
+            return
         scan = look.scan.without(self._taken(state))
         if self._hides(look.trouble, scan):
             scan = self._new_only(scan)
@@ -126,6 +132,10 @@ class HostSupply:
         self._never_seen &= change.inventory.tracked.keys()
         self._complete = not (scan.failed or look.trouble)
         self._log.changed(scan, change, complete=self._complete)
+        # While List shows no pods, the kubelet's checkpoint is an input too.
+        listed = state.observation is not None and state.observation.pods
+        if listed and self._complete and not (self._inventory.unsettled or self._never_seen):
+            self._settled = basis
 
     @property
     def choose(self) -> None:
