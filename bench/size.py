@@ -22,6 +22,8 @@ KERNEL_VFS, VFIO_VFS, GPUS = "example.com/vf_kernel", "example.com/vf_dpdk", "nv
 RESOURCES = (KERNEL_VFS, VFIO_VFS, GPUS)
 STARTS = 3
 SETTLE_SECONDS, IDLE_SECONDS = 3.0, 30.0
+IDLE_AFTER_SECONDS = 15.0
+"""By then a daemon has scanned twice, and has seen each pod of the List in several orders."""
 LISTINGS = 8
 
 MAX_RSS_MIB, MAX_START_SECONDS, MAX_IDLE_PERCENT = 60.0, 1.5, 0.5
@@ -49,7 +51,7 @@ def measure_size(folder: Path) -> list[Row]:
                 # The release has no such key.
                 del config["host"]["deviceInfoDirectory"]
                 daemons.append(stack.enter_context(_registered(other, config, environment))[0])
-            time.sleep(SETTLE_SECONDS)
+            time.sleep(IDLE_AFTER_SECONDS)
             base, *idle = _idle(bare.pid, *(one.pid for one in daemons))
             bare_rss, *rss = (rss_mib(one.pid) for one in (bare, *daemons))
     return [

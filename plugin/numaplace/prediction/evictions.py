@@ -47,7 +47,10 @@ Places = Mapping[ResourceName, int]
 
 def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
     """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
-    now, members = merged_sharers(now)
+    holding = (
+        pod for pod in now.pods if any(one.devices or one.cpus or one.memory for one in pod.containers)
+    )
+    now, members = merged_sharers(replace(now, pods=tuple(holding)))
     # Pods that have to leave together weigh more than any single pod.
     weights = {
         pod.key: _weight(now, pod) + (len(members[pod.key]) - 1) * len(now.tallies) for pod in now.pods
@@ -131,7 +134,7 @@ def _holder(now: Snapshot, pod: PodUse, places: Places, weight: float) -> Holder
 
 def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
     """Drop unhealthy devices: an eviction does not make them available."""
-    if not container.devices:
+    if all(now.devices(block.resource)[id_].healthy for block in container.devices for id_ in block.ids):
         return container
     blocks = (
         replace(block, ids=tuple(id_ for id_ in block.ids if now.devices(block.resource)[id_].healthy))

@@ -85,6 +85,7 @@ class Forecast:
         self._full: dict[Demand, Mapping[ResourceName, int]] = {}
         self._found: dict[tuple[Demand, tuple[int, ...]], Prediction] = {}
         self._wanted: dict[Demand, Prediction] = {}
+        self._known_scores: dict[Demand, Mapping[int, int]] = {}
 
     @cached_property
     def preferred(self) -> PreferredMasks:
@@ -129,7 +130,10 @@ class Forecast:
         return found
 
     def score(self, demand: Demand, mask: int) -> int:
-        return 0 if self._scored.strategy is Strategy.NONE else self._scores(demand, (mask,))[0]
+        if self._scored.strategy is Strategy.NONE:
+            return 0
+        known = self._known_scores.get(demand, {})
+        return known[mask] if mask in known else self._scores(demand, (mask,))[0]
 
     def check_budget(self, demands: Iterable[Demand]) -> None:
         """Raise ``OutOfBudgetError`` at once where what the requests need at least goes beyond the budget.
@@ -242,6 +246,7 @@ class Forecast:
         if len(rising) == 1 or criteria.strategy is Strategy.NONE:
             return rising[0]
         scores, best = self._scores(demand, tuple(rising)), 0
+        self._known_scores[demand] = dict(zip(rising, scores, strict=True))
         for place, score in enumerate(scores):
             if score_wins(criteria.strategy, score, over=scores[best]):
                 best = place

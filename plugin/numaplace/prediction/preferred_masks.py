@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import cache
-from itertools import accumulate, combinations
+from itertools import accumulate, combinations, takewhile
 
 from numaplace.engine.score import utilization_score
 from numaplace.managers.cpu.static import StaticCpuPolicy
@@ -137,16 +137,11 @@ class PreferredMasks:
 
     def _memory_offer(self, requests: AmountPairs) -> Offer:
         assert self._memory is not None  # noqa: S101 - checked by the caller
-        sums = self._memory.capacity.sums
-        smallest = 0
-        fitting = []
-        for mask in self._memory.capacity.masks:
-            if smallest and width(mask) > smallest:
-                break
-            if all(sums[type_][mask] >= size if type_ in sums else size <= 0 for type_, size in requests):
-                smallest = width(mask)
-                if self._fits(mask, requests):
-                    fitting.append(mask)
+        holding = self._memory.capacity.holding(dict(requests))
+        narrowest = takewhile(lambda mask: width(mask) == width(holding[0]), holding)
+        fitting = [mask for mask in narrowest if mask in self._open]
+        for type_, size in requests:
+            fitting = [mask for mask in fitting if self.free_bytes(type_, mask) >= size]
         return frozenset(fitting)
 
     def _fits(self, mask: int, requests: AmountPairs) -> bool:

@@ -8,8 +8,9 @@ other, ``StateUnknown`` says why, and nothing may be withheld.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from numaplace.managers.cpu.bits import bits_of, cpu_list
 from numaplace.managers.cpu.policy import CpuPolicy
@@ -19,14 +20,13 @@ from numaplace.managers.device_manager import PodUid
 from numaplace.managers.memory.machine import MachineMemory
 from numaplace.managers.memory.policies import MemoryPolicy
 from numaplace.managers.memory.static import MemoryState, StaticMemoryPolicy
-from numaplace.model.mask import mask_of, width
+from numaplace.model.mask import mask_of
 from numaplace.model.names import CPU, ResourceName
 from numaplace.model.podresources import MemoryBlock, PodUse
 from numaplace.state.snapshot import Snapshot
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceGroup:
+class DeviceGroup(NamedTuple):
     """The devices of one resource with the same NUMA nodes; ``mask`` 0: without topology.
 
     ``total`` counts all published ones, ``healthy`` and ``allocated`` the healthy ones and those in use of
@@ -129,10 +129,12 @@ def _groups(snapshot: Snapshot, resource: ResourceName) -> DeviceGroups:
     total: Mapping[int, int] = table.capacity
     if len(table.free) != len(table.healthy):
         total = Counter(device.mask for device in table.free.values())
-    found = map(table.healthy.get, state.in_use)
-    allocated = Counter(mask for mask in found if mask is not None)
+    allocated = Counter(map(table.healthy.get, state.in_use))
     return tuple(
-        DeviceGroup(mask, total[mask], table.capacity.get(mask, 0), allocated[mask]) for mask in sorted(total)
+        [
+            DeviceGroup(mask, total[mask], table.capacity.get(mask, 0), allocated.get(mask, 0))
+            for mask in sorted(total)
+        ]
     )
 
 
@@ -177,18 +179,23 @@ def _memory_state(snapshot: Snapshot, policy: MemoryPolicy) -> MemoryState:
             raise _UnknownError("containers have memory of NUMA nodes, but no Static memory manager is known")
         return state
     machine = state.machine
-    for block in _narrow_first(held.values()):
-        machine = _with_block(machine, block)
+    for block, count in _merged_blocks(held.values()):
+        machine = _with_block(machine, block, count=count)
     _check_capacity(snapshot, policy)
     return MemoryState(machine, held)
 
 
-def _narrow_first(held: Iterable[tuple[MemoryBlock, ...]]) -> list[MemoryBlock]:
-    blocks = [block for of_container in held for block in of_container]
-    return sorted(blocks, key=lambda block: (len(block.nodes), block.nodes, block.type))
+def _merged_blocks(held: Iterable[tuple[MemoryBlock, ...]]) -> Iterator[tuple[MemoryBlock, int]]:
+    """Yield one block for each set of NUMA nodes and type, narrow first, and how many it stands for."""
+    sizes: dict[tuple[int, tuple[int, ...], ResourceName], list[int]] = {}
+    for of_container in held:
+        for block in of_container:
+            sizes.setdefault((len(block.nodes), block.nodes, block.type), []).append(block.size_bytes)
+    for (_, nodes, type_), found in sorted(sizes.items()):
+        yield MemoryBlock(type_, sum(found), nodes), len(found)
 
 
-def _with_block(machine: MachineMemory, block: MemoryBlock) -> MachineMemory:
+def _with_block(machine: MachineMemory, block: MemoryBlock, *, count: int) -> MachineMemory:
     nodes = tuple(sorted(block.nodes))
     if not nodes or any(node not in machine.nodes for node in nodes):
         raise _UnknownError(f"{block.type} is held on NUMA nodes {list(nodes)}, which are not all known")
@@ -196,7 +203,7 @@ def _with_block(machine: MachineMemory, block: MemoryBlock) -> MachineMemory:
         mask_of(nodes), {block.type: block.size_bytes}
     ):
         raise _UnknownError(f"more {block.type} is held on NUMA nodes {list(nodes)} than they have")
-    return machine.assign(nodes, block.type, size_bytes=block.size_bytes)
+    return machine.assign(nodes, block.type, size_bytes=block.size_bytes, blocks=count)
 
 
 def _check_capacity(snapshot: Snapshot, policy: StaticMemoryPolicy) -> None:
@@ -205,6 +212,6 @@ def _check_capacity(snapshot: Snapshot, policy: StaticMemoryPolicy) -> None:
         tally = snapshot.tallies.get(type_)
         groups = () if tally is None else tally.groups
         reported = {mask: allocatable for mask, allocatable, _ in groups if allocatable}
-        expected = {mask: size for mask, size in sums.items() if size and width(mask) == 1}
+        expected = {1 << node: size for node in policy.machine.nodes if (size := sums[1 << node])}
         if reported != expected:
             raise _UnknownError(f"the kubelet's allocatable {type_} does not match its configuration")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from statistics import fmean
+from math import fsum
 
 from numaplace.managers.device_manager import ContainerKind
 from numaplace.managers.pod import Pod, QosClass
@@ -82,5 +82,5 @@ def combined(measures: Sequence[Measures], *, runs: int = 1) -> Measures:
         split=sum(one.split for one in measures) / runs,
         unpinned=sum(one.unpinned for one in measures) / runs,
         empty=sum(one.empty for one in measures) / runs,
-        imbalance={resource: fmean(gaps[resource]) for resource in sorted(gaps)},
+        imbalance={resource: fsum(gaps[resource]) / len(gaps[resource]) for resource in sorted(gaps)},
     )

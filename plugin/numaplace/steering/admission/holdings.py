@@ -126,7 +126,7 @@ def _undone(state: SteeringState, holdings: PossibleHoldings) -> SteeringState:
     devices = dict(state.devices)
     for resource, counts in holdings.devices.items():
         devices[resource] = tuple(
-            replace(group, allocated=max(0, group.allocated - counts[group.mask]))
+            group._replace(allocated=max(0, group.allocated - counts[group.mask]))
             if group.mask in counts
             else group
             for group in devices.get(resource, ())

@@ -100,5 +100,5 @@ def _taken(groups: DeviceGroups, size: int, *, mask: int) -> DeviceGroups | None
     for group in groups:
         taken = min(left, group.free) if group.mask & mask else 0
         left -= taken
-        changed.append(replace(group, allocated=group.allocated + taken) if taken else group)
+        changed.append(group._replace(allocated=group.allocated + taken) if taken else group)
     return None if left else tuple(changed)
