@@ -25,6 +25,7 @@ MAX_FILE_BYTES = 1 << 20
 """Files of the kernel have a few KiB."""
 
 _CHUNK_BYTES = 1 << 16
+_SHORT_BYTES = 256
 _MOST_DIGITS = 20
 
 _NOT_THERE = frozenset(
@@ -138,7 +139,21 @@ def read_pairs(path: StrPath, separator: str) -> dict[str, str]:
 
 
 def read_int(path: StrPath, *, base: int = 10) -> int | None:
-    return to_int(read_text(path), base=base)
+    return to_int(_read_short(path).decode(errors="replace").strip(), base=base)
+
+
+@_noted
+def _read_short(path: StrPath) -> bytes:
+    """Return the start of a file with a single ``read``; empty when it cannot be read."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            return os.read(descriptor, _SHORT_BYTES)
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        _note(path, error)
+        return b""
 
 
 def to_int(text: str, *, base: int = 10) -> int | None:

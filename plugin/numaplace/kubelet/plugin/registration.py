@@ -200,7 +200,11 @@ class Registrar:
         if server is None:
             return False
         accepted_at = self._clock()
-        reason = await self._watch.until(lambda: self._loss(server, kubelet, accepted_at))
+        reason = await self._watch.until(
+            lambda: self._loss(server, kubelet, accepted_at),
+            # All other losses show in the directory, or wake the watch.
+            due=lambda: not server.streams or server.options != self._handler.options,
+        )
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
         stable = self._clock() - accepted_at >= self._times.stable_seconds

@@ -40,6 +40,7 @@ class SocketWatch:
         self._directories = directories
         self._poll_seconds = poll_seconds
         self._changed = Signal()
+        self._due: list[Callable[[], bool]] = []
         self._channels: dict[SocketIdentity, tuple[int, aio.Channel]] = {}
 
     def kubelet(self) -> SocketIdentity | None:
@@ -56,12 +57,19 @@ class SocketWatch:
     def notify(self) -> None:
         self._changed.notify()
 
-    async def until(self, condition: Callable[[], _T | None]) -> _T:
+    async def until(
+        self, condition: Callable[[], _T | None], *, due: Callable[[], bool] = lambda: True
+    ) -> _T:
         """Return the first value other than ``None`` of the condition, tried now and whenever things change.
 
-        It is tried at least every ``poll_seconds``, so it may depend on time; it should cost a few ``stat``.
+        It is also tried every ``poll_seconds`` if ``due`` returns true, so it may depend on time. It should
+        cost a few ``stat``.
         """
-        return await self._changed.until(condition)
+        self._due.append(due)
+        try:
+            return await self._changed.until(condition)
+        finally:
+            self._due.remove(due)
 
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:
@@ -81,12 +89,26 @@ class SocketWatch:
                 await channel.close()
 
     async def run(self) -> None:
+        last = before_last = None
         while True:
             self._directories.follow(self.directory, self._file_changed)
-            self.notify()
+            stamp = (_stamp(self.directory), self.kubelet())
+            # Twice after a change: a second change within one tick of the file system's clock has its time.
+            if not stamp == last == before_last or any(due() for due in self._due):
+                self.notify()
+            last, before_last = stamp, last
             await asyncio.sleep(self._poll_seconds)
 
     def _file_changed(self, name: str) -> None:
         """Wake for sockets only: the kubelet rewrites its checkpoint here at every allocation."""
         if not name or name.endswith(".sock") or name == self.kubelet_path.name:
             self.notify()
+
+
+def _stamp(directory: Path) -> tuple[int, ...] | None:
+    """Return a value that changes when the directory is replaced, or gains or loses an entry."""
+    try:
+        found = os.stat(directory)
+    except OSError:
+        return None
+    return found.st_dev, found.st_ino, found.st_ctime_ns
