@@ -189,3 +189,17 @@ def test_leftovers_are_removed_and_nothing_else(short_dir):
     }
     serving.close()
     served.close()
+
+
+async def test_polling_wakes_a_waiter_that_is_not_due_only_for_a_change_of_the_directory(short_dir):
+    options = {"poll_seconds": 0.001, "on_degraded": lambda _: None, "inotify": no_inotify(errno.EMFILE)}
+    polls, tries = [], []
+    with listening(short_dir / "plugin.sock") as path:
+        async with running(short_dir, **options) as watch:
+            gone = asyncio.create_task(
+                watch.until(lambda: tries.append(1) or not path.exists() or None, due=lambda: polls.append(1))
+            )
+            await until(lambda: len(polls) > 10)
+            assert len(tries) <= 3
+            path.unlink()
+            await within(gone)
