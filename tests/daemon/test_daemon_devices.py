@@ -336,16 +336,16 @@ async def test_a_first_look_that_fails_for_a_reason_of_ours_is_repeated_soon(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What it could read is published meanwhile."""
-    listdir, refused = os.listdir, []
+    scandir, refused = os.scandir, []
 
-    def refuse(path: Any = ".") -> list[str]:
+    def refuse(path: Any = ".") -> Any:
         if "pci/devices" in str(path):
             refused.append(path)
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
-        return listdir(path)
+        return scandir(path)
 
     monkeypatch.setattr("numaplace.daemon.resources.host_supply.RETRY_SECONDS", 0.1)
-    monkeypatch.setattr(os, "listdir", refuse)
+    monkeypatch.setattr(os, "scandir", refuse)
     async with site.serving(wait=False, rescanInterval="1h") as served:
         await until(lambda: len(refused) >= 2 * len(SIZES))
         await until(lambda: all(served.node.resources.registered.values()))
