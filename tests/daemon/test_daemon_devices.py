@@ -268,21 +268,21 @@ async def test_a_look_that_fails_for_a_reason_of_ours_takes_nothing_away(
     site: Site, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
     """What cannot be read is not gone."""
-    listdir = os.listdir
+    scandir = os.scandir
 
-    def refuse(path: Any = ".") -> list[str]:
+    def refuse(path: Any = ".") -> Any:
         if "pci/devices" in str(path):
             raise OSError(number, os.strerror(number))
-        return listdir(path)
+        return scandir(path)
 
     async with site.serving(http=http_anywhere()) as served:
-        monkeypatch.setattr(os, "listdir", refuse)
+        monkeypatch.setattr(os, "scandir", refuse)
         await served.rescan(VF, times=6)
         assert len(site.kubelet.allocatable(VF)) == SIZES[VF]
         assert total(await served.scrape(), "numaplace_device_scan_failed", resource=VF) == 1
         [line] = [line for line in served.log.troubles if line.get("resource") == VF]
         assert os.strerror(number) in line["reason"]
-        monkeypatch.setattr(os, "listdir", listdir)
+        monkeypatch.setattr(os, "scandir", scandir)
         await served.rescan(VF, times=1)
         assert total(await served.scrape(), "numaplace_device_scan_failed", resource=VF) == 0
         assert served.log.events("device scan is complete again")
@@ -352,7 +352,7 @@ async def test_a_first_look_that_fails_for_a_reason_of_ours_is_repeated_soon(
         assert {one["resource"] for one in served.log.troubles} == set(SIZES)
         assert len(served.log.troubles) == len(SIZES), "each resource's trouble once"
         assert served.count("numaplace_device_scan_failed") == len(SIZES)
-        monkeypatch.setattr(os, "listdir", listdir)
+        monkeypatch.setattr(os, "scandir", scandir)
         await site.registered()
         assert len(served.log.events("device scan is complete again")) == len(SIZES)
 
