@@ -17,7 +17,7 @@ _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 
 
 def keep_freed() -> None:
-    """Keep up to ``KEPT_BYTES`` of freed memory at the end of the heap from now on."""
+    """Keep up to ``KEPT_BYTES`` of freed memory at the end of one heap for all threads from now on."""
     with suppress(AttributeError):
         libc = ctypes.CDLL(None)
         libc.mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
