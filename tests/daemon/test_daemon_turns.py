@@ -13,15 +13,24 @@ from daemon_site import GPU, PATIENT, SOURCES, VF, http_anywhere, pod, until
 from msgspec.structs import replace as replace_fields
 from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.config.schema import GateConfig
-from numaplace.daemon.steering.turns import MAX_WAITING, Turns
+from numaplace.daemon.steering.turn_queue import MAX_WAITING, TurnQueue
+from numaplace.daemon.steering.turns import Turns
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.managers.admission import Scope
 from numaplace.model.names import MARKER
+from numaplace.steering.turn import MAX_CONTAINERS
 from steering_site import GIB, hidden, quiet, steering, steering_site
 from turn_requests import manifest, post, request, sent, turn
 
-TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02, at_rest_seconds=5)
+TIMES = replace(
+    PATIENT,
+    arrival_seconds=20,
+    admission_seconds=20,
+    slow_poll_seconds=0.02,
+    at_rest_seconds=5,
+    turn_seconds=0,
+)
 
 
 @asynccontextmanager
@@ -187,6 +196,27 @@ async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_
         assert served.count("numaplace_turns_total", end="admitted") == 2
 
 
+@pytest.mark.parametrize(
+    "containers",
+    [
+        [
+            box(f"c{number}", cpus=0, devices={} if number else {GPU: 1})
+            for number in range(MAX_CONTAINERS + 1)
+        ],
+        [box(cpus=0, devices={MARKER: 1})],
+    ],
+    ids=["too many containers", "only the marker"],
+)
+async def test_a_daemon_that_exits_waits_for_a_pod_that_needed_no_turn(root, containers):
+    site = steering_site(root)
+    async with gated(site, marker=True) as served:
+        assert (await turn(served, spec("p", *containers)))["verdict"] == "allow"
+        drained = asyncio.ensure_future(served.node.steering.turns.drain())
+        await served.page("/healthz")
+        assert not drained.done()
+        drained.cancel()
+
+
 async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(root):
     site = steering_site(root)
     async with gated(site) as served:
@@ -262,7 +292,7 @@ async def test_of_200_pods_a_bounded_number_waits_and_denied_ones_do_not_disturb
 
 
 async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatch):
-    site, queued, enter = steering_site(root), asyncio.Event(), Turns._enter
+    site, queued, enter = steering_site(root), asyncio.Event(), TurnQueue.enter
 
     async def too_late(*_):
         raise TimeoutError
@@ -270,7 +300,9 @@ async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatc
     async with gated(site) as served:
         await steered_turn(site, served)
         monkeypatch.setattr(Turns, "_prepare", too_late)
-        monkeypatch.setattr(Turns, "_enter", lambda *given: queued.set() or enter(*given))
+        monkeypatch.setattr(
+            TurnQueue, "enter", lambda *given, **named: queued.set() or enter(*given, **named)
+        )
         third = asyncio.ensure_future(turn(served, spec("third"), mayDeny=True))
         await queued.wait()
         await site.kubelet.admit(spec("second"))

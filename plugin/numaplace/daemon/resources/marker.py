@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import replace
+from functools import lru_cache
 
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.published import PublishedTopology
@@ -24,6 +24,11 @@ MARKERS = 256
 """One for each container; every list of a turn carries all of them."""
 
 
+@lru_cache(maxsize=16)
+def _markers(nodes: tuple[int, ...]) -> tuple[Device, ...]:
+    return tuple(Device(DeviceId(str(number)), nodes) for number in range(MARKERS))
+
+
 class MarkerSupply:
     """Implements ``Supply``."""
 
@@ -37,7 +42,7 @@ class MarkerSupply:
         return pb.DevicePluginOptions()
 
     async def run(self, put: PutDevices) -> None:
-        put(tuple(Device(DeviceId(str(number)), ()) for number in range(MARKERS)))
+        put(_markers(()))
         await asyncio.Event().wait()
 
     def reload(self, settings: ResourceSettings) -> None:
@@ -87,7 +92,7 @@ class _MarkerTopology(PublishedTopology):
         if nodes == self._nodes or not self.real_devices:
             return False
         self._nodes = nodes
-        self.board.publish(before.replaced_by(tuple(replace(one, nodes=nodes) for one in self.real_devices)))
+        self.board.publish(before.replaced_by(_markers(nodes)))
         return True
 
     def shown_by(self, allocatable: Allocatable) -> bool:

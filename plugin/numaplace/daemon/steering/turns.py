@@ -25,6 +25,7 @@ from numaplace.daemon.steering.on_allocate import NoSetError
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.suspension import Suspension
+from numaplace.daemon.steering.turn_queue import TurnQueue
 from numaplace.daemon.steering.turn_report import TurnReport
 from numaplace.errors import PeerError
 from numaplace.managers.admission import UNEXPECTED_ADMISSION_ERROR
@@ -43,7 +44,6 @@ from numaplace.steering.triggers import NOT_KNOWN
 from numaplace.steering.turn import MAX_CONTAINERS, Grant, Step, Turn, grants_of, plan_turn
 from numaplace.threads import in_thread
 
-MAX_WAITING = 64
 MAX_REMEMBERED = 1024
 QUEUE_SHARE = 0.9
 """The part of a request's time in which its turn has to start."""
@@ -68,7 +68,12 @@ class _Active:
     allowed: bool = False
     announced: bool = False
     listed: bool = False
+    allocated: bool = False
     interrupted: Refusal | None = None
+
+    @property
+    def has_arrived(self) -> bool:
+        return self.announced or self.listed or self.allocated
 
 
 class Turns:
@@ -92,14 +97,13 @@ class Turns:
         self._probe = probe
         self._suspension = suspension
         self._publisher = publisher
-        self._queue = asyncio.Lock()
+        self._queue = TurnQueue(longest_seconds=self._times.turn_seconds)
         self._planning = asyncio.Lock()
-        self._waiting = 0
         self._active: _Active | None = None
         self._following: asyncio.Task[None] | None = None
         self._progress = asyncio.Event()
         self._not_before = self._clock()
-        self._checked_at = -math.inf
+        self._unfollowed_at = -math.inf
         self.draining = False
         self._coming_since: dict[PodUid, float] = {}
         self._admitted: OrderedDict[PodUid, None] = OrderedDict()
@@ -114,21 +118,23 @@ class Turns:
             self._passes_unannounced(check=check)
             return _allowed(Refusal(Reason.TOO_MANY, what=f"more than {MAX_CONTAINERS} containers"))
         if snapshot is not None and model.policy is not None and not is_aligned(pod, model, snapshot):
+            if not check and pod.effective_limits.get(MARKER):
+                self._unfollowed_at = self._clock()
             return _allowed(Refusal(Reason.NOTHING_STEERABLE))
         settings = self._settings()
         steers = settings.on and self._suspension.off(settings) is None
         if check or not (steers or model.refuses or settings.choice.strict):
             if not check:
-                self._checked_at = self._clock()
+                self._unfollowed_at = self._clock()
             return await self._check(pod, wait_seconds)
         deadline, since_seconds = asyncio.get_running_loop().time() + wait_seconds, self._clock()
         if self._active is not None and self._active.pod.uid == pod.uid and self._following is not None:
             # The former binding of this pod has failed.
             self._following.cancel()
         # A pod that has spent its time in the queue gets a retry. Any other timeout means unknown state.
-        retry = may_deny and self._queue.locked()
+        retry = may_deny and self._queue.busy
         try:
-            if await self._enter(wait_seconds * QUEUE_SHARE):
+            if await self._queue.enter(wait_seconds * QUEUE_SHARE, may_deny=may_deny):
                 return await self._begin(pod, deadline=deadline, since_seconds=since_seconds, retry=retry)
         except asyncio.CancelledError:
             self._passes_unannounced()
@@ -145,18 +151,6 @@ class Turns:
         except (PeerError, TimeoutError):
             return _allowed(Refusal(Reason.STATE_UNKNOWN, what="no prediction in time"))
         return self._rejection(pod, turn) or _allowed(turn.refusal, turn.mask)
-
-    async def _enter(self, seconds: float) -> bool:
-        if self._waiting >= MAX_WAITING:
-            return False
-        self._waiting += 1
-        try:
-            async with asyncio.timeout(seconds):
-                return await self._queue.acquire()
-        except TimeoutError:
-            return False
-        finally:
-            self._waiting -= 1
 
     async def _begin(self, pod: Pod, *, deadline: float, since_seconds: float, retry: bool) -> TurnResponse:
         """Prepare the node. The queue is released when the turn ends."""
@@ -305,7 +299,7 @@ class Turns:
         pods = self._context.pods
         with suppress(TimeoutError):
             async with asyncio.timeout(self._times.slow_poll_seconds):
-                while active.grants or (pods and pods.watching and not (active.announced or active.listed)):
+                while active.grants or (pods and pods.watching and not active.has_arrived):
                     self._progress.clear()
                     await self._progress.wait()
         await asyncio.sleep(self._times.poll_seconds)
@@ -333,7 +327,7 @@ class Turns:
     def _end(self) -> None:
         self._active = None
         self._publisher.expose_all()
-        self._queue.release()
+        self._queue.leave()
 
     def _give_up(self, active: _Active, why: Refusal) -> None:
         active.interrupted = active.interrupted or why
@@ -343,7 +337,8 @@ class Turns:
     def _passes_unannounced(self, *, check: bool = False) -> None:
         """Publish true topology for a pod that is bound without a turn, and give it time to arrive."""
         if not check:
-            self._not_before = self._clock() + self._times.passing_seconds
+            self._unfollowed_at = self._clock()
+            self._not_before = self._unfollowed_at + self._times.passing_seconds
             self.interrupt(_UNANNOUNCED)
 
     def _is_announced(self, pod: Pod) -> bool:
@@ -391,9 +386,10 @@ class Turns:
         """Before the daemon exits, wait for the pods that were allowed: the kubelet would reject them."""
         self.draining = True
         with suppress(TimeoutError):
-            async with asyncio.timeout(self._times.admission_seconds), self._queue:
-                # A pod that needed no turn is not followed.
-                await asyncio.sleep(max(0.0, self._checked_at + self._times.arrival_seconds - self._clock()))
+            async with asyncio.timeout(self._times.admission_seconds):
+                await self._queue.until_empty()
+                # A pod that passed without a turn is not followed.
+                await asyncio.sleep(self._unfollowed_at + self._times.arrival_seconds - self._clock())
 
     async def stop(self) -> None:
         if self._following is not None:
@@ -421,6 +417,7 @@ class Turns:
             return
         if expected:
             active.grants.remove(grant)
+            active.allocated = True
             self._progress.set()
         if not active.steps or not expected or grant not in active.steps[0].grants:
             self.interrupt(_UNANNOUNCED)
