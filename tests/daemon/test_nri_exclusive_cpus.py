@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -13,7 +14,8 @@ from types import SimpleNamespace
 import pytest
 from daemon_site import RecordedLog
 from effort import part
-from numaplace.allocation.allocator import allocator_for
+from numaplace import slices
+from numaplace.allocation.allocator import HostLimits, allocator_for
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.nri.device_nodes import DeviceNodes
 from numaplace.daemon.nri.exclusive import ExclusiveCpus
@@ -297,3 +299,22 @@ def test_hugepages_count_without_a_spec() -> None:
     resources = Resources(1024, memory_limit_bytes=1 << 30, hugepages={"1GB": 4 << 30})
     found = spec_of(Pod("p", "default", "p", "u"), Container("c", "p", "c", resources=resources), NO_SPECS)
     assert found.containers[0].requests["hugepages-1Gi"] == 4 << 30
+
+
+async def test_a_container_may_end_while_others_get_new_cpus(monkeypatch) -> None:
+    monkeypatch.setattr(slices, "time", SimpleNamespace(perf_counter=count(step=0.6).__next__))
+    monkeypatch.setattr(slices, "SLICE_SECONDS", 1)
+    runtime = Containerd()
+    first, ending, last = [await runtime.create(2) for _ in range(3)]
+    ledger = runtime.plugin.ledger
+    lost = frozenset(min(holding.cpus) for holding in ledger.holdings.values())
+    smaller = allocator_for(
+        TOPOLOGY, ALLOCATOR.cpu.topology, settings=PlacementSettings(), limits=HostLimits(excluded=lost)
+    )
+    changing = asyncio.ensure_future(runtime.plugin.change_host(smaller))
+    await asyncio.sleep(0)
+    assert not changing.done()
+    await runtime.end(ending)
+    await changing
+    held = {name: holding.cpus - lost for (_, name), holding in runtime.plugin.ledger.holdings.items()}
+    assert {name: len(cpus) for name, cpus in held.items()} == {first.name: 2, last.name: 2}

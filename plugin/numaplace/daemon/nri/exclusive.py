@@ -349,26 +349,37 @@ class ExclusiveCpus(Plugin):
             self.holdings.release_ended()
             push(self._updates())
 
-    def change_host(self, allocator: Allocator) -> None:
+    async def change_host(self, allocator: Allocator) -> None:
         """Follow a change of the host. Lost CPUs are replaced, and containers that lack CPUs get new ones."""
         holdings, before = self.holdings, self.ledger
         holdings.allocator = self._running.allocator = allocator
         holdings.ledger = within(allocator, before)
         if self._others_pin():
             return
-        until_seconds = self._clock() + PLAN_SECONDS
+        lacking = []
         for running in self._running.by_id.values():
             had = before.holdings.get(running.key)
             if running.frozen or (had is not None and had.foreign):
                 continue
             running.cpus = UNKNOWN
-            if had is None or (had == self.ledger.holdings[running.key] and not running.degraded):
-                continue
-            holdings.fit(running, self._spec(running.pod, running.container), until_seconds=until_seconds)
-            if holdings.cpu_bits(running) & ~had.cpu_bits:
-                holdings.note_late(running, "was moved to other CPUs, because the node's CPUs have changed")
+            if had is not None and (had != self.ledger.holdings[running.key] or running.degraded):
+                lacking.append(running)
+        self._sent = None
+        await in_slices(self._refitting(lacking))
         self._sent = None
         self._wake.set()
+
+    def _refitting(self, containers: Sequence[Running]) -> Generator[None, None, None]:
+        holdings, until_seconds = self.holdings, self._clock() + PLAN_SECONDS
+        for running in containers:
+            # The runtime's calls run between the steps.
+            if self._running.by_id.get(running.id) is not running or running.key not in self.ledger.holdings:
+                continue
+            had_bits = holdings.cpu_bits(running)
+            holdings.fit(running, self._spec(running.pod, running.container), until_seconds=until_seconds)
+            if holdings.cpu_bits(running) & ~had_bits:
+                holdings.note_late(running, "was moved to other CPUs, because the node's CPUs have changed")
+            yield
 
     # What the kubelet knows.
 

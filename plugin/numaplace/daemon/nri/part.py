@@ -169,7 +169,7 @@ class NriPart:
             return False
         self._unusable = False
         if isinstance(self._plugin, ExclusiveCpus):
-            self._plugin.change_host(allocator)
+            await self._plugin.change_host(allocator)
         else:
             self._plugin = ExclusiveCpus(
                 allocator,
