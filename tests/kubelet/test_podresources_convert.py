@@ -16,6 +16,7 @@ from numaplace.kubelet.podresources.convert import (
     decoding_allocatable,
     pods_of,
 )
+from numaplace.model.names import MARKER
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 
 names = st.text(max_size=6)
@@ -172,6 +173,15 @@ def test_allocatable_keeps_all_nodes_of_a_block():
     assert decode_allocatable(message.SerializeToString()) == Allocatable(
         devices=(DeviceBlock("x/y", ("1",), (0, 1)),), cpus=frozenset({0, 1})
     )
+
+
+def test_allocatable_keeps_all_blocks_of_one_marker():
+    message = pr.AllocatableResourcesResponse()
+    for resource, id_, node in [(MARKER, "7", 1), (MARKER, "0", 1), ("x/y", "0", 0), (MARKER, "7", 2)]:
+        message.devices.add(resource_name=resource, device_ids=[id_]).topology.nodes.add(ID=node)
+    found = decode_allocatable(message.SerializeToString())
+    assert found.markers == (DeviceBlock(MARKER, ("7",), (1,)), DeviceBlock(MARKER, ("7",), (2,)))
+    assert found.devices == (DeviceBlock("x/y", ("0",), (0,)),)
 
 
 @pytest.mark.parametrize("decode", [ListDecoder().decode, decode_allocatable, decode_pod])

@@ -71,7 +71,7 @@ class PodUse:
 class Allocatable:
     """Capacity, not free: GetAllocatableResources. Without reserved CPUs and unhealthy devices.
 
-    The ``markers`` are no capacity: they only show which device list the kubelet uses.
+    ``markers`` are the blocks of one marker. They only show which device list the kubelet uses.
     """
 
     devices: tuple[DeviceBlock, ...] = ()

@@ -183,14 +183,26 @@ def decode_pod(raw: bytes) -> PodUse | None:
 def decoding_allocatable(raw: bytes) -> Generator[None, None, Allocatable]:
     """Return a GetAllocatableResources reply as a value; ``PeerError`` if it is invalid or too large."""
     message = parsed(pb.AllocatableResourcesResponse(), raw)
-    blocks = message.devices
-    if len(blocks) > MAX_DEVICES or sum(len(one.device_ids) for one in blocks) > MAX_DEVICES:
+    blocks = _with_one_marker(message.devices) if len(message.devices) <= MAX_DEVICES else None
+    if blocks is None or sum(len(one.device_ids) for one in blocks) > MAX_DEVICES:
         raise too_large(f"more than {MAX_DEVICES} devices")
     devices: list[DeviceBlock] = []
     for start in range(0, len(blocks), _ENTRIES_AT_ONCE):
         devices += _blocks(blocks[start : start + _ENTRIES_AT_ONCE])
         yield
     return _allocatable(message, devices)
+
+
+def _with_one_marker(messages: Iterable[pb.ContainerDevices]) -> list[pb.ContainerDevices]:
+    """Drop the blocks of all markers but the first: all have the same NUMA nodes, and a block for each."""
+    kept, first = [], None
+    for one in messages:
+        if one.resource_name == MARKER:
+            first = first or one.device_ids
+            if one.device_ids != first:
+                continue
+        kept.append(one)
+    return kept
 
 
 def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
@@ -219,7 +231,7 @@ def _pods_of(message: pb.ListPodResourcesResponse) -> Generator[None, None, tupl
 
 
 def allocatable_of(message: pb.AllocatableResourcesResponse) -> Allocatable:
-    return _allocatable(message, _blocks(message.devices))
+    return _allocatable(message, _blocks(_with_one_marker(message.devices)))
 
 
 def _allocatable(message: pb.AllocatableResourcesResponse, blocks: list[DeviceBlock]) -> Allocatable:
