@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
-import subprocess
 import time
 from dataclasses import replace
 
@@ -49,11 +47,6 @@ class Stream:
         until(lambda: self.step() or condition(), what, every_seconds=0.05, limit_seconds=60, **more)
 
 
-def has_overlapping_endpoints(kubelet):
-    version = subprocess.run([kubelet, "--version"], capture_output=True, text=True, check=True).stdout
-    return int(re.search(r"v1\.(\d+)", version)[1]) >= 37
-
-
 @pytest.mark.timeout(120 + 30 * HANDOVERS)
 def test_a_handover_rejects_no_pod_and_loses_no_health_event(tools, scratch, logs, report):
     with persona_site(tools, scratch, logs=logs, options=KubeletOptions(), vendors=[NVIDIA]) as site:
@@ -88,5 +81,5 @@ def test_a_handover_rejects_no_pod_and_loses_no_health_event(tools, scratch, log
         f"{HANDOVERS} handovers in {time.monotonic() - began:.0f} s: {stream.ran} pods ran, "
         f"{len(stream.rejected)} were rejected"
     )
-    if has_overlapping_endpoints(tools.kubelet):
+    if node.kubelet.minor >= 37:
         assert stream.rejected == []
