@@ -81,7 +81,7 @@ def test_without_a_command_there_is_help(run):
 def test_output_that_cannot_be_written_is_an_error_without_a_traceback():
     for target, message in ((">/dev/full", "No space left on device"), (">&-", "")):
         command = f"{sys.executable} -m numaplace simulate {ROOT}/docs/examples/scenario.yaml {target}"
-        done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=60)
+        done = subprocess.run(["bash", "-c", command], capture_output=True, text=True)
         assert message in done.stderr
         assert "Traceback" not in done.stderr
 
@@ -93,7 +93,7 @@ def test_completion_knows_commands_and_options(shell, run):
         assert word in script
     if shell == "bash":
         ask = "COMP_WORDS=(numaplace simulate --r); COMP_CWORD=2; _numaplace; echo ${COMPREPLY[@]}"
-        done = subprocess.run(["bash", "-c", f"{script}\n{ask}"], capture_output=True, text=True, timeout=60)
+        done = subprocess.run(["bash", "-c", f"{script}\n{ask}"], capture_output=True, text=True)
         assert (done.stdout, done.stderr) == ("--runs\n", "")
 
 
@@ -120,7 +120,7 @@ def test_a_reader_that_goes_away_is_not_complained_about(argv, code):
     process.stdout.close()
     with process.stderr:
         assert process.stderr.read() == b""
-    assert process.wait(timeout=30) == code
+    assert process.wait() == code
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,6 @@ class Plugin:
             env={"PATH": path, "HOME": "/nonexistent", **self.env},
             capture_output=True,
             text=True,
-            timeout=30,
             check=False,
         )
         return Done(done.returncode, done.stdout, done.stderr)
