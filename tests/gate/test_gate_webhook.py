@@ -226,8 +226,8 @@ async def test_bad_responses_allow_the_binding(site):
 
 
 async def test_200_pods_for_one_node_do_not_all_wait(site, monkeypatch):
-    hang_seconds = 99  # the gate reads two digits
-    monkeypatch.setattr(server, "MAX_TIMEOUT_SECONDS", hang_seconds)
+    hang_seconds = 1000
+    monkeypatch.setattr(server, "_timeout_seconds", lambda _: hang_seconds)
     monkeypatch.setattr(server, "READ_SECONDS", hang_seconds)
     daemon = site.daemons["n1"]
     daemon.running.clear()
@@ -236,11 +236,11 @@ async def test_200_pods_for_one_node_do_not_all_wait(site, monkeypatch):
     first = []
     for number in range(MAX_WAITING_PER_NODE):
         # One at a time: on a busy machine, simultaneous connections would exceed their time limits.
-        first.append(asyncio.create_task(site.bind(f"p{number}", seconds=hang_seconds)))
+        first.append(asyncio.create_task(site.bind(f"p{number}")))
         await until(lambda: len(daemon.turns) == len(first))
     assert await site.metric("waiting_bindings") == MAX_WAITING_PER_NODE
     rest = range(MAX_WAITING_PER_NODE, 200)
-    denied = [bool(await site.bind(f"p{number}", seconds=hang_seconds)) for number in rest]
+    denied = [bool(await site.bind(f"p{number}")) for number in rest]
     assert denied == [number % 2 == 0 for number in rest]
     daemon.running.set()
     assert not any(await asyncio.gather(*first))

@@ -320,7 +320,7 @@ def test_requests_that_are_as_good_as_one_go_where_the_kep_sends_them(policy, st
     settings = PlacementSettings(strategy=strategy, weights=parse_weights(weights))
     scored = PolicyOptions(strategy=strategy, weights=parse_weights(weights))
     moved = 0
-    for seed in range(part(6)):
+    for seed in range(max(part(6), 2)):
         machine = Machine(hardware)
         for number, (leaves, which, one) in enumerate(history(Random(seed), requests, 50)):
             alive = sorted(machine.kubelet.pods)
