@@ -33,6 +33,7 @@ SUITES = {
         "test_relay.py::test_pods_get_the_devices_of_all_six[single-numa-node]",
         "test_relay.py::test_the_kubelet_restarts",
         "test_relay.py::test_a_vendor_restarts[nvidia-9]",
+        "test_doctor.py::test_a_resource_that_another_plugin_serves",
     ),
     "ended pods": ("test_ended_pods.py",),
     "feature gates": ("test_feature_gates.py",),

@@ -59,6 +59,10 @@ class OtherPlugins:
     def kubelet(self) -> SocketIdentity | None:
         return self._watch.kubelet()
 
+    def listens(self, kubelet: SocketIdentity) -> bool:
+        """Return whether it runs: a new kubelet may serve PodResources before it replaces the socket."""
+        return some_listener(self._watch.directory, self._watch.kubelet_path.name) and self.kubelet == kubelet
+
     async def serve(self, resource: ResourceName) -> bool | None:
         """Return whether a plugin other than numaplace serves the resource; ``None``: not known."""
         if self._question is None or self._question.done():
@@ -113,7 +117,7 @@ class Vacancy:
             return True
         if kubelet is None or kubelet == self._kubelet:
             # One that does not answer is about to end, or busy.
-            return kubelet is not None and served is not None
+            return kubelet is not None and served is not None and self.others.listens(kubelet)
         if self._returning is None or self._returning[0] != kubelet:
             self._returning = kubelet, self._clock()
         return self._clock() - self._returning[1] > RETURN_SECONDS
