@@ -54,7 +54,7 @@ e2e-guest: $(STAMP)
 # The chart and the image on a real cluster (e2e/cluster/README.md).
 e2e-cluster: $(STAMP)
 	e2e/cluster/run.sh
-	for suite in cause dra gate_faults gate_kep guide releases twin; do e2e/cluster/run.sh --$$suite || exit; done
+	for suite in cause dra gate_faults gate_kep guide releases twin upgrades; do e2e/cluster/run.sh --$$suite || exit; done
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)
