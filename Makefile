@@ -27,7 +27,7 @@ demo: $(RUNS)
 	@$(BIN)/numaplace demo
 
 # Two processes a core, for some tests wait while others compute; a file's tests stay together, with what they
-# share. NUMAPLACE_TEST_SEEDS: a third of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
+# share. NUMAPLACE_TEST_SEEDS: a sixth of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$((2 * $$(nproc))) --dist loadfile
 
 test: $(STAMP)
