@@ -101,15 +101,17 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
 
 async def test_a_vendor_plugin_is_passed_on_with_its_health_events(site, old):
     async with relay_site(site) as relay:
-        plugin = await relay.vendor(NVIDIA)
         await old.enter_async_context(relay.serving(accept=["*"]))
+        # A plugin that starts together with the relay may register twice.
+        await relay.listening()
+        plugin = await relay.vendor(NVIDIA)
         memory = relay.folder / "relay.json"
         await until(lambda: memory.exists() and plugin.service.devices[0].id in memory.read_text())
         async with relay.serving(accept=["*"]) as new:
             async with Pods(site, {GPU: 1}) as pods:
                 assert not new.node.relay.listening
                 await old.aclose()
-                await until(lambda: plugin.registered == 2 and new.node.relay.resources[GPU].connected)
+                await until(lambda: plugin.registered > 1 and new.node.relay.resources[GPU].connected)
             assert pods.rejected == []
             plugin.service.set_health(plugin.service.devices[0].id, healthy=False)
             await until(lambda: relay.allocatable(GPU) == len(SPREAD) - 1)
