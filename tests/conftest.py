@@ -20,6 +20,8 @@ gc.disable()
 
 # Each API client would take 30 ms to load the system's certificate authorities.
 os.environ["SSL_CERT_FILE"] = os.devnull
+# As the command line does: gRPC's threads would log closed connections between the tests.
+os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
 # The same examples in each run: what fails, fails again. Being slow on a busy machine is no failure.
 settings.register_profile(

@@ -79,7 +79,6 @@ async def forked_daemon(config: Path) -> AsyncIterator[DaemonProcess]:
 
 def _serve() -> None:
     """Fork a supervisor for each request, until the test process closes the connection."""
-    os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     for module in ("cli.main", "cli.run", "daemon.app"):
         __import__(f"numaplace.{module}")
     with socket.socket(fileno=os.dup(0)) as requests:
