@@ -13,8 +13,7 @@ from daemon_site import GPU, PATIENT, SOURCES, VF, http_anywhere, pod, until
 from msgspec.structs import replace as replace_fields
 from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.config.schema import GateConfig
-from numaplace.daemon.steering.turn_queue import MAX_WAITING, TurnQueue
-from numaplace.daemon.steering.turns import Turns
+from numaplace.daemon.steering.turns import MAX_WAITING, Turns
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.managers.admission import Scope
@@ -23,14 +22,7 @@ from numaplace.steering.turn import MAX_CONTAINERS
 from steering_site import GIB, hidden, quiet, steering, steering_site
 from turn_requests import manifest, post, request, sent, turn
 
-TIMES = replace(
-    PATIENT,
-    arrival_seconds=20,
-    admission_seconds=20,
-    slow_poll_seconds=0.02,
-    at_rest_seconds=5,
-    turn_seconds=0,
-)
+TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02, at_rest_seconds=5)
 
 
 @asynccontextmanager
@@ -292,7 +284,7 @@ async def test_of_200_pods_a_bounded_number_waits_and_denied_ones_do_not_disturb
 
 
 async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatch):
-    site, queued, enter = steering_site(root), asyncio.Event(), TurnQueue.enter
+    site, queued, enter = steering_site(root), asyncio.Event(), Turns._enter
 
     async def too_late(*_):
         raise TimeoutError
@@ -300,9 +292,7 @@ async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatc
     async with gated(site) as served:
         await steered_turn(site, served)
         monkeypatch.setattr(Turns, "_prepare", too_late)
-        monkeypatch.setattr(
-            TurnQueue, "enter", lambda *given, **named: queued.set() or enter(*given, **named)
-        )
+        monkeypatch.setattr(Turns, "_enter", lambda *given: queued.set() or enter(*given))
         third = asyncio.ensure_future(turn(served, spec("third"), mayDeny=True))
         await queued.wait()
         await site.kubelet.admit(spec("second"))

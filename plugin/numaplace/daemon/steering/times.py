@@ -30,7 +30,7 @@ class Times:
     not admitted after ``admission_seconds``. Lists follow each other after ``poll_seconds`` once the
     admission may be complete, and after ``slow_poll_seconds`` before. A plan needs a List of the last
     ``fresh_seconds``, and waits ``settle_seconds`` for pods without a turn. Such a pod has
-    ``passing_seconds`` to become known. The queue expects a turn to take ``turn_seconds`` at most.
+    ``passing_seconds`` to become known.
     """
 
     quiet_seconds: float = QUIET_SECONDS
@@ -54,4 +54,3 @@ class Times:
     fresh_seconds: float = 0.05
     settle_seconds: float = 0.5
     passing_seconds: float = 0.1
-    turn_seconds: float = 0.08

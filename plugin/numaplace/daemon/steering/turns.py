@@ -25,7 +25,6 @@ from numaplace.daemon.steering.on_allocate import NoSetError
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.settings import Settings
 from numaplace.daemon.steering.suspension import Suspension
-from numaplace.daemon.steering.turn_queue import TurnQueue
 from numaplace.daemon.steering.turn_report import TurnReport
 from numaplace.errors import PeerError
 from numaplace.managers.admission import UNEXPECTED_ADMISSION_ERROR
@@ -44,6 +43,7 @@ from numaplace.steering.triggers import NOT_KNOWN
 from numaplace.steering.turn import MAX_CONTAINERS, Grant, Step, Turn, grants_of, plan_turn
 from numaplace.threads import in_thread
 
+MAX_WAITING = 64
 MAX_REMEMBERED = 1024
 QUEUE_SHARE = 0.9
 """The part of a request's time in which its turn has to start."""
@@ -97,8 +97,9 @@ class Turns:
         self._probe = probe
         self._suspension = suspension
         self._publisher = publisher
-        self._queue = TurnQueue(longest_seconds=self._times.turn_seconds)
+        self._queue = asyncio.Lock()
         self._planning = asyncio.Lock()
+        self._waiting = 0
         self._active: _Active | None = None
         self._following: asyncio.Task[None] | None = None
         self._progress = asyncio.Event()
@@ -132,9 +133,9 @@ class Turns:
             # The former binding of this pod has failed.
             self._following.cancel()
         # A pod that has spent its time in the queue gets a retry. Any other timeout means unknown state.
-        retry = may_deny and self._queue.busy
+        retry = may_deny and self._queue.locked()
         try:
-            if await self._queue.enter(wait_seconds * QUEUE_SHARE, may_deny=may_deny):
+            if await self._enter(wait_seconds * QUEUE_SHARE):
                 return await self._begin(pod, deadline=deadline, since_seconds=since_seconds, retry=retry)
         except asyncio.CancelledError:
             self._passes_unannounced()
@@ -151,6 +152,18 @@ class Turns:
         except (PeerError, TimeoutError):
             return _allowed(Refusal(Reason.STATE_UNKNOWN, what="no prediction in time"))
         return self._rejection(pod, turn) or _allowed(turn.refusal, turn.mask)
+
+    async def _enter(self, seconds: float) -> bool:
+        if self._waiting >= MAX_WAITING:
+            return False
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(seconds):
+                return await self._queue.acquire()
+        except TimeoutError:
+            return False
+        finally:
+            self._waiting -= 1
 
     async def _begin(self, pod: Pod, *, deadline: float, since_seconds: float, retry: bool) -> TurnResponse:
         """Prepare the node. The queue is released when the turn ends."""
@@ -327,7 +340,7 @@ class Turns:
     def _end(self) -> None:
         self._active = None
         self._publisher.expose_all()
-        self._queue.leave()
+        self._queue.release()
 
     def _give_up(self, active: _Active, why: Refusal) -> None:
         active.interrupted = active.interrupted or why
@@ -386,8 +399,7 @@ class Turns:
         """Before the daemon exits, wait for the pods that were allowed: the kubelet would reject them."""
         self.draining = True
         with suppress(TimeoutError):
-            async with asyncio.timeout(self._times.admission_seconds):
-                await self._queue.until_empty()
+            async with asyncio.timeout(self._times.admission_seconds), self._queue:
                 # A pod that passed without a turn is not followed.
                 await asyncio.sleep(self._unfollowed_at + self._times.arrival_seconds - self._clock())
 
