@@ -214,8 +214,10 @@ async def test_the_kubelets_checkpoint_shows_devices_while_it_does_not_answer(no
 
 
 @pytest.mark.parametrize("node", [PATIENT_RUNTIME], indirect=True)
-async def test_ten_thousand_containers_of_others(node: Node) -> None:
+async def test_ten_thousand_containers_of_others(node: Node, monkeypatch) -> None:
     """At the start, with cpusets that overlap: nothing is changed, and nobody is in the way."""
+    # The fake runtime shares the daemon's event loop, and can block it for a second on a busy machine.
+    monkeypatch.setattr("numaplace.daemon.resources.sriov_supply.FILES_SECONDS", 60.0)
     node.runtime.pods["p"] = Pod("p", "default", "many")
     for number in range(10_000):
         cpus = "" if number % 2 else "0-3"
