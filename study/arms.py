@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from numaplace.decision.settings import PlacementSettings
 from numaplace.engine.options import PolicyName
 from numaplace.engine.weights import parse_weights
+from numaplace.kubelet.config.reservation import Reservation
 from numaplace.model.names import CPU, Strategy
 from numaplace.model.pairs import CLOSENESS_AUTO, CLOSENESS_OFF
 from numaplace.prediction.request import Request
-from numaplace.simulate.scenario.records import Enforcement, KubeletSettings, Scenario
+from numaplace.simulate.scenario.records import Enforcement, Scenario, ScenarioKubelet
 
 from study.worlds import GPU, World, machine_of, reserved_cpus
 
@@ -108,11 +109,11 @@ def _arms(world: World, policy: PolicyName) -> Iterator[Arm]:
 def scenario_of(world: World, arm: Arm) -> Scenario:
     return Scenario(
         machine=machine_of(world),
-        kubelet=KubeletSettings(
-            topology_policy=arm.policy,
-            topology_options=CLOSEST if arm.closest and arm.policy is not PolicyName.NONE else {},
+        kubelet=ScenarioKubelet(
+            policy=arm.policy,
+            options=CLOSEST if arm.closest and arm.policy is not PolicyName.NONE else {},
             cpu_policy="static" if CPU in world.capacity and not arm.pins else "none",
-            reserved_cpus=reserved_cpus(world),
+            reservation=Reservation(reserved_cpus(world)),
             gates=GATES,
         ),
         enforcement=arm.enforcement,

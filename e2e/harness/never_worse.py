@@ -150,7 +150,7 @@ class _Trial:
         settings = self._parsed.kubelet
         self._node = KubeletModel(
             managers.topology,
-            settings.topology_policy,
+            settings.policy,
             settings.scope,
             managers.options,
             managers.cpu,

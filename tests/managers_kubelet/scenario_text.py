@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from numaplace.engine.options import PolicyName
+from numaplace.kubelet.config.reservation import Reservation
 from numaplace.managers.admission import Scope
 from numaplace.managers.device_manager import ContainerKind, PodUid
 from numaplace.managers.memory.reserved import MemoryReservation
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.device import Device
 from numaplace.model.names import CPU, MEMORY, DeviceId, ResourceName
-from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, NumaNode, Scenario
+from numaplace.simulate.scenario.records import Create, Machine, NumaNode, Scenario, ScenarioKubelet
 
 GIB = 1024**3
 GPU = ResourceName("example.com/gpu")
@@ -23,13 +24,14 @@ def scenario(*, policy: str = "single-numa-node", scope: Scope = Scope.CONTAINER
         NumaNode(node, frozenset(range(node * 8, node * 8 + 8)), {MEMORY: 16 * GIB}) for node in (0, 1)
     )
     gpus = tuple(Device(DeviceId(f"gpu-{node}-{number}"), (node,)) for node in (0, 1) for number in range(2))
-    settings = KubeletSettings(
-        topology_policy=PolicyName(policy),
+    settings = ScenarioKubelet(
+        policy=PolicyName(policy),
         scope=scope,
         cpu_policy="static",
         memory_policy="Static",
-        reserved_cpus=frozenset((0, 8)),
-        reserved_memory=tuple(MemoryReservation(node, {MEMORY: GIB}) for node in (0, 1)),
+        reservation=Reservation(
+            frozenset((0, 8)), tuple(MemoryReservation(node, {MEMORY: GIB}) for node in (0, 1))
+        ),
     )
     return Scenario(Machine(nodes, devices={GPU: gpus}), settings)
 

@@ -95,7 +95,7 @@ def test_everything_that_a_file_may_say():
         "intel.com/vf": ["0000:3b:02.0"],
         "example.com/any": ["any-any-0", "any-any-1"],
     }
-    assert scenario.kubelet.hard_eviction == pytest.approx(0.05, rel=1e-6)
+    assert scenario.kubelet.reservation.hard_eviction == pytest.approx(0.05, rel=1e-6)
     assert scenario.enforcement is Enforcement.OFF
     assert scenario.allocated[0].amounts == {CPU: 8000, MEMORY: 32 * GIB, "nvidia.com/gpu": 1}
     create_a, create_b, unhealthy, delete = scenario.steps

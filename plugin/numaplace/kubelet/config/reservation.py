@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from numaplace.kubelet.config.values import Document, mapping
@@ -20,11 +20,11 @@ class Reservation:
     ``hard_eviction`` is ``memory.available``: bytes, a part of the node's memory, or None for the default.
     """
 
-    cpus: frozenset[int]
-    numa_memory: tuple[MemoryReservation, ...]
-    system: Amounts
-    kube: Amounts
-    hard_eviction: int | float | None
+    cpus: frozenset[int] = frozenset()
+    numa_memory: tuple[MemoryReservation, ...] = ()
+    system: Amounts = field(default_factory=dict)
+    kube: Amounts = field(default_factory=dict)
+    hard_eviction: int | float | None = None
 
 
 def reservation_of(document: Document) -> Reservation:

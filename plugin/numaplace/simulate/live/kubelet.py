@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from numaplace.allocation.allocator import kept_memory
-from numaplace.kubelet.config.read import settings_of
+from numaplace.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.model.names import MEMORY, ResourceName
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
-from numaplace.simulate.scenario.kubelet import POLICY_KEYS, RESERVATION_KEYS, option_gates, pod_level_gate
+from numaplace.simulate.scenario.kubelet import GATES, POLICY_KEYS, RESERVATION_KEYS, pod_level_gate
 
 MANAGED = "The kubelet pins and aligns nothing; numaplace is the node's CPU manager."
 MEMORY_UNKNOWN = "nri.memory is set, but the daemon reports no pinned memory; it may be an older version."
@@ -39,7 +39,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         return
     policies = _of(known, POLICY_KEYS)
     settings = settings_of(known)
-    if gates := option_gates(settings):
+    if gates := _option_gates(settings):
         policies["featureGates"] = gates
     notes = [f"From {facts.source}."]
     if facts.problem:
@@ -49,6 +49,12 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
     differs = "The node's reservations differ from that configuration: these are from the PodResources API."
     yield {**policies, **shown}, (*notes, differs)
+
+
+def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
+    """Return the gates of the policies' options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
+    values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
+    return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
 
 
 def _without_managers(node: LiveNode) -> dict[str, Any]:

@@ -10,13 +10,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import asdict, replace
 from difflib import get_close_matches
 from typing import Any
 
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.config.gates import KNOWN_GATES, is_openshift, is_unknown
-from numaplace.kubelet.config.read import KubeletSettings as Configured
-from numaplace.kubelet.config.read import settings_of
+from numaplace.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.kubelet.config.reservation import reservation_of
 from numaplace.kubelet.config.validation import locked_gates, refusals
 from numaplace.kubelet.config.values import mapping
@@ -28,7 +28,7 @@ from numaplace.reading.document import Items, Node, Scalar, Section
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL, integer
 from numaplace.reading.kubernetes_fields import KUBELET_CONFIGURATION
-from numaplace.simulate.scenario.records import KubeletSettings
+from numaplace.simulate.scenario.records import ScenarioKubelet
 
 POLICY_KEYS = (
     "topologyManagerPolicy",
@@ -64,7 +64,7 @@ def has_configuration(keys: Keys) -> bool:
     return any(configurations_within([_plain(keys.section)]))
 
 
-def read_kubelet(keys: Keys, *, minor: int = 0) -> KubeletSettings:
+def read_kubelet(keys: Keys, *, minor: int = 0) -> ScenarioKubelet:
     """Return the settings for a kubelet of that minor version; the defaults if there is a problem."""
     before = keys.problems.total
     found, keys = _unwrapped(keys)
@@ -76,39 +76,21 @@ def read_kubelet(keys: Keys, *, minor: int = 0) -> KubeletSettings:
         keys.pass_over(KUBELET_CONFIGURATION)
         keys.refuse_rest()
     if keys.problems.total > before:
-        return KubeletSettings(minor=minor)
-    settings, reservation = settings_of(document), reservation_of(document)
+        return ScenarioKubelet(minor=minor)
+    settings, reservation = replace(settings_of(document), minor=minor), reservation_of(document)
     stated = any(key in document for key in ("systemReserved", "kubeReserved", "evictionHard"))
-    return KubeletSettings(
-        topology_policy=PolicyName(settings.policy),
-        scope=Scope(settings.scope),
-        topology_options=settings.options,
-        cpu_policy=settings.cpu_policy,
-        cpu_options=settings.cpu_options,
-        memory_policy=settings.memory_policy,
-        reserved_cpus=reservation.cpus,
-        reserved_memory=reservation.numa_memory,
-        system_reserved=reservation.system,
-        kube_reserved=reservation.kube,
-        hard_eviction=reservation.hard_eviction,
+    return ScenarioKubelet(
+        **{**asdict(settings), "policy": PolicyName(settings.policy), "scope": Scope(settings.scope)},
+        reservation=reservation,
         states_reservation=MEMORY in reservation.system if found.partial else stated,
         max_pods=document.get("maxPods") or DEFAULT_MAX_PODS,
         pods_per_core=document.get("podsPerCore") or 0,
-        gates=option_gates(settings),
         places=dict(keys.section.key_where),
         notes=tuple(_notes(found, settings, keys, minor=minor)),
-        pod_level_gate=pod_level_gate(settings),
-        minor=minor,
     )
 
 
-def option_gates(settings: Configured) -> dict[str, bool]:
-    """Return the gates of the policies' options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
-    values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
-    return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
-
-
-def pod_level_gate(settings: Configured) -> str:
+def pod_level_gate(settings: KubeletSettings) -> str:
     """Return a gate under which pods with ``spec.resources`` are not handled as modelled, or ""."""
     if not settings.beta("PodLevelResources"):
         return "PodLevelResources=false"
@@ -151,7 +133,7 @@ def _check(document: Mapping[str, Any], keys: Keys, *, minor: int) -> None:
                 entry.refuse_rest()
 
 
-def _notes(found: Found, settings: Configured, keys: Keys, *, minor: int) -> Iterator[str]:
+def _notes(found: Found, settings: KubeletSettings, keys: Keys, *, minor: int) -> Iterator[str]:
     if found.completed != found.document and settings.cpu_policy == "static":
         yield f"{keys.where}: {keys.key}: reserves no CPUs; assuming systemReserved.cpu {ASSUMED_CPU}"
     place = f"{keys.place('featureGates')}: {keys.path('featureGates')}"

@@ -12,12 +12,12 @@ from numaplace.kubelet.versions import minor_number
 from numaplace.reading.document import Section, kind_name, parse_documents, read_text
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import Kind
-from numaplace.simulate.scenario.kubelet import has_configuration, read_kubelet
+from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gate, read_kubelet
 from numaplace.simulate.scenario.manifests import MAX_FILE_BYTES, objects_of
 from numaplace.simulate.scenario.no_effect import no_effect_notes
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.placement import read_shares, with_placement
-from numaplace.simulate.scenario.records import Create, KubeletSettings, Machine, Running, Scenario
+from numaplace.simulate.scenario.records import Create, Machine, Running, Scenario, ScenarioKubelet
 from numaplace.simulate.scenario.running import read_running
 from numaplace.simulate.scenario.steps import read_steps
 
@@ -70,7 +70,7 @@ def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
     manifests = tuple(manifest for manifest in manifests if not any(manifest is other for other in sections))
     for second in sections[1:]:
         second.problem(f"the kubelet's configuration is set twice, first at {sections[0].where}")
-    settings = read_kubelet(sections[0], minor=minor) if sections else KubeletSettings(minor=minor)
+    settings = read_kubelet(sections[0], minor=minor) if sections else ScenarioKubelet(minor=minor)
     scenario = Scenario(machine, settings)
     section = keys.mapping("placement")
     if section is not None:
@@ -80,10 +80,10 @@ def _read(keys: Keys, manifests: tuple[Keys, ...]) -> Scenario:
     steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
     keys.refuse_rest()
     pods = [entry.pod for entry in (*running, *steps) if isinstance(entry, Running | Create)]
-    if settings.pod_level_gate and (pod := next((pod for pod in pods if pod.pod_level), None)):
+    if (gate := pod_level_gate(settings)) and (pod := next((pod for pod in pods if pod.pod_level), None)):
         keys.problems.append(
             f"{settings.places.get('featureGates', keys.where)}: kubelet.featureGates: "
-            f"{settings.pod_level_gate} is not modelled, and pod {pod.name} has pod-level resources"
+            f"{gate} is not modelled, and pod {pod.name} has pod-level resources"
         )
     placement = scenario.placement
     ignored = dict.fromkeys(

@@ -35,8 +35,8 @@ def _of_kubelet(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if kubelet.cpu_policy == "static":
         for name, why in _cpu_options(kubelet.cpu_options, machine):
             yield "cpuManagerPolicyOptions", name, why
-    if kubelet.topology_policy is PolicyName.NONE:
-        for name in kubelet.topology_options:
+    if kubelet.policy is PolicyName.NONE:
+        for name in kubelet.options:
             yield "topologyManagerPolicyOptions", name, "topologyManagerPolicy is none"
         if kubelet.scope is Scope.POD:
             yield "topologyManagerScope", kubelet.scope, "topologyManagerPolicy is none"
@@ -44,7 +44,7 @@ def _of_kubelet(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     devices = any(device.nodes for found in machine.devices.values() for device in found)
     if kubelet.cpu_policy == "none" and kubelet.memory_policy == "None" and not devices:
         why = "neither the CPU nor the memory manager is static, and no device has a NUMA node"
-        yield "topologyManagerPolicy", kubelet.topology_policy, why
+        yield "topologyManagerPolicy", kubelet.policy, why
     try:
         options = kubelet.policy_options()
     except OptionError:
@@ -55,7 +55,7 @@ def _of_kubelet(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
 
 def _topology_options(scenario: Scenario, options: PolicyOptions) -> Iterator[tuple[str, str]]:
     kubelet = scenario.kubelet
-    if options.prefer_closest and kubelet.topology_policy is PolicyName.SINGLE_NUMA_NODE:
+    if options.prefer_closest and kubelet.policy is PolicyName.SINGLE_NUMA_NODE:
         yield PREFER_CLOSEST, "topologyManagerPolicy is single-numa-node"
     elif options.prefer_closest and not _has_distances(scenario.machine):
         yield PREFER_CLOSEST, _NO_DISTANCES
@@ -65,11 +65,11 @@ def _topology_options(scenario: Scenario, options: PolicyOptions) -> Iterator[tu
     if kubelet.memory_policy == "Static":
         scored.update(type_ for node in scenario.machine.numa_nodes for type_ in node.sizes)
     if options.strategy is Strategy.NONE:
-        if NUMA_SCORE_WEIGHTS in kubelet.topology_options:
+        if NUMA_SCORE_WEIGHTS in kubelet.options:
             yield NUMA_SCORE_WEIGHTS, "numa-allocation-strategy is none"
     elif not any(map(options.weights.of, scored)):
         yield options.strategy, f"no aligned resource has a weight; name one in {NUMA_SCORE_WEIGHTS}"
-    elif NUMA_SCORE_WEIGHTS in kubelet.topology_options:
+    elif NUMA_SCORE_WEIGHTS in kubelet.options:
         yield from _missing(options.weights, scenario.machine)
 
 
@@ -82,7 +82,7 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):
         yield "weights", name, why
-    if scenario.enforcement is Enforcement.KUBELET and scenario.kubelet.topology_policy is PolicyName.NONE:
+    if scenario.enforcement is Enforcement.KUBELET and scenario.kubelet.policy is PolicyName.NONE:
         yield "enforcement", scenario.enforcement, "topologyManagerPolicy is none"
 
 

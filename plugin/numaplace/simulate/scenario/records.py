@@ -10,9 +10,10 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from numaplace.decision.settings import PlacementSettings
-from numaplace.engine.options import PolicyName, PolicyOptions, parse_options
+from numaplace.engine.options import PolicyName
+from numaplace.kubelet.config.read import KubeletSettings
+from numaplace.kubelet.config.reservation import Reservation
 from numaplace.managers.admission import Scope
-from numaplace.managers.memory.reserved import MemoryReservation
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.managers.pod import Pod
 from numaplace.model.device import Device
@@ -55,46 +56,22 @@ class Machine:
 
 
 @dataclass(frozen=True, slots=True)
-class KubeletSettings:
-    """What the kubelet's managers read of a KubeletConfiguration.
+class ScenarioKubelet(KubeletSettings):
+    """The settings of a valid KubeletConfiguration, with those that only the simulator reads.
 
-    ``hard_eviction`` is ``memory.available``: bytes, or a part of the node's memory; None for the kubelet's
-    default. ``states_reservation``: the file says what the node reserves; otherwise it is what
-    ``reservedMemory`` and ``reservedSystemCPUs`` add up to. ``places`` is where each key was written,
-    ``notes`` describe what was ignored. ``pod_level_gate`` is a gate whose effect on pods with pod-level
-    resources is not modelled. ``minor`` is the kubelet's minor version, 0 if the scenario names none.
+    ``states_reservation``: the file says what the node reserves; otherwise it is what ``reservedMemory`` and
+    ``reservedSystemCPUs`` add up to. ``places`` is where each key was written, ``notes`` describe what was
+    ignored.
     """
 
-    topology_policy: PolicyName = PolicyName.NONE
+    policy: PolicyName = PolicyName.NONE
     scope: Scope = Scope.CONTAINER
-    topology_options: Mapping[str, str] = field(default_factory=dict)
-    cpu_policy: str = "none"
-    cpu_options: Mapping[str, str] = field(default_factory=dict)
-    memory_policy: str = "None"
-    reserved_cpus: frozenset[int] = frozenset()
-    reserved_memory: tuple[MemoryReservation, ...] = ()
-    system_reserved: Amounts = field(default_factory=dict)
-    kube_reserved: Amounts = field(default_factory=dict)
-    hard_eviction: int | float | None = None
+    reservation: Reservation = field(default_factory=Reservation)
     states_reservation: bool = False
     max_pods: int = DEFAULT_MAX_PODS
     pods_per_core: int = 0
-    gates: Mapping[str, bool] = field(default_factory=dict)
     places: Mapping[str, str] = field(default_factory=dict)
     notes: tuple[str, ...] = ()
-    pod_level_gate: str = ""
-    minor: int = 0
-
-    def policy_options(self) -> PolicyOptions:
-        """Return the Topology Manager's options, or raise ``OptionError``; policy ``none`` reads none."""
-        if self.topology_policy is PolicyName.NONE:
-            return PolicyOptions()
-        return parse_options(
-            self.topology_options,
-            alpha=self.gates.get("TopologyManagerPolicyAlphaOptions", False),
-            beta=self.gates.get("TopologyManagerPolicyBetaOptions", True),
-            minor=self.minor,
-        ).options
 
 
 class Enforcement(StrEnum):
@@ -176,7 +153,7 @@ class Scenario:
     """
 
     machine: Machine
-    kubelet: KubeletSettings = field(default_factory=KubeletSettings)
+    kubelet: ScenarioKubelet = field(default_factory=ScenarioKubelet)
     placement: PlacementSettings = field(default_factory=PlacementSettings)
     running: tuple[Running, ...] = ()
     allocated: tuple[Share, ...] = ()

@@ -17,8 +17,8 @@ from numaplace.model.names import CPU, MARKER, Strategy, is_memory
 from numaplace.simulate.scenario.records import (
     Create,
     Enforcement,
-    KubeletSettings,
     Scenario,
+    ScenarioKubelet,
     Share,
     Step,
 )
@@ -81,7 +81,7 @@ def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
     settings = [Setting(Enforcement.OFF), *(Setting(Enforcement.PREFERRED, one) for one in Strategy)]
     if scenario.enforcement is Enforcement.KUBELET:
         settings.append(Setting(Enforcement.KUBELET, wanted))
-    if scenario.kubelet.topology_policy is not PolicyName.NONE:
+    if scenario.kubelet.policy is not PolicyName.NONE:
         settings.append(Setting(Enforcement.STEERING, wanted))
         if not scenario.placement.always:
             settings.append(Setting(Enforcement.STEERING, wanted, always=True))
@@ -144,8 +144,8 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
         placement = _with_policies_of(kubelet, placement)
         kubelet = replace(
             kubelet,
-            topology_policy=PolicyName.NONE,
-            topology_options={},
+            policy=PolicyName.NONE,
+            options={},
             cpu_policy="none",
             cpu_options={},
             memory_policy="None",
@@ -169,14 +169,14 @@ def _with_marker(step: Step) -> Step:
     return Create(replace(step.pod, containers=containers))
 
 
-def _with_policies_of(kubelet: KubeletSettings, placement: PlacementSettings) -> PlacementSettings:
+def _with_policies_of(kubelet: ScenarioKubelet, placement: PlacementSettings) -> PlacementSettings:
     """Return the settings with which numaplace replaces the kubelet's managers."""
-    aligns = kubelet.topology_policy is not PolicyName.NONE
+    aligns = kubelet.policy is not PolicyName.NONE
     if not aligns and kubelet.cpu_policy == "none":
         return placement
     return replace(
         placement,
-        policy=kubelet.topology_policy if aligns else PolicyName.BEST_EFFORT,
+        policy=kubelet.policy if aligns else PolicyName.BEST_EFFORT,
         scope=kubelet.scope,
         pin_memory=kubelet.memory_policy != "None",
         cpu_options=kubelet.cpu_options,

@@ -134,7 +134,7 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     requested = create.pod.effective_limits.keys() & scenario.machine.devices.keys()
     plugin = scenario.placement.options_for(create.pod, requested)
     settings, options = scenario.kubelet, simulator.managers.options
-    policy, scope = settings.topology_policy, settings.scope
+    policy, scope = settings.policy, settings.scope
     if simulator.managers.allocator is not None:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin

@@ -10,7 +10,7 @@ from numaplace.managers.memory.reserved import node_allocatable_reservation, thr
 from numaplace.managers.node_fit import NodeFit, allocatable_amounts
 from numaplace.model.names import CPU, MEMORY, ResourceName
 from numaplace.model.topology import NumaTopology
-from numaplace.simulate.scenario.records import CpuGroups, KubeletSettings, Machine
+from numaplace.simulate.scenario.records import CpuGroups, Machine, ScenarioKubelet
 
 
 def numa_topology(machine: Machine) -> NumaTopology:
@@ -61,7 +61,7 @@ def capacity(machine: Machine) -> dict[ResourceName, int]:
     return {name: amount for name, amount in total.items() if amount}
 
 
-def node_fit(settings: KubeletSettings, machine: Machine) -> NodeFit:
+def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
     """Return what the node has for pods."""
     reservation = reserved_memory_bytes(settings, machine)
     reservation[CPU] = reserved_millicores(settings)
@@ -70,34 +70,34 @@ def node_fit(settings: KubeletSettings, machine: Machine) -> NodeFit:
     return NodeFit(allocatable_amounts(there, reservation), min(most, settings.max_pods))
 
 
-def reserved_millicores(settings: KubeletSettings) -> int:
+def reserved_millicores(settings: ScenarioKubelet) -> int:
     """Return what the node keeps of ``cpu``; ``reservedSystemCPUs`` overrides the other keys, as upstream."""
-    if settings.reserved_cpus:
-        return 1000 * len(settings.reserved_cpus)
-    return settings.system_reserved.get(CPU, 0) + settings.kube_reserved.get(CPU, 0)
+    if settings.reservation.cpus:
+        return 1000 * len(settings.reservation.cpus)
+    return settings.reservation.system.get(CPU, 0) + settings.reservation.kube.get(CPU, 0)
 
 
-def reserved_memory_bytes(settings: KubeletSettings, machine: Machine) -> dict[ResourceName, int]:
+def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[ResourceName, int]:
     """Return what the node keeps of memory and hugepages, which ``reservedMemory`` has to add up to.
 
     If the scenario states no reservation, it is just that.
     """
-    if settings.reserved_memory and not settings.states_reservation:
+    if settings.reservation.numa_memory and not settings.states_reservation:
         return stated_reservation(settings)
     return dict(
         node_allocatable_reservation(
-            system_reserved=settings.system_reserved,
-            kube_reserved=settings.kube_reserved,
+            system_reserved=settings.reservation.system,
+            kube_reserved=settings.reservation.kube,
             hard_eviction_bytes=threshold_bytes(
-                settings.hard_eviction, capacity_bytes=capacity(machine).get(MEMORY, 0)
+                settings.reservation.hard_eviction, capacity_bytes=capacity(machine).get(MEMORY, 0)
             ),
         )
     )
 
 
-def stated_reservation(settings: KubeletSettings) -> dict[ResourceName, int]:
+def stated_reservation(settings: ScenarioKubelet) -> dict[ResourceName, int]:
     """Return what ``reservedMemory`` adds up to."""
     total: Counter[ResourceName] = Counter()
-    for one in settings.reserved_memory:
+    for one in settings.reservation.numa_memory:
         total.update(one.limits)
     return dict(total)

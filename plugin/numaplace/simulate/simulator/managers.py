@@ -19,7 +19,7 @@ from numaplace.managers.memory.reserved import reserved_memory
 from numaplace.managers.node_fit import NodeFit
 from numaplace.model.names import MEMORY, ResourceName, Strategy
 from numaplace.model.topology import NumaTopology
-from numaplace.simulate.scenario.records import Enforcement, KubeletSettings, Machine, Scenario
+from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario, ScenarioKubelet
 from numaplace.simulate.simulator.machine import (
     cpu_topology,
     node_fit,
@@ -78,7 +78,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
     place = f"{scenario.enforcement_place}: placement.enforcement"
     theirs = {
-        "topologyManagerPolicy": settings.topology_policy is not PolicyName.NONE,
+        "topologyManagerPolicy": settings.policy is not PolicyName.NONE,
         "cpuManagerPolicy": settings.cpu_policy != "none",
         "memoryManagerPolicy": settings.memory_policy != "None",
     }
@@ -90,7 +90,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
             topology,
             cpu_topology(machine),
             memory=_pinned_memory(settings, machine) if placement.pin_memory else NO_MEMORY,
-            settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reserved_cpus),
+            settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reservation.cpus),
             reserved_millicores=reserved_millicores(settings),
         )
     except InputError as error:
@@ -99,11 +99,11 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     return Managers(topology, placement.options, None, allocator.cpu, allocator.memory, fit, allocator)
 
 
-def _pinned_memory(settings: KubeletSettings, machine: Machine) -> MachineMemory:
+def _pinned_memory(settings: ScenarioKubelet, machine: Machine) -> MachineMemory:
     """Return the memory of the NUMA nodes without what the kubelet's ``reservedMemory`` names."""
     sizes = {node.id: node.sizes for node in machine.numa_nodes}
     reserved = reserved_memory(
-        settings.reserved_memory, nodes=machine.ids, reservation=stated_reservation(settings)
+        settings.reservation.numa_memory, nodes=machine.ids, reservation=stated_reservation(settings)
     )
     _check_reserved(reserved, machine)
     return machine_memory(sizes, reserved)
@@ -122,7 +122,7 @@ def _check_reserved(reserved: Mapping[int, Mapping[ResourceName, int]], machine:
 
 
 class _Problems:
-    def __init__(self, settings: KubeletSettings) -> None:
+    def __init__(self, settings: ScenarioKubelet) -> None:
         self.found: list[str] = []
         self._places = settings.places
 
@@ -136,8 +136,8 @@ class _Problems:
             return default
 
 
-def _merge(settings: KubeletSettings, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
-    policy = policy_for(settings.topology_policy.value, topology=topology, options=options)
+def _merge(settings: ScenarioKubelet, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
+    policy = policy_for(settings.policy.value, topology=topology, options=options)
     if policy.name is PolicyName.NONE:
         return None
 
@@ -147,7 +147,7 @@ def _merge(settings: KubeletSettings, topology: NumaTopology, options: PolicyOpt
     return merge
 
 
-def _cpu(settings: KubeletSettings, machine: Machine) -> CpuPolicy:
+def _cpu(settings: ScenarioKubelet, machine: Machine) -> CpuPolicy:
     if settings.cpu_policy == "none" and not settings.cpu_options:
         return NoneCpuPolicy()
     return cpu_policy_for(
@@ -156,20 +156,22 @@ def _cpu(settings: KubeletSettings, machine: Machine) -> CpuPolicy:
         config=CpuPolicyConfig(
             options=settings.cpu_options,
             reserved_millicores=reserved_millicores(settings),
-            reserved_cpus=settings.reserved_cpus,
-            topology_manager_policy=settings.topology_policy.value,
-            alpha=settings.gates.get("CPUManagerPolicyAlphaOptions", False),
-            beta=settings.gates.get("CPUManagerPolicyBetaOptions", True),
+            reserved_cpus=settings.reservation.cpus,
+            topology_manager_policy=settings.policy.value,
+            alpha=settings.alpha("CPUManagerPolicyAlphaOptions"),
+            beta=settings.beta("CPUManagerPolicyBetaOptions"),
             minor=settings.minor,
         ),
     )
 
 
-def _memory(settings: KubeletSettings, machine: Machine) -> MemoryPolicy | None:
+def _memory(settings: ScenarioKubelet, machine: Machine) -> MemoryPolicy | None:
     sizes = {node.id: node.sizes for node in machine.numa_nodes}
     reserved: dict[int, dict[ResourceName, int]] = {}
     if settings.memory_policy != "None":
         reservation = reserved_memory_bytes(settings, machine)
-        reserved = reserved_memory(settings.reserved_memory, nodes=machine.ids, reservation=reservation)
+        reserved = reserved_memory(
+            settings.reservation.numa_memory, nodes=machine.ids, reservation=reservation
+        )
         _check_reserved(reserved, machine)
     return MEMORY_POLICIES[settings.memory_policy](machine_memory(sizes, reserved), settings.minor)

@@ -16,7 +16,7 @@ from numaplace.prediction.pod_request import amounts_of, request_of
 from numaplace.prediction.predict import NOTHING_WITHHELD, predict
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import SteeringState, device_groups
-from numaplace.simulate.scenario.records import KubeletSettings
+from numaplace.simulate.scenario.records import ScenarioKubelet
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Steered
@@ -30,7 +30,7 @@ class Steering:
     """Steering of all device resources of a node. ``steered`` are the sets since ``begin``."""
 
     def __init__(
-        self, node: SimulatedNode, managers: Managers, kubelet: KubeletSettings, placement: PlacementSettings
+        self, node: SimulatedNode, managers: Managers, kubelet: ScenarioKubelet, placement: PlacementSettings
     ) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
@@ -78,7 +78,7 @@ class Turns:
     """Steering behind the binding gate: each pod is known before its admission. The marker is served."""
 
     def __init__(
-        self, node: SimulatedNode, managers: Managers, kubelet: KubeletSettings, placement: PlacementSettings
+        self, node: SimulatedNode, managers: Managers, kubelet: ScenarioKubelet, placement: PlacementSettings
     ) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
@@ -110,11 +110,11 @@ class Turns:
 
 
 def _model_of(
-    managers: Managers, kubelet: KubeletSettings, steerable: frozenset[ResourceName]
+    managers: Managers, kubelet: ScenarioKubelet, steerable: frozenset[ResourceName]
 ) -> KubeletModel:
     return KubeletModel(
         managers.topology,
-        kubelet.topology_policy,
+        kubelet.policy,
         kubelet.scope,
         managers.options,
         managers.cpu,
