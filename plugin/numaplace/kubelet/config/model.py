@@ -17,7 +17,6 @@ from numaplace.errors import InputError
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.kubelet.versions import minor_number
 from numaplace.managers.admission import Scope
-from numaplace.managers.cpu.options import CpuPolicyOptions, check_cpu_options, parse_cpu_options
 from numaplace.managers.cpu.policy import CPU_POLICIES, CpuPolicy, NoneCpuPolicy
 from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.managers.memory.policies import MEMORY_POLICIES, MemoryPolicy
@@ -138,23 +137,12 @@ def _cpu(
         return NoneCpuPolicy()
     if cpu_topology is None:
         raise InputError("the cores and sockets of the CPUs cannot be read in sysfs")
-    options = _cpu_options(settings, cpu_topology)
+    options = settings.cpu_config().static_options(cpu_topology)
     _check_cpus(settings, allocatable, topology, cpu_topology)
     policy = cpu_policy_from(allocatable, cpu_topology, options=options, static=True)
     if policy is None:
         raise InputError("the CPUs that the kubelet reserves cannot be determined")
     return policy
-
-
-def _cpu_options(settings: KubeletSettings, cpu_topology: CpuTopology) -> CpuPolicyOptions:
-    options = parse_cpu_options(
-        settings.cpu_options,
-        alpha=settings.alpha("CPUManagerPolicyAlphaOptions"),
-        beta=settings.beta("CPUManagerPolicyBetaOptions"),
-        minor=settings.minor,
-    )
-    check_cpu_options(options, cpu_topology, topology_manager_policy=settings.policy)
-    return options
 
 
 def _check_cpus(

@@ -27,6 +27,7 @@ from numaplace.kubelet.config.embedded import embedded_flags
 from numaplace.kubelet.config.within import KIND, Found, configurations_within
 from numaplace.kubelet.sockets import trusted_listener
 from numaplace.kubelet.versions import minor_number
+from numaplace.managers.cpu.policy import CpuPolicyConfig
 from numaplace.model.quantity import parse_quantity, rounded_up
 from numaplace.reading.document import load_plain, plain_documents
 from numaplace.reading.files import read_regular
@@ -107,6 +108,18 @@ class KubeletSettings:
             beta=self.beta("TopologyManagerPolicyBetaOptions"),
             minor=self.minor,
         ).options
+
+    def cpu_config(self, *, cpus: frozenset[int] = frozenset(), millicores: int = 0) -> CpuPolicyConfig:
+        """Return the CPU manager's configuration with this reservation."""
+        return CpuPolicyConfig(
+            options=self.cpu_options,
+            reserved_millicores=millicores,
+            reserved_cpus=cpus,
+            topology_manager_policy=str(self.policy),
+            alpha=self.alpha("CPUManagerPolicyAlphaOptions"),
+            beta=self.beta("CPUManagerPolicyBetaOptions"),
+            minor=self.minor,
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.kubelet.config.values import Document, mapping
-from numaplace.managers.memory.reserved import MemoryReservation, parse_threshold
+from numaplace.managers.cpu.policy import CpuPolicy, cpu_policy_for
+from numaplace.managers.cpu.topology import CpuTopology
+from numaplace.managers.memory.reserved import (
+    MemoryReservation,
+    node_allocatable_reservation,
+    parse_threshold,
+    threshold_bytes,
+)
 from numaplace.managers.pod import parse_amounts
 from numaplace.model.names import CPU, MEMORY, Amounts
 from numaplace.reading.names import parse_cpu_list
@@ -25,6 +33,24 @@ class Reservation:
     system: Amounts = field(default_factory=dict)
     kube: Amounts = field(default_factory=dict)
     hard_eviction: int | float | None = None
+
+    @property
+    def millicores(self) -> int:
+        """The reserved ``cpu``; ``reservedSystemCPUs`` overrides the other keys, as upstream."""
+        return 1000 * len(self.cpus) or self.system.get(CPU, 0) + self.kube.get(CPU, 0)
+
+    def memory(self, *, capacity_bytes: int) -> Amounts:
+        """Return the reserved bytes by type, which ``reservedMemory`` has to add up to."""
+        return node_allocatable_reservation(
+            system_reserved=self.system,
+            kube_reserved=self.kube,
+            hard_eviction_bytes=threshold_bytes(self.hard_eviction, capacity_bytes=capacity_bytes),
+        )
+
+    def cpu_policy(self, settings: KubeletSettings, topology: CpuTopology) -> CpuPolicy:
+        """Return the CPU manager's policy; ``InputError`` if the kubelet does not start with it."""
+        config = settings.cpu_config(cpus=self.cpus, millicores=self.millicores)
+        return cpu_policy_for(settings.cpu_policy, topology, config=config)
 
 
 def reservation_of(document: Document) -> Reservation:

@@ -20,10 +20,10 @@ from numaplace.kubelet.config.state_files import (
 )
 from numaplace.kubelet.config.validation import Refusal, gate_refusals, refusals
 from numaplace.kubelet.config.values import Document, mapping
-from numaplace.managers.cpu.policy import CpuPolicy, CpuPolicyConfig, cpu_policy_for
+from numaplace.managers.cpu.policy import CpuPolicy
 from numaplace.managers.cpu.topology import CpuTopology
 from numaplace.managers.memory.machine import MachineMemory, machine_memory
-from numaplace.managers.memory.reserved import node_allocatable_reservation, reserved_memory, threshold_bytes
+from numaplace.managers.memory.reserved import reserved_memory
 from numaplace.model.names import MEMORY, Amounts
 from numaplace.model.topology import NumaTopology
 
@@ -87,7 +87,6 @@ class _Start:
         self._machine = machine
         self._reservation: Reservation = reservation_of(document)
         self._memory_known = not partial or MEMORY in mapping(document, "systemReserved")
-        self._millicores = self.settings.reserved_millicores
         self._capacity_bytes = sum(sizes.get(MEMORY, 0) for sizes in (machine.memory or {}).values())
 
     def refusals(self) -> Iterator[Refusal]:
@@ -122,19 +121,8 @@ class _Start:
             raise OptionError(str(error)) from error  # More NUMA nodes than an option allows.
 
     def cpu(self) -> CpuPolicy | None:
-        if self._machine.cpus is None:
-            return None
-        settings, cpus = self.settings, self._reservation.cpus
-        config = CpuPolicyConfig(
-            options=settings.cpu_options,
-            reserved_millicores=1000 * len(cpus) or self._millicores,
-            reserved_cpus=cpus,
-            topology_manager_policy=settings.policy,
-            alpha=settings.alpha("CPUManagerPolicyAlphaOptions"),
-            beta=settings.beta("CPUManagerPolicyBetaOptions"),
-            minor=settings.minor,
-        )
-        return cpu_policy_for(settings.cpu_policy, self._machine.cpus, config=config)
+        cpus = self._machine.cpus
+        return None if cpus is None else self._reservation.cpu_policy(self.settings, cpus)
 
     def memory(self) -> MachineMemory | None:
         sizes, nodes = self._machine.memory, self._machine.topology.nodes
@@ -142,7 +130,7 @@ class _Start:
             return None
         if not self._memory_known and self._reservation.numa_memory:
             return None
-        kept = self._kept_memory()
+        kept = self._reservation.memory(capacity_bytes=self._capacity_bytes)
         reserved = reserved_memory(self._reservation.numa_memory, nodes=nodes, reservation=kept)
         if not kept:
             raise InputError("memory must be reserved, for example with reservedMemory and systemReserved")
@@ -152,20 +140,9 @@ class _Start:
 
     def _allocatable(self) -> None:
         """Refuse to keep back more than there is."""
-        kept, cpus = self._kept_memory().get(MEMORY, 0), self._machine.cpus
+        kept = self._reservation.memory(capacity_bytes=self._capacity_bytes).get(MEMORY, 0)
+        cpus, millicores = self._machine.cpus, self._reservation.millicores
         if self._machine.memory and kept > self._capacity_bytes:
             raise InputError(f"{kept} bytes of memory are reserved, but the node has {self._capacity_bytes}")
-        if cpus is not None and not self._reservation.cpus and self._millicores > 1000 * len(cpus.cpus):
-            raise InputError(
-                f"{self._millicores / 1000:g} CPUs are reserved, but the node has {len(cpus.cpus)}"
-            )
-
-    def _kept_memory(self) -> Amounts:
-        reservation = self._reservation
-        return node_allocatable_reservation(
-            system_reserved=reservation.system,
-            kube_reserved=reservation.kube,
-            hard_eviction_bytes=threshold_bytes(
-                reservation.hard_eviction, capacity_bytes=self._capacity_bytes
-            ),
-        )
+        if cpus is not None and not self._reservation.cpus and millicores > 1000 * len(cpus.cpus):
+            raise InputError(f"{millicores / 1000:g} CPUs are reserved, but the node has {len(cpus.cpus)}")

@@ -9,7 +9,7 @@ from typing import Protocol
 from numaplace.engine.hint import Hint
 from numaplace.engine.options import PolicyName
 from numaplace.errors import InputError, OptionError
-from numaplace.managers.cpu.options import check_cpu_options, parse_cpu_options
+from numaplace.managers.cpu.options import CpuPolicyOptions, check_cpu_options, parse_cpu_options
 from numaplace.managers.cpu.state import CpuState
 from numaplace.managers.cpu.static import NO_PREFERENCE, CpuHints, StaticCpuPolicy
 from numaplace.managers.cpu.topology import CpuTopology
@@ -77,6 +77,12 @@ class CpuPolicyConfig:
     beta: bool = True
     minor: int = 0
 
+    def static_options(self, topology: CpuTopology) -> CpuPolicyOptions:
+        """Return the options of the static policy on this machine; raises ``OptionError``."""
+        options = parse_cpu_options(self.options, alpha=self.alpha, beta=self.beta, minor=self.minor)
+        check_cpu_options(options, topology, topology_manager_policy=self.topology_manager_policy)
+        return options
+
 
 def _none(topology: CpuTopology, config: CpuPolicyConfig) -> NoneCpuPolicy:
     if config.options:
@@ -87,11 +93,9 @@ def _none(topology: CpuTopology, config: CpuPolicyConfig) -> NoneCpuPolicy:
 
 
 def _static(topology: CpuTopology, config: CpuPolicyConfig) -> StaticCpuPolicy:
-    options = parse_cpu_options(config.options, alpha=config.alpha, beta=config.beta, minor=config.minor)
-    check_cpu_options(options, topology, topology_manager_policy=config.topology_manager_policy)
     return StaticCpuPolicy.of(
         topology,
-        options,
+        config.static_options(topology),
         reserved_millicores=config.reserved_millicores,
         reserved_cpus=config.reserved_cpus,
     )

@@ -6,7 +6,6 @@ from collections import Counter
 
 from numaplace.errors import InputError
 from numaplace.managers.cpu.topology import CpuDetail, CpuTopology
-from numaplace.managers.memory.reserved import node_allocatable_reservation, threshold_bytes
 from numaplace.managers.node_fit import NodeFit, allocatable_amounts
 from numaplace.model.names import CPU, MEMORY, ResourceName
 from numaplace.model.topology import NumaTopology
@@ -64,17 +63,10 @@ def capacity(machine: Machine) -> dict[ResourceName, int]:
 def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
     """Return what the node has for pods."""
     reservation = reserved_memory_bytes(settings, machine)
-    reservation[CPU] = reserved_millicores(settings)
+    reservation[CPU] = settings.reservation.millicores
     there = capacity(machine)
     most = settings.pods_per_core * there.get(CPU, 0) // 1000 or settings.max_pods
     return NodeFit(allocatable_amounts(there, reservation), min(most, settings.max_pods))
-
-
-def reserved_millicores(settings: ScenarioKubelet) -> int:
-    """Return what the node keeps of ``cpu``; ``reservedSystemCPUs`` overrides the other keys, as upstream."""
-    if settings.reservation.cpus:
-        return 1000 * len(settings.reservation.cpus)
-    return settings.reservation.system.get(CPU, 0) + settings.reservation.kube.get(CPU, 0)
 
 
 def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[ResourceName, int]:
@@ -84,15 +76,7 @@ def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[R
     """
     if settings.reservation.numa_memory and not settings.states_reservation:
         return stated_reservation(settings)
-    return dict(
-        node_allocatable_reservation(
-            system_reserved=settings.reservation.system,
-            kube_reserved=settings.reservation.kube,
-            hard_eviction_bytes=threshold_bytes(
-                settings.reservation.hard_eviction, capacity_bytes=capacity(machine).get(MEMORY, 0)
-            ),
-        )
-    )
+    return dict(settings.reservation.memory(capacity_bytes=capacity(machine).get(MEMORY, 0)))
 
 
 def stated_reservation(settings: ScenarioKubelet) -> dict[ResourceName, int]:

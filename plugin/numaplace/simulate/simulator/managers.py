@@ -12,7 +12,7 @@ from numaplace.engine.options import PolicyName, PolicyOptions
 from numaplace.engine.policy import PolicyResult, policy_for
 from numaplace.errors import InputError, ScenarioError
 from numaplace.managers.admission import Merge
-from numaplace.managers.cpu.policy import CpuPolicy, CpuPolicyConfig, NoneCpuPolicy, cpu_policy_for
+from numaplace.managers.cpu.policy import CpuPolicy, NoneCpuPolicy
 from numaplace.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.managers.memory.policies import MEMORY_POLICIES, MemoryPolicy
 from numaplace.managers.memory.reserved import reserved_memory
@@ -25,7 +25,6 @@ from numaplace.simulate.simulator.machine import (
     node_fit,
     numa_topology,
     reserved_memory_bytes,
-    reserved_millicores,
     stated_reservation,
 )
 
@@ -91,7 +90,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
             cpu_topology(machine),
             memory=_pinned_memory(settings, machine) if placement.pin_memory else NO_MEMORY,
             settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reservation.cpus),
-            reserved_millicores=reserved_millicores(settings),
+            reserved_millicores=settings.reservation.millicores,
         )
     except InputError as error:
         raise ScenarioError(tuple(f"{place}: nri: {line}" for line in str(error).splitlines())) from error
@@ -150,19 +149,7 @@ def _merge(settings: ScenarioKubelet, topology: NumaTopology, options: PolicyOpt
 def _cpu(settings: ScenarioKubelet, machine: Machine) -> CpuPolicy:
     if settings.cpu_policy == "none" and not settings.cpu_options:
         return NoneCpuPolicy()
-    return cpu_policy_for(
-        settings.cpu_policy,
-        cpu_topology(machine),
-        config=CpuPolicyConfig(
-            options=settings.cpu_options,
-            reserved_millicores=reserved_millicores(settings),
-            reserved_cpus=settings.reservation.cpus,
-            topology_manager_policy=settings.policy.value,
-            alpha=settings.alpha("CPUManagerPolicyAlphaOptions"),
-            beta=settings.beta("CPUManagerPolicyBetaOptions"),
-            minor=settings.minor,
-        ),
-    )
+    return settings.reservation.cpu_policy(settings, cpu_topology(machine))
 
 
 def _memory(settings: ScenarioKubelet, machine: Machine) -> MemoryPolicy | None:
