@@ -13,15 +13,18 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import partial
 from typing import Protocol
 
 from numaplace.engine.hint import Hint
 from numaplace.engine.merge import ProvidersHints
-from numaplace.engine.policy import PolicyResult
+from numaplace.engine.options import PolicyName, PolicyOptions
+from numaplace.engine.policy import POLICIES, PolicyResult
 from numaplace.errors import AllocationError
 from numaplace.managers.node_fit import NODE_FULL_MESSAGE
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import ResourceName
+from numaplace.model.topology import NumaTopology
 
 TOPOLOGY_AFFINITY_ERROR = "TopologyAffinityError"
 TOPOLOGY_AFFINITY_MESSAGE = "Resources cannot be allocated with Topology locality"
@@ -58,6 +61,13 @@ class HintProvider(Protocol):
 
 Merge = Callable[[ProvidersHints], PolicyResult]
 """A Topology Manager policy on this node, with its options."""
+
+
+def merge_of(policy: PolicyName, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
+    """Return the policy's merge on this node; ``None`` for policy ``none``."""
+    if policy is PolicyName.NONE:
+        return None
+    return partial(POLICIES[policy].merge, topology=topology, options=options)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,10 +9,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
-from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions
-from numaplace.engine.policy import POLICIES, PolicyResult
-from numaplace.managers.admission import Merge, Outcome, admit
+from numaplace.managers.admission import Merge, Outcome, admit, merge_of
 from numaplace.managers.cpu.state import CpuState
 from numaplace.managers.device_manager import DeviceManager, PodUid
 from numaplace.managers.kubelet import Kubelet, StatefulProvider, TopologyManager
@@ -74,14 +72,7 @@ class LoadedKubelet:
 
 
 def _merge_of(node: KubeletModel, options: PolicyOptions) -> Merge | None:
-    if node.policy in (None, PolicyName.NONE):
-        return None
-    policy, topology = POLICIES[node.policy or ""], node.topology
-
-    def merge(hints: ProvidersHints) -> PolicyResult:
-        return policy.merge(hints, topology, options)
-
-    return merge
+    return merge_of(node.policy or PolicyName.NONE, node.topology, options)
 
 
 def _load(manager: DeviceManager, resource: ResourceName, groups: DeviceGroups, *, hidden: int) -> None:

@@ -7,11 +7,10 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from numaplace.allocation.allocator import NO_MEMORY, Allocator, allocator_for
-from numaplace.engine.merge import ProvidersHints
 from numaplace.engine.options import PolicyName, PolicyOptions
-from numaplace.engine.policy import PolicyResult, policy_for
+from numaplace.engine.policy import policy_for
 from numaplace.errors import InputError, ScenarioError
-from numaplace.managers.admission import Merge
+from numaplace.managers.admission import Merge, merge_of
 from numaplace.managers.cpu.policy import CpuPolicy, NoneCpuPolicy
 from numaplace.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.managers.memory.policies import MEMORY_POLICIES, MemoryPolicy
@@ -136,14 +135,7 @@ class _Problems:
 
 
 def _merge(settings: ScenarioKubelet, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
-    policy = policy_for(settings.policy.value, topology=topology, options=options)
-    if policy.name is PolicyName.NONE:
-        return None
-
-    def merge(hints: ProvidersHints) -> PolicyResult:
-        return policy.merge(hints, topology, options)
-
-    return merge
+    return merge_of(policy_for(settings.policy, topology=topology, options=options).name, topology, options)
 
 
 def _cpu(settings: ScenarioKubelet, machine: Machine) -> CpuPolicy:
