@@ -51,7 +51,7 @@ def flat_topology(count: int) -> NumaTopology:
 
 
 def case_options(case: Case) -> PolicyOptions:
-    return parse_options(case.get("options", {}), alpha=True).options
+    return parse_options(case.get("options", {}), alpha=True)
 
 
 def hint_of(form: Case | None) -> Hint | None:

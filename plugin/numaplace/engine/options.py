@@ -62,14 +62,6 @@ class PolicyOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class ParsedOptions:
-    """Accepted options, and a sentence for each that is allowed but not advised."""
-
-    options: PolicyOptions
-    warnings: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
 class Option:
     """One known option: its stage, and how its text changes the options."""
 
@@ -133,7 +125,7 @@ def parse_options(
     beta: bool = True,
     known: Mapping[str, Option] = OPTIONS,
     minor: int = 0,
-) -> ParsedOptions:
+) -> PolicyOptions:
     """Parse ``topologyManagerPolicyOptions`` (``NewPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``TopologyManagerPolicyAlphaOptions`` and
@@ -162,17 +154,7 @@ def parse_options(
                 f"it needs the feature gate {gate}"
             )
         parsed = option.apply(parsed, text)
-    return ParsedOptions(parsed, size_warnings(parsed.max_allowable_numa_nodes))
-
-
-def size_warnings(max_allowable_numa_nodes: int) -> tuple[str, ...]:
-    if max_allowable_numa_nodes <= DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
-        return ()
-    return (
-        f"{MAX_ALLOWABLE_NUMA_NODES} is {max_allowable_numa_nodes}: above "
-        f"{DEFAULT_MAX_ALLOWABLE_NUMA_NODES} NUMA nodes the number of hints, and so the time to admit a pod, "
-        "can become impractical",
-    )
+    return parsed
 
 
 def _bad_value(name: str, text: str, allowed: str) -> OptionError:

@@ -10,7 +10,6 @@ parse:
   - id: "return TopologyManagerOptions with MaxAllowableNUMANodes set to 12"
     options: {max-allowable-numa-nodes: "12"}
     expect: {prefer_closest: false, max_allowable_numa_nodes: 12}
-    warns: max-allowable-numa-nodes
   - id: "return empty TopologyManagerOptions"
     options: {}
     expect: {prefer_closest: false, max_allowable_numa_nodes: 8}

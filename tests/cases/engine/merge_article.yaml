@@ -161,4 +161,4 @@ start:
 
 parse:
   - {id: "lowering the limit is refused", options: {max-allowable-numa-nodes: "4"}, refused: ["4", at least 8]}
-  - {id: "raising the limit is allowed with a warning", options: {max-allowable-numa-nodes: "9"}, expect: {max_allowable_numa_nodes: 9}, warns: max-allowable-numa-nodes}
+  - {id: "raising the limit is allowed", options: {max-allowable-numa-nodes: "9"}, expect: {max_allowable_numa_nodes: 9}}

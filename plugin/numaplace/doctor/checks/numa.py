@@ -77,7 +77,7 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
     if settings.policy == PolicyName.NONE:
         return
     try:
-        limit = parse_options(settings.options, alpha=True).options.max_allowable_numa_nodes
+        limit = parse_options(settings.options, alpha=True).max_allowable_numa_nodes
     except InputError:
         return
     if found > limit:

@@ -107,7 +107,7 @@ class KubeletSettings:
             alpha=self.alpha("TopologyManagerPolicyAlphaOptions"),
             beta=self.beta("TopologyManagerPolicyBetaOptions"),
             minor=self.minor,
-        ).options
+        )
 
     def cpu_config(self, *, cpus: frozenset[int] = frozenset(), millicores: int = 0) -> CpuPolicyConfig:
         """Return the CPU manager's configuration with this reservation."""
