@@ -23,7 +23,7 @@ V1_38 = 38
 """The minor version that added KEP-6007's options, and changed the CPU and memory managers."""
 
 # What Go's strconv.ParseBool and strconv.Atoi take.
-_BOOLEANS = {
+BOOLEANS = {
     **dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True),
     **dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False),
 }
@@ -49,6 +49,14 @@ class Stability(StrEnum):
     ALPHA = "alpha"
     BETA = "beta"
     STABLE = "stable"
+
+    def require_gate(self, manager: str, option: str, *, alpha: bool, beta: bool) -> None:
+        """Raise ``OptionError`` if the manager's gate for options of this stage is off."""
+        if (self is Stability.ALPHA and not alpha) or (self is Stability.BETA and not beta):
+            gate = f"{manager.replace(' ', '')}Policy{self.capitalize()}Options"
+            raise OptionError(
+                f"{manager} policy option {option!r} is {self}: it needs the feature gate {gate}"
+            )
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,9 +87,9 @@ def parse_strategy(text: str) -> Strategy:
 
 
 def _prefer_closest(options: PolicyOptions, text: str) -> PolicyOptions:
-    if text not in _BOOLEANS:
+    if text not in BOOLEANS:
         raise _bad_value(PREFER_CLOSEST, text, "true or false")
-    return replace(options, prefer_closest=_BOOLEANS[text])
+    return replace(options, prefer_closest=BOOLEANS[text])
 
 
 def _max_allowable_numa_nodes(options: PolicyOptions, text: str) -> PolicyOptions:
@@ -133,7 +141,6 @@ def parse_options(
     Raises ``OptionError`` for the first refused option in the order of the names: unknown, gate off, or a
     wrong value. ``minor``, if not 0, selects the options of that kubelet version in place of ``known``.
     """
-    enabled = {Stability.ALPHA: alpha, Stability.BETA: beta, Stability.STABLE: True}
     parsed = PolicyOptions()
     if minor >= V1_38:
         known, parsed = _SINCE_1_38, PolicyOptions(weights=KUBELET_DEFAULT)
@@ -147,12 +154,7 @@ def parse_options(
             raise OptionError(
                 f"unknown Topology Manager policy option {name!r} (known: {', '.join(sorted(known))})"
             )
-        if not enabled[option.stability]:
-            gate = f"TopologyManagerPolicy{option.stability.value.capitalize()}Options"
-            raise OptionError(
-                f"Topology Manager policy option {name!r} is {option.stability.value}: "
-                f"it needs the feature gate {gate}"
-            )
+        option.stability.require_gate("Topology Manager", name, alpha=alpha, beta=beta)
         parsed = option.apply(parsed, text)
     return parsed
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from numaplace.engine.options import V1_38, PolicyName, Stability
+from numaplace.engine.options import BOOLEANS, V1_38, PolicyName, Stability
 from numaplace.errors import OptionError
 from numaplace.managers.cpu.topology import CpuTopology
 
@@ -15,12 +15,6 @@ ALIGN_BY_SOCKET = "align-by-socket"
 DISTRIBUTE_ACROSS_CORES = "distribute-cpus-across-cores"
 STRICT_RESERVATION = "strict-cpu-reservation"
 PREFER_UNCORE_CACHE = "prefer-align-cpus-by-uncorecache"
-
-# What Go's strconv.ParseBool takes.
-_BOOLEANS = {
-    **dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True),
-    **dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +77,6 @@ def parse_cpu_options(
     ``OptionError`` for the first refused option in the order of the names (unknown, gate off, a value that is
     no boolean), and for two options that exclude each other. ``minor`` is the kubelet's minor version, or 0.
     """
-    enabled = {Stability.ALPHA: alpha, Stability.BETA: beta, Stability.STABLE: True}
     parsed = CpuPolicyOptions(since_1_38=minor >= V1_38)
     for name, text in sorted(options.items()):
         option = CPU_OPTIONS.get(name)
@@ -91,17 +84,12 @@ def parse_cpu_options(
             raise OptionError(
                 f"unknown CPU Manager policy option {name!r} (known: {', '.join(sorted(CPU_OPTIONS))})"
             )
-        if not enabled[option.stability]:
-            gate = f"CPUManagerPolicy{option.stability.value.capitalize()}Options"
-            raise OptionError(
-                f"CPU Manager policy option {name!r} is {option.stability.value}: "
-                f"it needs the feature gate {gate}"
-            )
-        if text not in _BOOLEANS:
+        option.stability.require_gate("CPU Manager", name, alpha=alpha, beta=beta)
+        if text not in BOOLEANS:
             raise OptionError(
                 f"CPU Manager policy option {name!r}: invalid value {text!r}: must be true or false"
             )
-        parsed = replace(parsed, **{option.field: _BOOLEANS[text]})
+        parsed = replace(parsed, **{option.field: BOOLEANS[text]})
     _refuse_conflicts(parsed)
     return parsed
 
