@@ -30,7 +30,7 @@ from numaplace.simulate.simulator.results import (
     StepResult,
 )
 from numaplace.simulate.simulator.shares import occupy
-from numaplace.simulate.simulator.steering import Steering, Turns
+from numaplace.simulate.simulator.steering import Publisher, Steering, Turns
 from numaplace.state.measures import Measures, measure
 from numaplace.steering.published_topology import with_marker
 
@@ -86,7 +86,7 @@ class Simulator:
             answer=self._answer,
             allocated=self._allocated,
         )
-        self._steering: Steering | Turns | None = None
+        self._steering: Publisher | None = None
         if scenario.enforcement in (Enforcement.STEERING, Enforcement.GATE):
             steering = Turns if scenario.enforcement is Enforcement.GATE else Steering
             self._steering = steering(self.node, managers, scenario.kubelet, scenario.placement)

@@ -7,6 +7,8 @@ before each pod. Requests are those that the scenario declares, or else those of
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
+
 from numaplace.decision.settings import PlacementSettings
 from numaplace.managers.admission import Scope
 from numaplace.managers.pod import Container, Pod
@@ -26,28 +28,48 @@ from numaplace.steering.learned_requests import REMEMBERED_REQUESTS
 from numaplace.steering.turn import Turn, plan_turn
 
 
-class Steering:
-    """Steering of all device resources of a node. ``steered`` are the sets since ``begin``."""
+class Publisher(ABC):
+    """Publishes before each decision of the Topology Manager. ``steered`` are the sets since ``begin``."""
+
+    _EXTRA_RESOURCES: frozenset[ResourceName] = frozenset()
 
     def __init__(
         self, node: SimulatedNode, managers: Managers, kubelet: ScenarioKubelet, placement: PlacementSettings
     ) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
-        self._known = _model_of(managers, kubelet, frozenset(node.devices.resources))
         self._settings = placement
-        self._seen: tuple[Request, ...] = ()
+        self._known = KubeletModel(
+            managers.topology,
+            kubelet.policy,
+            kubelet.scope,
+            managers.options,
+            managers.cpu,
+            managers.memory,
+            self._EXTRA_RESOURCES.union(node.devices.resources),
+        )
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
-        by_container = self._known.scope is Scope.CONTAINER
-        self._publish(pod, pod.in_order[0] if by_container else None)
+        self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
 
     def allocated(self, pod: Pod, container: Container) -> None:
         """Publish before the next container is considered, if there is one with a decision of its own."""
         following = pod.in_order[pod.in_order.index(container) + 1 :]
         if following and self._known.scope is Scope.CONTAINER:
             self._publish(pod, following[0])
+
+    @abstractmethod
+    def admitted(self, pod: Pod) -> None: ...
+
+    @abstractmethod
+    def _publish(self, pod: Pod, container: Container | None) -> None: ...
+
+
+class Steering(Publisher):
+    """Steering of all device resources of a node."""
+
+    _seen: tuple[Request, ...] = ()
 
     def admitted(self, pod: Pod) -> None:
         request = request_of(pod, self._known.scope)
@@ -74,29 +96,17 @@ class Steering:
         self.steered = (*self.steered, Steered(name, decision, tuple(unit.total), stock))
 
 
-class Turns:
+class Turns(Publisher):
     """Steering behind the binding gate: each pod is known before its admission. The marker is served."""
 
-    def __init__(
-        self, node: SimulatedNode, managers: Managers, kubelet: ScenarioKubelet, placement: PlacementSettings
-    ) -> None:
-        self.steered: tuple[Steered, ...] = ()
-        self._node = node
-        self._known = _model_of(managers, kubelet, frozenset(node.devices.resources) | {MARKER})
-        self._settings = placement
-        self._turn = Turn()
+    _EXTRA_RESOURCES = frozenset({MARKER})
+    _turn = Turn()
 
     def begin(self, pod: Pod) -> None:
-        self.steered = ()
         self._turn = plan_turn(self._known, _state_of(self._node, pod), pod, settings=self._settings)
-        self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
+        super().begin(pod)
 
-    def allocated(self, pod: Pod, container: Container) -> None:
-        following = pod.in_order[pod.in_order.index(container) + 1 :]
-        if following and self._known.scope is Scope.CONTAINER:
-            self._publish(pod, following[0])
-
-    def admitted(self, _pod: Pod) -> None:
+    def admitted(self, pod: Pod) -> None:
         self._node.publish(NOTHING_WITHHELD)
 
     def _publish(self, pod: Pod, container: Container | None) -> None:
@@ -107,20 +117,6 @@ class Turns:
         self._node.publish(decision.withheld)
         stock = decision.requests[0].stock if decision.steers else None
         self.steered = (*self.steered, Steered(name, decision, tuple(amounts_of(pod, container)), stock))
-
-
-def _model_of(
-    managers: Managers, kubelet: ScenarioKubelet, steerable: frozenset[ResourceName]
-) -> KubeletModel:
-    return KubeletModel(
-        managers.topology,
-        kubelet.policy,
-        kubelet.scope,
-        managers.options,
-        managers.cpu,
-        managers.memory,
-        steerable,
-    )
 
 
 def _state_of(node: SimulatedNode, admitting: Pod) -> SteeringState:
