@@ -12,6 +12,9 @@ from grpc import aio
 from numaplace.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.kubelet.api import podresources_pb2 as pr
+from numaplace.kubelet.podresources.convert import decoding_pod
+from numaplace.model.podresources import PodUse
+from numaplace.slices import at_once
 
 PATIENCE_SECONDS = 60.0
 
@@ -159,3 +162,10 @@ def pod(name: str, *, resource: str = "", ids: tuple[str, ...] = (), nodes: tupl
         block = container.devices.add(resource_name=resource, device_ids=ids)
         block.topology.nodes.extend(pr.NUMANode(ID=node) for node in nodes)
     return message
+
+
+def plain_pods(raw: bytes) -> tuple[PodUse, ...]:
+    """Decode a List response pod by pod, as responses to Get: the reference for ``ListDecoder``."""
+    pods = pr.ListPodResourcesResponse.FromString(raw).pod_resources
+    responses = (pr.GetPodResourcesResponse(pod_resources=one).SerializeToString() for one in pods)
+    return tuple(at_once(decoding_pod(response)) for response in responses)

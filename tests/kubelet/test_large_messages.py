@@ -6,7 +6,7 @@ import pytest
 from damaged import damaged
 from effort import part
 from google.protobuf.message import DecodeError
-from kubelet_side import pod
+from kubelet_side import plain_pods, pod
 from numaplace.errors import PeerError
 from numaplace.kubelet import entries
 from numaplace.kubelet.api import deviceplugin_pb2, podresources_pb2, pods_pb2
@@ -88,7 +88,7 @@ def pods_api():
 def pod_resources():
     kind = podresources_pb2.ListPodResourcesResponse
     usual = kind(pod_resources=[pod(f"{number:1000}") for number in range(270)]).SerializeToString()
-    return usual, podresources.ListDecoder().decode, lambda raw: podresources.pods_of(kind.FromString(raw))
+    return usual, podresources.ListDecoder().decode, plain_pods
 
 
 def vendor_list():

@@ -5,19 +5,19 @@ from effort import examples
 from google.protobuf.message import DecodeError
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from kubelet_side import pod
+from kubelet_side import plain_pods, pod
 from numaplace.errors import PeerError
 from numaplace.kubelet.api import podresources_pb2 as pr
 from numaplace.kubelet.podresources.convert import (
     MAX_FORMS,
     ListDecoder,
     decode_allocatable,
-    decode_pod,
     decoding_allocatable,
-    pods_of,
+    decoding_pod,
 )
 from numaplace.model.names import MARKER
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.slices import at_once
 
 names = st.text(max_size=6)
 node_ids = st.integers(-(2**63), 2**63 - 1) | st.integers(-2, 4)
@@ -58,9 +58,13 @@ replies = st.lists(pods, max_size=4).map(
 often = settings(max_examples=examples(60))
 
 
+def decode_pod(raw: bytes) -> PodUse | None:
+    return at_once(decoding_pod(raw))
+
+
 def plainly(raw: bytes) -> tuple[PodUse, ...] | None:
     try:
-        return pods_of(pr.ListPodResourcesResponse.FromString(raw))
+        return plain_pods(raw)
     except DecodeError:
         return None
 
@@ -206,7 +210,7 @@ def test_cpus_that_no_machine_has_are_nonsense(cpu):
         with pytest.raises(PeerError) as caught:
             decode(raw)
         assert caught.value.code == "DECODE"
-    assert decoder.decode(reply(good)) == pods_of(pr.ListPodResourcesResponse(pod_resources=[good]))
+    assert decoder.decode(reply(good)) == plain_pods(reply(good))
 
 
 def test_a_pod_whose_blocks_and_cpus_come_in_another_order_is_the_same_object():

@@ -2,7 +2,7 @@
 
 The kubelet answers List with every pod of the node each time, and nearly all of them are unchanged. So
 ``ListDecoder`` compares bytes: the same reply gives the same tuple, the same pod inside another reply gives
-the same ``PodUse``, and only what changed is parsed. Its plain counterpart is ``pods_of``.
+the same ``PodUse``, and only what changed is parsed.
 
 The bytes of an unchanged pod are not always the same: the kubelet walks Go maps, whose order varies, to list
 pods, a container's devices (one block each) and its CPUs (``cm/container_manager.go``,
@@ -176,10 +176,6 @@ def decode_allocatable(raw: bytes) -> Allocatable:
     return at_once(decoding_allocatable(raw))
 
 
-def decode_pod(raw: bytes) -> PodUse | None:
-    return at_once(decoding_pod(raw))
-
-
 def decoding_allocatable(raw: bytes) -> Generator[None, None, Allocatable]:
     """Return a GetAllocatableResources reply as a value; ``PeerError`` if it is invalid or too large."""
     message = parsed(pb.AllocatableResourcesResponse(), raw)
@@ -212,24 +208,6 @@ def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
     return (yield from _pod_of(message.pod_resources)) if message.HasField("pod_resources") else None
 
 
-def pods_of(message: pb.ListPodResourcesResponse) -> tuple[PodUse, ...]:
-    return at_once(_pods_of(message))
-
-
-def _pods_of(message: pb.ListPodResourcesResponse) -> Generator[None, None, tuple[PodUse, ...]]:
-    if len(message.pod_resources) > MAX_PODS:
-        raise too_large(f"more than {MAX_PODS} pods")
-    pods, parts = [], 0
-    resources: set[ResourceName] = set()
-    for one in message.pod_resources:
-        pods.append((yield from _pod_of(one)))
-        parts += _parts_of(pods[-1])
-        resources |= _resources_of(pods[-1])
-        _check_size(parts=parts, resources=len(resources))
-        yield
-    return tuple(pods)
-
-
 def allocatable_of(message: pb.AllocatableResourcesResponse) -> Allocatable:
     return _allocatable(message, _blocks(_with_one_marker(message.devices)))
 
@@ -245,10 +223,6 @@ def _allocatable(message: pb.AllocatableResourcesResponse, blocks: list[DeviceBl
         memory=_memory(message.memory),
         markers=tuple(one for one in blocks if one.resource == MARKER),
     )
-
-
-def pod_of(message: pb.PodResources) -> PodUse:
-    return at_once(_pod_of(message))
 
 
 def _pod_of(message: pb.PodResources) -> Generator[None, None, PodUse]:
