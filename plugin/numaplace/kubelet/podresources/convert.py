@@ -186,7 +186,16 @@ def decoding_allocatable(raw: bytes) -> Generator[None, None, Allocatable]:
     for start in range(0, len(blocks), _ENTRIES_AT_ONCE):
         devices += _blocks(blocks[start : start + _ENTRIES_AT_ONCE])
         yield
-    return _allocatable(message, devices)
+    _check_size(
+        resources=len({block.resource for block in devices})
+        + len({block.memory_type for block in message.memory})
+    )
+    return Allocatable(
+        tuple(sorted((one for one in devices if one.resource != MARKER), key=_block_order)),
+        cpus=_cpus(message),
+        memory=_memory(message.memory),
+        markers=tuple(one for one in devices if one.resource == MARKER),
+    )
 
 
 def _with_one_marker(messages: Iterable[pb.ContainerDevices]) -> list[pb.ContainerDevices]:
@@ -206,23 +215,6 @@ def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
     message = parsed(pb.GetPodResourcesResponse(), raw)
     yield
     return (yield from _pod_of(message.pod_resources)) if message.HasField("pod_resources") else None
-
-
-def allocatable_of(message: pb.AllocatableResourcesResponse) -> Allocatable:
-    return _allocatable(message, _blocks(_with_one_marker(message.devices)))
-
-
-def _allocatable(message: pb.AllocatableResourcesResponse, blocks: list[DeviceBlock]) -> Allocatable:
-    _check_size(
-        resources=len({block.resource for block in blocks})
-        + len({block.memory_type for block in message.memory})
-    )
-    return Allocatable(
-        tuple(sorted((one for one in blocks if one.resource != MARKER), key=_block_order)),
-        cpus=_cpus(message),
-        memory=_memory(message.memory),
-        markers=tuple(one for one in blocks if one.resource == MARKER),
-    )
 
 
 def _pod_of(message: pb.PodResources) -> Generator[None, None, PodUse]:

@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 
 from numaplace.errors import PeerError
 from numaplace.kubelet.api import podresources_pb2 as pb
-from numaplace.kubelet.podresources.convert import ListDecoder, allocatable_of
+from numaplace.kubelet.podresources.convert import ListDecoder, decode_allocatable
 from numaplace.model.podresources import Allocatable, PodUse
 
 _M = TypeVar("_M", bound=Message)
@@ -36,7 +36,7 @@ class FakePodResources:
 
     async def allocatable(self, *, timeout_seconds: float) -> Allocatable:
         message = self._read("GetAllocatableResources", "allocatable.json", pb.AllocatableResourcesResponse())
-        return allocatable_of(message)
+        return decode_allocatable(message.SerializeToString())
 
     async def close(self) -> None:
         """Nothing is open."""
