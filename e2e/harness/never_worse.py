@@ -36,7 +36,7 @@ from numaplace.simulate.simulator.managers import managers_for
 from numaplace.state.snapshot import Snapshot, build_snapshot
 from numaplace.steering.choose import choose
 from numaplace.steering.decision import SteeringDecision
-from numaplace.steering.published_topology import published
+from numaplace.steering.published_topology import published_devices
 
 from harness.conformance import ConformanceProcess, Outcome, Scenario, normalise
 from harness.generate_steering import SteeringCase, pod_of, steering_case
@@ -224,8 +224,8 @@ class _Trial:
     def _withhold(self, decision: SteeringDecision) -> Iterator[Scenario]:
         for resource, mask in decision.withheld.items():
             devices = self._hardware[resource]
-            shown = published(devices, in_use=self._snapshot.in_use(resource), withheld=mask)
-            hidden = [id_ for id_, device in devices.items() if shown[id_] != device.nodes]
+            shown = published_devices(devices.values(), in_use=self._snapshot.in_use(resource), withheld=mask)
+            hidden = [device.id for device in shown if device.nodes != devices[device.id].nodes]
             yield {"withhold": {"resource": resource, "ids": hidden}}
 
     def _wrong(self, unit: Request, seen: _Seen, withheld: Withheld) -> Iterator[str]:

@@ -28,6 +28,7 @@ from numaplace.config.schema import Config
 from numaplace.daemon.node import Node
 from numaplace.daemon.relay.times import RelayTimes
 from numaplace.daemon.resources.published import PublishedTopology
+from numaplace.daemon.runtime.http import HttpServer, Pages
 from numaplace.daemon.steering.controller import SteeringController
 from numaplace.daemon.steering.publisher import Publisher
 from numaplace.daemon.steering.times import Times
@@ -47,6 +48,7 @@ from numaplace.kubelet.podresources.poller import Poller
 from numaplace.metrics.metrics import Metrics
 from numaplace.model.names import ResourceName
 from numaplace.model.topology import NumaTopology
+from numaplace.process.listener import listen_on
 from numaplace.process.logs import EventLog
 from prometheus_client.parser import text_string_to_metric_families
 from waiting import LIMIT_SECONDS, until
@@ -406,3 +408,13 @@ def usual_host() -> tuple[HostModel, Mapping[str, int]]:
             for slot in range(GPUS_PER_NODE):
                 truth[host.gpu("nvidia", f"0000:{node + 5}{slot}:00.0", numa=node)] = node
         return HostModel.of(host), truth
+
+
+@asynccontextmanager
+async def serve_http(listen: tuple[str, int], pages: Pages, **options: float) -> AsyncIterator[int]:
+    """Serve the pages without a daemon; yield the port."""
+    server = HttpServer(listen_on(*listen), pages, **options)
+    try:
+        yield server.port
+    finally:
+        await server.close()

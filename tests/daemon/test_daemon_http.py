@@ -9,8 +9,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
-from daemon_site import GPU, SIZES, VF, Site, fetch, free_port, http_anywhere, total, until
-from numaplace.daemon.runtime.http import Pages, from_here, serve_http
+from daemon_site import GPU, SIZES, VF, Site, fetch, free_port, http_anywhere, serve_http, total, until
+from numaplace.daemon.runtime.http import Pages, from_here
 from numaplace.errors import InputError
 
 

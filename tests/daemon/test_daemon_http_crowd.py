@@ -12,8 +12,8 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from daemon_site import fetch, until
-from numaplace.daemon.runtime.http import Pages, serve_http
+from daemon_site import fetch, serve_http, until
+from numaplace.daemon.runtime.http import Pages
 from numaplace.errors import PeerError
 from numaplace.process.listener import MAX_CONNECTIONS, MAX_OF_ONE_ADDRESS, share_of
 

@@ -12,7 +12,7 @@ from numaplace.kubelet import entries
 from numaplace.kubelet.api import deviceplugin_pb2, podresources_pb2, pods_pb2
 from numaplace.kubelet.podresources import convert as podresources
 from numaplace.kubelet.podsapi import convert as podsapi
-from numaplace.kubelet.vendors.device_list import REMEMBERED_BYTES, VendorLists, read_list
+from numaplace.kubelet.vendors.device_list import REMEMBERED_BYTES, VendorLists
 from pods_side import marshalled, reply
 
 LARGE_BYTES = max(2 * entries.MAX_FIELDS, REMEMBERED_BYTES)
@@ -96,7 +96,7 @@ def vendor_list():
     return (
         devices(270, 1000),
         lambda raw: lists.read(raw, known_nodes={1}),
-        lambda raw: read_list(raw, known_nodes={1}),
+        lambda raw: VendorLists().read(raw, known_nodes={1}),
     )
 
 

@@ -24,7 +24,7 @@ from numaplace.kubelet.calls import TOO_LARGE
 from numaplace.kubelet.channel import new_server, serving, unix_target
 from numaplace.kubelet.constants import HEALTHY, LIST_LIMIT_BYTES
 from numaplace.kubelet.vendors.connection import VendorConnection
-from numaplace.kubelet.vendors.device_list import VendorList, read_list
+from numaplace.kubelet.vendors.device_list import VendorList, VendorLists
 from numaplace.model.names import DeviceId
 
 CONTAINER = pb.ContainerAllocateResponse(
@@ -136,7 +136,9 @@ devices = st.builds(
 @given(st.lists(devices, max_size=5), st.none() | st.integers(0, 1000))
 def test_what_is_taken_of_a_list_is_fit_for_the_kubelet(some: list[pb.Device], seed: int | None) -> None:
     message = pb.ListAndWatchResponse(devices=some).SerializeToString()
-    read = read_list(message if seed is None else damaged(random.Random(seed), message), known_nodes=(0, 2))
+    read = VendorLists().read(
+        message if seed is None else damaged(random.Random(seed), message), known_nodes=(0, 2)
+    )
     assert isinstance(read, VendorList) or seed is not None
     if isinstance(read, VendorList):
         found = [device.id for device in read.devices]
@@ -152,4 +154,4 @@ def test_what_is_taken_of_a_list_is_fit_for_the_kubelet(some: list[pb.Device], s
 )
 def test_a_list_that_is_made_to_take_memory_is_refused(message: bytes) -> None:
     assert len(message) <= LIST_LIMIT_BYTES
-    assert "fields" in read_list(message, known_nodes=(0,))
+    assert "fields" in VendorLists().read(message, known_nodes=(0,))

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from numaplace.errors import InputError
 from numaplace.nri.api import nri_pb2 as pb
 from numaplace.nri.api import ttrpc_pb2
-from numaplace.nri.convert import encode_created, encode_updates, updates_of
+from numaplace.nri.convert import encode_created, encode_updates
 from numaplace.nri.messages import MAX_DATA_BYTES, REQUEST, RESPONSE, Assembler, Message
 from numaplace.nri.mux import RUNTIME_STREAM, Sender
 from numaplace.nri.plugin import SUBSCRIBED, Identity
@@ -70,7 +70,9 @@ def test_protobuf_decodes_updates_of_any_length(message) -> None:
     ids = ["", "ü", "ab", "cd", *("x" * length for length in (*range(100, 130), 16383, 16384))]
     changes = [("0-3", "", 0), ("0-3", "1", 0), ("0-3", "1", -1), ("", "", 400_000), ("0," * 200, "", 0)]
     updates = tuple(Update(id_, *change) for id_ in ids for change in changes)
-    assert updates_of(message.FromString(encode_updates(message, updates)).update) == updates
+    decoded = message.FromString(encode_updates(message, updates)).update
+    changed = ((update.container_id, update.linux.resources.cpu) for update in decoded)
+    assert tuple(Update(id_, cpu.cpus, cpu.mems, cpu.quota.value) for id_, cpu in changed) == updates
 
 
 def test_a_message_is_sent_as_its_header_and_its_data() -> None:

@@ -31,7 +31,7 @@ from numaplace.prediction.model import KubeletModel
 from numaplace.prediction.request import Request
 from numaplace.prediction.state import StateUnknown, SteeringState, state_of
 from numaplace.state.snapshot import Snapshot, build_snapshot
-from numaplace.steering.published_topology import published
+from numaplace.steering.published_topology import published_devices
 
 GPU, VF, NIC = (ResourceName(f"example.com/{name}") for name in ("gpu", "vf", "nic"))
 GIB = 1024**3
@@ -149,11 +149,8 @@ class Machine:
 
     def publish(self, withheld: Withheld) -> None:
         for resource, table in self.tables.items():
-            nodes = published(table, in_use=self.devices.in_use(resource), withheld=withheld.get(resource, 0))
-            devices = [
-                device if device.nodes == nodes[id_] else replace(device, nodes=nodes[id_])
-                for id_, device in table.items()
-            ]
+            in_use, mask = self.devices.in_use(resource), withheld.get(resource, 0)
+            devices = published_devices(table.values(), in_use=in_use, withheld=mask)
             self.devices.publish(resource, devices)
 
     def create(self, name: str, request: Request, *, withheld: Withheld | None = None) -> Outcome:

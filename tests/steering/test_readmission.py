@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from numaplace.engine.options import PolicyName
 from numaplace.managers.device_manager import PodUid
-from numaplace.steering.published_topology import published
+from numaplace.steering.published_topology import published_devices
 from steering_machine import GPU, VF, Hardware, Machine, per_node, request
 
 POLICIES = [PolicyName.SINGLE_NUMA_NODE, PolicyName.RESTRICTED]
@@ -23,8 +23,8 @@ KINDS = [
 
 def admits_again(machine, name, *, in_use, withheld):
     for resource, table in machine.tables.items():
-        nodes = published(table, in_use=in_use(resource), withheld=withheld.get(resource, 0))
-        machine.devices.publish(resource, [replace(table[one], nodes=nodes[one]) for one in table])
+        shown = published_devices(table.values(), in_use=in_use(resource), withheld=withheld.get(resource, 0))
+        machine.devices.publish(resource, shown)
     return machine.kubelet.admit(machine.kubelet.pods[PodUid(name)]).admitted
 
 

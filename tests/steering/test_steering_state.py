@@ -15,7 +15,7 @@ from numaplace.prediction.model import cpu_policy_from, memory_policy_from
 from numaplace.prediction.request import Request, seen_requests
 from numaplace.prediction.state import DeviceGroup, StateUnknown, state_of
 from numaplace.state.snapshot import build_snapshot
-from numaplace.steering.published_topology import published
+from numaplace.steering.published_topology import published_devices
 from steering_machine import GIB, GPU, VF, Hardware, Machine, per_node, request
 
 HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
@@ -156,5 +156,11 @@ def test_only_free_healthy_devices_of_withheld_nodes_show_no_topology():
             Device(DeviceId("other"), (1,)),
         )
     }
-    shown = published(devices, in_use={DeviceId("used")}, withheld=0b1)
-    assert shown == {"free": (), "used": (0,), "ill": (0,), "both": (), "other": (1,)}
+    shown = published_devices(devices.values(), in_use={DeviceId("used")}, withheld=0b1)
+    assert {device.id: device.nodes for device in shown} == {
+        "free": (),
+        "used": (0,),
+        "ill": (0,),
+        "both": (),
+        "other": (1,),
+    }

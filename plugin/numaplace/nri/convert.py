@@ -140,8 +140,3 @@ def resources_message(resources: Resources) -> pb.LinuxResources:
             pb.HugepageLimit(page_size=size, limit=limit) for size, limit in resources.hugepages.items()
         ],
     )
-
-
-def updates_of(messages: Iterable[pb.ContainerUpdate]) -> tuple[Update, ...]:
-    changes = ((message.container_id, message.linux.resources.cpu) for message in messages)
-    return tuple(Update(id_, cpu.cpus, cpu.mems, cpu.quota.value) for id_, cpu in changes)

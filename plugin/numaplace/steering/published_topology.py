@@ -80,15 +80,6 @@ def looked_at(
     return chosen if len(chosen) >= size and len(chosen) > len(musts) else available
 
 
-def published(
-    devices: Mapping[DeviceId, Device], *, in_use: Collection[DeviceId], withheld: int
-) -> dict[DeviceId, tuple[int, ...]]:
-    return {
-        id_: published_nodes(device, in_use=id_ in in_use, withheld=withheld)
-        for id_, device in devices.items()
-    }
-
-
 def is_reported(resource: ResourceName, devices: Iterable[Device], allocatable: Allocatable) -> bool:
     """Return whether the kubelet has the devices with these NUMA nodes. It reports no unhealthy ones."""
     reported: dict[DeviceId, set[int]] = {}

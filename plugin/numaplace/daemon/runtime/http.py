@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager, nullcontext, suppress
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Final, NamedTuple, Protocol
@@ -20,7 +20,7 @@ from numaplace.api.codec import encode
 from numaplace.api.turn import MAX_REQUEST_BYTES
 from numaplace.daemon.runtime.rendering import Rendering
 from numaplace.errors import InputError, PeerError
-from numaplace.process.listener import Listener, listen_on
+from numaplace.process.listener import Listener
 from numaplace.threads import in_thread
 
 MAX_HEAD_BYTES: Final = 8 * 1024
@@ -75,21 +75,6 @@ class _Page(NamedTuple):
 
 
 _TOO_LARGE = _Page(413, f"the limit is {MAX_REQUEST_BYTES} bytes\n".encode())
-
-
-@asynccontextmanager
-async def serve_http(
-    listen: tuple[str, int], pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
-) -> AsyncIterator[int]:
-    """Serve on (host, port) while the context is open; yield the port.
-
-    An empty host is every address. ``InputError`` if the address cannot be had.
-    """
-    server = HttpServer(listen_on(*listen), pages, exchange_seconds=exchange_seconds)
-    try:
-        yield server.port
-    finally:
-        await server.close()
 
 
 class HttpServer:

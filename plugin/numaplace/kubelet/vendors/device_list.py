@@ -34,8 +34,7 @@ class VendorLists:
     """Reads the messages of one plugin.
 
     Each has all devices; few of them have changed, or are again as they were before. So a device that the
-    last two messages described with the same bytes is not read again: it is the same object. ``read_list``
-    is the plain counterpart.
+    last two messages described with the same bytes is not read again: it is the same object.
     """
 
     def __init__(self) -> None:
@@ -85,10 +84,6 @@ class VendorLists:
             given.append(read)
         self._last, self._before = now, last
         return given
-
-
-def read_list(message: bytes, *, known_nodes: Collection[int]) -> VendorList | str:
-    return VendorLists().read(message, known_nodes=known_nodes)
 
 
 def _read(message: pb.Device, known_nodes: frozenset[int]) -> _Read:
