@@ -29,20 +29,18 @@ class Loaded:
     """Whether there is a file, with nothing in it: perhaps it is just being written."""
 
 
-def load_config(
-    file: Path | None, *, env: Mapping[str, str], flags: Mapping[str, str | None], on_node: bool = True
-) -> Loaded:
+def load_config(file: Path | None, *, env: Mapping[str, str], flags: Mapping[str, str | None]) -> Loaded:
     """Read, check and merge the sources; precedence is flag, environment, file.
 
     ``flags`` is keyed by key path (``kubelet.configFile``); None means not given. Raises ``ConfigError`` with
     every problem found; each names its source (file and line, flag, environment variable), key, value and
-    what is allowed. Files that it names have to exist if this is the node (``on_node``).
+    what is allowed. Files that it names have to exist.
     """
     if file is None:
-        return _load(Section("the configuration"), Problems(), env=env, flags=flags, on_node=on_node)
+        return _load(Section("the configuration"), Problems(), env=env, flags=flags, on_node=True)
     top, found = _read(file)
     _reject_foreign(file, top)
-    loaded = _load(top, found, env=env, flags=flags, on_node=on_node)
+    loaded = _load(top, found, env=env, flags=flags, on_node=True)
     return replace(loaded, empty=not top.entries)
 
 

@@ -138,8 +138,8 @@ def read_pairs(path: StrPath, separator: str) -> dict[str, str]:
     return {key.strip(): value.strip() for key, _, value in pairs}
 
 
-def read_int(path: StrPath, *, base: int = 10) -> int | None:
-    return to_int(_read_short(path).decode(errors="replace").strip(), base=base)
+def read_int(path: StrPath) -> int | None:
+    return to_int(_read_short(path).decode(errors="replace").strip())
 
 
 @_noted

@@ -84,9 +84,6 @@ def _parse_device_id(text: str) -> DeviceId:
 DEVICE_ID = Kind(f"a device id: printable text of 1 to {MAX_DEVICE_ID_LENGTH} characters", _parse_device_id)
 NUMA_NODE = replace(integer(0, MAX_NODE), allowed=f"a NUMA node id from 0 to {MAX_NODE}")
 
-PCI_ADDRESS = matching(
-    r"[0-9a-fA-F]{4,8}:[0-9a-fA-F]{2}:[01][0-9a-fA-F]\.[0-7]", "a PCI address such as 0000:18:02.0"
-)
 PCI_NAME = matching(
     r"[^\s/]{1,64}", "the name of a PCI device or bridge as in sysfs, such as pci0000:15 or 0000:16:00.0"
 )

@@ -37,7 +37,7 @@ class Passing(StrEnum):
     CHANGED = "devices or settings have just changed"
     NO_LIST = "PodResources has not responded yet"
     STOPPED = "steering is not running"
-    STARTED = ""
+    STARTED = ""  # Matches ``Reason.KUBELET_STARTED`` without a clause.
 
 
 _PASSING = frozenset(Passing)
