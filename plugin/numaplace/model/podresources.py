@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from numaplace.model.names import DeviceId, PodKey, ResourceName
+from numaplace.model.names import CPU, DeviceId, PodKey, ResourceName
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,3 +79,12 @@ class Allocatable:
     cpus: frozenset[int] = frozenset()
     memory: tuple[MemoryBlock, ...] = ()
     markers: tuple[DeviceBlock, ...] = field(default=(), compare=False)
+
+
+def amounts_in(holder: ContainerUse | Allocatable) -> Counter[ResourceName]:
+    """Return the whole CPUs, bytes and devices by resource, without amounts of 0."""
+    amounts = Counter({CPU: len(holder.cpus)})
+    for block in holder.memory:
+        amounts[block.type] += block.size_bytes
+    amounts.update({resource: len(ids) for resource, ids in sorted(ids_by_resource(holder.devices).items())})
+    return +amounts

@@ -19,7 +19,7 @@ from numaplace.managers.admission import Scope
 from numaplace.managers.device_manager import PodUid
 from numaplace.managers.pod import Container, Pod
 from numaplace.model.names import CPU, MEMORY, ResourceName, is_memory
-from numaplace.model.podresources import ContainerUse, PodUse, ids_by_resource
+from numaplace.model.podresources import PodUse, amounts_in
 
 AmountPairs = tuple[tuple[ResourceName, int], ...]
 """(resource, amount) by name, all above 0: whole CPUs, bytes, or devices."""
@@ -92,14 +92,5 @@ def _container(name: str, amounts: dict[ResourceName, int], *, placed: bool) -> 
 
 def seen_requests(pods: Iterable[PodUse]) -> tuple[Request, ...]:
     """Return the distinct requests of what the pods hold, in their order; a pod without holdings has none."""
-    found = (Request(tuple(filter(None, map(_held_by, pod.containers)))) for pod in pods)
+    found = (Request.of(*filter(None, map(amounts_in, pod.containers))) for pod in pods)
     return tuple(dict.fromkeys(one for one in found if one.containers))
-
-
-def _held_by(container: ContainerUse) -> AmountPairs:
-    held: Counter[ResourceName] = Counter()
-    held.update({resource: len(ids) for resource, ids in ids_by_resource(container.devices).items()})
-    held[CPU] += len(container.cpus)
-    for memory in container.memory:
-        held[memory.type] += memory.size_bytes
-    return _amounts(held)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from numaplace.doctor.findings import Finding, Level
 from numaplace.model.names import CPU, ResourceName, is_memory
-from numaplace.model.podresources import Allocatable, ids_by_resource
+from numaplace.model.podresources import Allocatable, amounts_in
 from numaplace.model.quantity import quantity_text
 
 
@@ -16,7 +15,7 @@ def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocata
 
     CPUs and memory are checked where the kubelet allocates them by NUMA node: elsewhere it reports none.
     """
-    has = _capacity_of(capacity)
+    has = amounts_in(capacity)
     for number, request in enumerate(requests):
         lacking = [
             f"{quantity_text(name, amount)} {name} of {quantity_text(name, has[name])}"
@@ -31,14 +30,6 @@ def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocata
                 "correct it, or use a separate configuration for such nodes: an impossible request may keep "
                 "steering off",
             )
-
-
-def _capacity_of(capacity: Allocatable) -> Counter[ResourceName]:
-    has = Counter({resource: len(ids) for resource, ids in ids_by_resource(capacity.devices).items()})
-    has[CPU] = len(capacity.cpus)
-    for memory in capacity.memory:
-        has[memory.type] += memory.size_bytes
-    return has
 
 
 def _is_not_counted(name: ResourceName, capacity: Allocatable) -> bool:

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from numaplace.managers.device_manager import ContainerKind
+from numaplace.managers.devices import natural_order
 from numaplace.managers.pod import Container, Pod
-from numaplace.model.device import natural_key
-from numaplace.model.names import CPU, Amounts, DeviceId, ResourceName, is_memory
-from numaplace.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
+from numaplace.model.names import CPU, Amounts, ResourceName, is_memory
+from numaplace.model.podresources import (
+    ContainerUse,
+    MemoryBlock,
+    PodUse,
+    amounts_in,
+    ids_by_resource,
+)
 from numaplace.model.printable import printable_id
 from numaplace.model.quantity import binary_text
 from numaplace.model.ranges import ranges
@@ -115,22 +121,8 @@ def _quantity(name: ResourceName, amount: int) -> int | str:
     return binary_text(amount) if is_memory(name) and amount else amount
 
 
-def _sums(one: ContainerUse) -> dict[ResourceName, int]:
-    sums: Counter[ResourceName] = Counter()
-    if one.cpus:
-        sums[CPU] = 1000 * len(one.cpus)
-    for block in one.memory:
-        sums[block.type] += block.size_bytes
-    sums.update({resource: len(ids) for resource, ids in _ids(one.devices).items()})
-    return {name: amount for name, amount in sums.items() if amount}
-
-
-def _ids(blocks: Iterable[DeviceBlock]) -> Mapping[ResourceName, list[DeviceId]]:
-    """Return the devices by resource: one of several NUMA nodes is listed for each of them."""
-    found: dict[ResourceName, set[DeviceId]] = {}
-    for block in blocks:
-        found.setdefault(block.resource, set()).update(block.ids)
-    return {resource: sorted(ids, key=natural_key) for resource, ids in sorted(found.items())}
+def _sums(container: ContainerUse) -> dict[ResourceName, int]:
+    return {name: 1000 * amount if name == CPU else amount for name, amount in amounts_in(container).items()}
 
 
 def _held(container: ContainerUse) -> dict[str, Any]:
@@ -140,9 +132,9 @@ def _held(container: ContainerUse) -> dict[str, Any]:
         document["cpus"] = ranges(container.cpus)
     if blocks := list(_memory(container.memory)):
         document["memory"] = blocks
-    if devices := _ids(container.devices):
+    if devices := sorted(ids_by_resource(container.devices).items()):
         document["devices"] = {
-            str(resource): list(map(printable_id, ids)) for resource, ids in devices.items()
+            str(name): list(map(printable_id, natural_order(ids))) for name, ids in devices
         }
     return {"container": container.name, **document} if document else {}
 
