@@ -15,9 +15,9 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.table import BOLD, paint
-from numaplace.doctor.text import counted
 from numaplace.errors import InputError, ScenarioError
 from numaplace.model.names import MARKER, Strategy
+from numaplace.model.text import counted
 from numaplace.reading.document import yaml_text
 from numaplace.simulate.assessment import STRATEGIES, NodeKind, ObservedNode, recommended, replay, totals
 from numaplace.simulate.scenario.records import Enforcement

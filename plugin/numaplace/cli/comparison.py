@@ -8,10 +8,10 @@ from typing import Any
 from numaplace.cli.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.outcome import percent
 from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, paint, render_table
-from numaplace.doctor.text import counted
 from numaplace.managers.pod import Container
 from numaplace.model.names import CPU
 from numaplace.model.ranges import ranges
+from numaplace.model.text import counted
 from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.comparison import Compared

@@ -6,11 +6,12 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from numaplace.cli.table import BOLD, YELLOW, paint
+from numaplace.cli.table import BOLD, GREEN, YELLOW, paint
 from numaplace.doctor.findings import Finding, Level, is_ok
+from numaplace.model.text import counted
 
 WIDTH = 110
-RED, GREEN, CYAN = "\x1b[31m", "\x1b[32m", "\x1b[36m"
+RED, CYAN = "\x1b[31m", "\x1b[36m"
 STYLES = {Level.OK: GREEN, Level.UNKNOWN: CYAN, Level.WARNING: YELLOW, Level.PROBLEM: RED}
 _MARGIN = max(map(len, Level)) + 2
 
@@ -71,5 +72,4 @@ def _sum(findings: Sequence[Finding]) -> str:
 
 
 def _counted(count: int, level: Level) -> str:
-    countable = level in (Level.PROBLEM, Level.WARNING)
-    return f"{count} {level.value}{'s' if countable and count > 1 else ''}"
+    return counted(count, level) if level in (Level.PROBLEM, Level.WARNING) else f"{count} {level}"

@@ -16,6 +16,7 @@ from numaplace.managers.pod import Pod
 from numaplace.model.mask import nodes_of, union_of
 from numaplace.model.podresources import ContainerUse, ids_by_resource
 from numaplace.model.ranges import ranges
+from numaplace.model.text import listed
 from numaplace.prediction.cause import Cause, explain_pod
 from numaplace.prediction.cause_text import why_shared
 from numaplace.reading.document import Scalar, Section
@@ -213,8 +214,7 @@ def _by_node(verdicts: Sequence[Verdict]) -> Iterator[str]:
     for verdict in sorted(verdicts, key=lambda one: not one.admits):
         groups.setdefault(tuple(_lines(verdict)), []).append(verdict.node)
     for lines, names in groups.items():
-        more = f" and {len(names) - MOST_NAMES} more" if len(names) > MOST_NAMES else ""
-        yield f"\n{', '.join(names[:MOST_NAMES])}{more}:"
+        yield f"\n{listed(names, most=MOST_NAMES)}:"
         yield from (f"  {line}" for line in lines)
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, unit_of
+from numaplace.model.text import listed
 
 
 def parser() -> ArgumentParser:
@@ -82,7 +83,9 @@ def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
         right=("FREE", "OF", "LARGEST FIT"),
         colour=colour,
     )
-    off_text = "\n".join(f"{part} is off on {_some(names)}: {why}" for (part, why), names in off.items())
+    off_text = "\n".join(
+        f"{part} is off on {listed(names, most=5)}: {why}" for (part, why), names in off.items()
+    )
     return "\n\n".join(filter(None, (table, off_text, problems_text(failed))))
 
 
@@ -109,9 +112,3 @@ def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
 def _placed(resource: dict[str, Any]) -> bool:
     """Return whether the resource has NUMA topology. If not, it is shown only if numaplace serves it."""
     return any(numa["allocatable"] for numa in resource["numaNodes"])
-
-
-def _some(names: Sequence[str]) -> str:
-    shown = 5
-    more = f" and {len(names) - shown} more" if len(names) > shown else ""
-    return f"{', '.join(names[:shown])}{more}"

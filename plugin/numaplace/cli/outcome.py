@@ -11,6 +11,7 @@ from numaplace.engine.score import utilization_score
 from numaplace.model.mask import nodes_of, union_of
 from numaplace.model.names import CPU, MARKER, ResourceName
 from numaplace.model.ranges import ranges
+from numaplace.model.text import counted
 from numaplace.placement.text import pairs_text, why
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.results import (
@@ -204,9 +205,7 @@ def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
 
 def request_text(needs: Iterable[tuple[ResourceName, int]]) -> str:
     return ", ".join(
-        f"{number} CPU{'' if number == 1 else 's'}"
-        if resource == CPU
-        else f"{amount(resource, number)} {resource}"
+        counted(number, "CPU") if resource == CPU else f"{amount(resource, number)} {resource}"
         for resource, number in needs
         if number
     )

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from numaplace.api.steering import Steering
 from numaplace.cli.table import BOLD, YELLOW, paint
-from numaplace.doctor.text import counted
 from numaplace.model.podresources import Allocatable, DeviceBlock
 from numaplace.model.ranges import ranges
+from numaplace.model.text import counted
 
 OFF = "off"
 

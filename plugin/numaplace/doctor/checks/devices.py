@@ -10,12 +10,12 @@ from numaplace.devices.places import Place
 from numaplace.devices.sriov.selectors import NOT_REQUESTED
 from numaplace.doctor.facts import Facts, ScanFact
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.text import counted, listed
 from numaplace.model.device import natural_key
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pairs import usual_kind
 from numaplace.model.pci import DeviceKind
 from numaplace.model.podresources import ids_by_resource
+from numaplace.model.text import counted, listed
 
 _ADVICE = (
     (

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.text import counted, listed, numbers
 from numaplace.engine.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
 from numaplace.errors import InputError
 from numaplace.model.device import Device
 from numaplace.model.names import ResourceName
+from numaplace.model.text import counted, listed, numbers
 
 
 def numa(facts: Facts) -> Iterator[Finding]:

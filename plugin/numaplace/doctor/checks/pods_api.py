@@ -8,8 +8,8 @@ from numaplace.config.schema import ClusterMode
 from numaplace.doctor.checks.registration import denied
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.text import counted
 from numaplace.kubelet.podresources.poller import LIVE_SHARE
+from numaplace.model.text import counted
 
 _SINCE = "kubelets have it by default from 1.37 (feature gate PodsAPI)"
 

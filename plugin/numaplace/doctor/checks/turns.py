@@ -8,8 +8,8 @@ from numaplace.api.steering import GateUse
 from numaplace.config.schema import ClusterMode
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.text import counted
 from numaplace.model.names import MARKER
+from numaplace.model.text import counted
 
 IN_A_ROW = 3
 """Fewer unannounced allocations or overdue turns are normal: static pods, a failed binding."""

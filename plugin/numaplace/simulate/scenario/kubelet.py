@@ -24,6 +24,7 @@ from numaplace.kubelet.config.within import ASSUMED_CPU, KIND, Found, configurat
 from numaplace.managers.admission import Scope
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.model.names import MEMORY
+from numaplace.model.text import listed
 from numaplace.reading.document import Items, Node, Scalar, Section
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL, integer
@@ -140,14 +141,10 @@ def _notes(found: Found, settings: KubeletSettings, keys: Keys, *, minor: int) -
     others = [name for name in settings.gates if name not in (*GATES, "AllAlpha", "AllBeta")]
     unknown = [name for name in others if is_unknown(name, minor) and not is_openshift(settings.gates)]
     if known := [name for name in others if name not in unknown]:
-        yield f"{place}: no effect on placement: {_some(known)}"
+        yield f"{place}: no effect on placement: {listed(known, most=_MOST_NAMED)}"
     if unknown:
-        yield f"{place}: ignoring gates with which an upstream kubelet does not start: {_some(unknown)}"
-
-
-def _some(names: list[str]) -> str:
-    more = len(names) - _MOST_NAMED
-    return ", ".join(names[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+        names = listed(unknown, most=_MOST_NAMED)
+        yield f"{place}: ignoring gates with which an upstream kubelet does not start: {names}"
 
 
 def _plain(node: Node) -> Any:

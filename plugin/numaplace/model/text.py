@@ -18,6 +18,7 @@ def counted(number: int, noun: str) -> str:
 
 
 def listed(names: Iterable[str], *, most: int = _SHOWN) -> str:
+    """Return ``a, b and 3 more``."""
     found = list(names)
     more = f" and {len(found) - most} more" if len(found) > most else ""
     return f"{', '.join(found[:most])}{more}"
