@@ -19,7 +19,6 @@ from numaplace.model.ranges import ranges
 from numaplace.model.text import listed
 from numaplace.prediction.cause import Cause, explain_pod
 from numaplace.prediction.cause_text import why_shared
-from numaplace.reading.document import Scalar, Section
 from numaplace.simulate.scenario.manifests import Workload
 
 NEW, PENDING, RUNNING, REJECTED, ENDED = "new", "pending", "running", "rejected", "ended"
@@ -65,8 +64,8 @@ def explain_live(
     workload: Workload, nodes: Iterable[FleetNode], records: Mapping[str, RejectedPod]
 ) -> LivePod:
     """Explain a pod on its node, or on all ``nodes`` if it has none. ``records`` are by UID."""
-    pod, phase = next(replace(workload, replicas=1).pods()), _status(workload, "phase")
-    rejected = is_manager_rejection(_status(workload, "reason"), _status(workload, "message"))
+    pod, phase = next(replace(workload, replicas=1).pods()), workload.status("phase")
+    rejected = is_manager_rejection(workload.status("reason"), workload.status("message"))
     if phase == "Succeeded" or (phase == "Failed" and not rejected):
         return LivePod(workload, ENDED)
     view = None
@@ -111,12 +110,6 @@ def _as_it_runs(verdict: Verdict, containers: Sequence[ContainerUse]) -> Verdict
     return Verdict(verdict.node, Cause(cause.pod, shared=shared, unknown="" if containers else cause.unknown))
 
 
-def _status(workload: Workload, name: str) -> str:
-    status = workload.keys.section.entries.get("status") if workload.kind == "Pod" else None
-    value = status.entries.get(name) if isinstance(status, Section) else None
-    return value.text if isinstance(value, Scalar) and not value.null else ""
-
-
 def live_document(found: LivePod) -> dict[str, Any]:
     """Return the keys that ``docs/cli.md`` describes."""
     workload, record = found.workload, found.record or RejectedPod("")
@@ -125,7 +118,7 @@ def live_document(found: LivePod) -> dict[str, Any]:
         "namespace": workload.pod.namespace,
         "name": workload.pod.name,
         "state": found.state,
-        "reason": _status(workload, "reason"),
+        "reason": workload.status("reason"),
         "nodeChanged": record.changed,
         "causeAtRejection": record.cause,
         "containers": [
@@ -149,7 +142,7 @@ def live_text(found: LivePod, *, colour: bool) -> str:
     workload = found.workload
     title = f"{workload.kind} {'/'.join(workload.pod.key)}: {_headline(found)}"
     lines = [paint(title, BOLD, colour=colour)]
-    if found.state in (REJECTED, ENDED) and (message := _status(workload, "message")):
+    if found.state in (REJECTED, ENDED) and (message := workload.status("message")):
         lines.append(f"Status message: {message}")
     if found.state == RUNNING:
         lines.extend(_running(found, colour=colour))
@@ -161,7 +154,7 @@ def live_text(found: LivePod, *, colour: bool) -> str:
 
 
 def _headline(found: LivePod) -> str:
-    workload, reason = found.workload, _status(found.workload, "reason")
+    workload, reason = found.workload, found.workload.status("reason")
     if found.state == REJECTED:
         return f"rejected by node {workload.node}, {reason}"
     if found.state == ENDED:
@@ -200,7 +193,7 @@ def _rejected(found: LivePod) -> Iterator[str]:
         yield "The node has changed since the rejection. Now:"
     elif record.changed is None:
         yield "The daemon has no record of the rejection, so the node may have changed since. Now:"
-    elif verdict.cause.prediction and verdict.cause.prediction.reason != _status(found.workload, "reason"):
+    elif verdict.cause.prediction and verdict.cause.prediction.reason != found.workload.status("reason"):
         yield (
             "The cause is not known: the node has not changed, and numaplace's model predicts a different "
             "result:"

@@ -18,7 +18,7 @@ from numaplace.config.schema import (
     RelayDirectoryConfig,
 )
 from numaplace.model.names import MARKER, Strategy
-from numaplace.reading.document import Items, Node, Scalar, Section
+from numaplace.reading.document import Items, Scalar, Section, nearest
 from numaplace.reading.files import read_regular
 
 HOST_SOURCES = ("sriov", "gpu", "declared")
@@ -208,14 +208,4 @@ def _unsteered(config: Config, top: Section) -> Iterator[str]:
 
 def where(top: Section, *path: str | int) -> str:
     """Return where the node at ``path`` was written; the nearest known place above it if it was not."""
-    node: Node = top
-    place = top.where
-    for step in path:
-        if isinstance(step, int) and isinstance(node, Items) and step < len(node.items):
-            node = node.items[step]
-        elif isinstance(step, str) and isinstance(node, Section) and step in node.entries:
-            node = node.entries[step]
-        else:
-            return place
-        place = node.where
-    return place
+    return nearest(top, *path).where

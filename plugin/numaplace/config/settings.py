@@ -9,7 +9,7 @@ from functools import cache
 
 from numaplace.config.fields import leaves
 from numaplace.config.schema import Config
-from numaplace.reading.document import Node, Scalar, Section
+from numaplace.reading.document import Node, Scalar, Section, is_null
 from numaplace.reading.kinds import BOOL
 from numaplace.reading.readers import Leaf, did_you_mean
 
@@ -105,7 +105,7 @@ def _put(section: Section, *, path: list[str], value: Scalar) -> Section:
     node: Node = value
     if rest:
         inner = section.entries.get(key, Section(value.where))
-        if isinstance(inner, Scalar) and inner.null:
+        if is_null(inner):
             inner = Section(inner.where)
         if not isinstance(inner, Section):
             return section  # the walk refuses the file's node

@@ -18,7 +18,7 @@ from numaplace.config.foreign import foreign_file
 from numaplace.config.schema import ResourceConfig, SriovConfig
 from numaplace.config.walk import build
 from numaplace.errors import ConfigError, Problems
-from numaplace.reading.document import Items, Node, Scalar, Section, kind_name, parse_document
+from numaplace.reading.document import Items, Node, Scalar, Section, is_null, kind_name, parse_document
 from numaplace.reading.keys import Keys
 
 RESOURCE_LIST = "resourceList"
@@ -98,8 +98,9 @@ def described(text: str) -> str:
 def _why_not(top: Section) -> str:
     if RESOURCE_LIST in top.entries:
         node = top.entries[RESOURCE_LIST]
-        empty = isinstance(node, Scalar) and node.null
-        return f"{RESOURCE_LIST} {'is empty' if empty else f'must be a list, it is {kind_name(node)}'}"
+        return (
+            f"{RESOURCE_LIST} {'is empty' if is_null(node) else f'must be a list, it is {kind_name(node)}'}"
+        )
     why = foreign_file(top) or (
         "is not for the SR-IOV network device plugin, which reads it from a ConfigMap, usually "
         "sriovdp-config or device-plugin-config"

@@ -90,8 +90,25 @@ Node = Scalar | Items | Section
 KIND_NAMES = {Scalar: "one value", Items: "a list", Section: "a mapping"}
 
 
+def is_null(node: Node | None) -> bool:
+    """Return whether a key is missing or has no value."""
+    return node is None or (isinstance(node, Scalar) and node.null)
+
+
 def kind_name(node: Node) -> str:
-    return "nothing" if isinstance(node, Scalar) and node.null else KIND_NAMES[type(node)]
+    return "nothing" if is_null(node) else KIND_NAMES[type(node)]
+
+
+def nearest(node: Node, *path: str | int) -> Node:
+    """Return the node at the path, or the last one on the way that exists."""
+    for step in path:
+        if isinstance(node, Section) and isinstance(step, str) and step in node.entries:
+            node = node.entries[step]
+        elif isinstance(node, Items) and isinstance(step, int) and step < len(node.items):
+            node = node.items[step]
+        else:
+            break
+    return node
 
 
 def parse_document(
@@ -111,7 +128,7 @@ def parse_document(
     top = tops[0] if len(tops) == 1 else Section(source, {several_key: Items(source, tops)})
     if isinstance(top, Items) and list_key:
         top = Section(top.where, {list_key: top})
-    if isinstance(top, Scalar) and top.null:
+    if is_null(top):
         top = Section(source)
     if not isinstance(top, Section):
         raise ConfigError((f"{top.where}: the file must be a mapping of keys, it is {kind_name(top)}",))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from numaplace.errors import Problems
-from numaplace.reading.document import Items, Node, Scalar, Section
+from numaplace.reading.document import Items, Node, Section, is_null
 from numaplace.reading.kinds import Kind
 from numaplace.reading.readers import Leaf, ListOf, Reader, Refused, did_you_mean, refuse_kind
 
@@ -55,7 +55,7 @@ class Keys:
         self.known.append(name)
         self.done.add(name)
         node = self.section.entries.get(name)
-        if node is not None and not (isinstance(node, Scalar) and node.null):
+        if not is_null(node):
             return node
         if required:
             self.problem(f'"{name}" is missing: expected {required}')

@@ -25,7 +25,7 @@ from numaplace.managers.admission import Scope
 from numaplace.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.model.names import MEMORY
 from numaplace.model.text import listed
-from numaplace.reading.document import Items, Node, Scalar, Section
+from numaplace.reading.document import Items, Node, Scalar, Section, nearest
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL, integer
 from numaplace.reading.kubernetes_fields import KUBELET_CONFIGURATION
@@ -108,7 +108,7 @@ def _unwrapped(keys: Keys) -> tuple[Found, Keys]:
         expected = f"a {KIND}, a kubelet's configz, kubeadm's ConfigMap or OpenShift's KubeletConfig"
         keys.problem(f"this {plain['kind']} has no kubelet settings: expected {expected}", name="kind")
         return Found({}), Keys(Section(keys.where), keys.key, keys.problems)
-    node = _at(keys.section, first.path)
+    node = nearest(keys.section, *first.path)
     if not isinstance(node, Section):  # The text of a ConfigMap has one location.
         node = Section(node.where, {str(key): node for key in first.document})
     return first, Keys(node, ".".join(filter(None, (keys.key, *map(str, first.path)))), keys.problems)
@@ -120,7 +120,7 @@ def _check(document: Mapping[str, Any], keys: Keys, *, minor: int) -> None:
     for refusal in (*refusals(document, minor=minor), *locked):
         top, _, rest = refusal.key.partition(".")
         name, _, number = top.rstrip("]").partition("[")
-        where = _at(keys.section, (name, int(number) if number else rest)).where
+        where = nearest(keys.section, name, int(number) if number else rest).where
         keys.problems.append(f"{where}: {keys.path(refusal.key)}: {refusal.text}")
     for name in mapping(document, "featureGates").keys() - KNOWN_GATES:
         for near in get_close_matches(str(name), GATES, n=1, cutoff=0.85):
@@ -173,13 +173,3 @@ def _typed(key: str, value: Any) -> Any:
             case "entry", dict():
                 return {name: _typed(name, item) for name, item in value.items()}
     return value
-
-
-def _at(node: Node, path: tuple[str | int, ...]) -> Node:
-    """Return the node at the path, or the last one on the way that exists."""
-    for step in path:
-        if isinstance(node, Section) and isinstance(step, str):
-            node = node.entries.get(step, node)
-        elif isinstance(node, Items) and isinstance(step, int):
-            node = node.items[step]
-    return node

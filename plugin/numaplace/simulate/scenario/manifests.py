@@ -50,6 +50,10 @@ class Workload:
     first_ordinal: int = 0
     node: str = ""
 
+    def status(self, name: str) -> str:
+        """Return a text of a Pod's ``status``; empty if it has none, and for other kinds."""
+        return _text(self.keys.section, "status", name) if self.kind == "Pod" else ""
+
     def pods(self) -> Iterator[Pod]:
         """Yield a Pod itself, and the replicas of another kind as ``name-0``, ``name-1`` and so on."""
         if self.kind == "Pod":

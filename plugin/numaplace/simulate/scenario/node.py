@@ -11,7 +11,7 @@ from numaplace.model.device import Device
 from numaplace.model.names import MEMORY, DeviceId, ResourceName, is_memory
 from numaplace.model.pairs import usual_kind
 from numaplace.model.pci import DeviceKind
-from numaplace.reading.document import Items, Node, Scalar, Section
+from numaplace.reading.document import Items, Node, Scalar, Section, is_null
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL, TEXT, choice, integer
 from numaplace.reading.names import CPU_LIST, DEVICE_ID, NUMA_NODE, PCI_NAME, RESOURCE_NAME
@@ -187,7 +187,7 @@ def _read_devices(
         group = one.value("group", TEXT, "")
         path = one.values("pciPath", PCI_NAME)
         kind = one.value("kind", _KIND, usual_kind(resource))
-        if kind is not DeviceKind.OTHER or not _is_null(one, "kind"):
+        if kind is not DeviceKind.OTHER or not is_null(one.section.entries.get("kind")):
             with_kind.add(resource)
         if path:
             with_path.setdefault(resource, one)
@@ -235,7 +235,7 @@ def _read_ids(
     given = "ids" in keys.section.entries
     count = keys.value("count", _COUNT, 0)
     ids = keys.values("ids", DEVICE_ID)
-    if given == (not _is_null(keys, "count")):
+    if given == (not is_null(keys.section.entries.get("count"))):
         keys.problem("exactly one of count and ids must be set")
         return
     if given:
@@ -247,8 +247,3 @@ def _read_ids(
         while DeviceId(f"{prefix}-{number}") in taken:
             number += 1
         yield DeviceId(f"{prefix}-{number}")
-
-
-def _is_null(keys: Keys, name: str) -> bool:
-    node = keys.section.entries.get(name)
-    return node is None or (isinstance(node, Scalar) and node.null)
