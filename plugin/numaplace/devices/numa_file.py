@@ -10,12 +10,12 @@ r"""The file of NUMA nodes by device id.
 from __future__ import annotations
 
 import json
-import os
 import re
 from dataclasses import replace
 from fnmatch import translate
 from pathlib import Path
 
+from numaplace.devices.files import file_stamp
 from numaplace.errors import ConfigError
 from numaplace.model.names import DeviceId
 from numaplace.reading.document import Items, parse_document, read_text
@@ -49,14 +49,14 @@ class NumaFile:
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._stamp: tuple[int, int, int] | None = None
+        self._stamp: tuple[int, ...] | None = None
         self._problems: tuple[str, ...] = ()
         self._exact: dict[str, tuple[int, ...]] = {}
         self._patterns: list[tuple[re.Pattern[str], tuple[int, ...]]] = []
 
     def refresh(self) -> tuple[str, ...]:
         """Read the file if it is another one than before; return what is wrong with it now."""
-        stamp = self._look()
+        stamp = file_stamp(self._file)
         if stamp is not None and stamp == self._stamp:
             return self._problems
         self._stamp, self._problems = stamp, ()
@@ -72,13 +72,6 @@ class NumaFile:
         if id_ in self._exact:
             return self._exact[id_]
         return next((nodes for pattern, nodes in self._patterns if pattern.match(id_)), ())
-
-    def _look(self) -> tuple[int, int, int] | None:
-        try:
-            found = os.stat(self._file)
-        except OSError:
-            return None
-        return (found.st_ino, found.st_size, found.st_mtime_ns)
 
     def _take(self, entries: dict[str, tuple[int, ...]]) -> None:
         self._exact = entries
