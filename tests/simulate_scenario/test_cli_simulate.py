@@ -178,12 +178,12 @@ def test_a_long_run_shows_progress_on_a_terminal_only():
     progress = Progress(Console(err=err, env={}), 400, clock=lambda: float(next(now)))
     progress(200)
     assert "[###############...............] 200/400 steps" in err.getvalue()
-    progress.finish()
+    progress.close()
     assert err.getvalue().endswith("\r\x1b[K")
     for quiet, total in ((io.StringIO(), 400), (Terminal(), 10)):
         progress = Progress(Console(err=quiet, env={}), total, clock=lambda: float(next(now)))
         progress(5)
-        progress.finish()
+        progress.close()
         assert quiet.getvalue() == ""
 
 

@@ -13,7 +13,7 @@ _EVERY_SECONDS = 0.2
 
 
 class Progress:
-    """Draws the share of ``total`` steps that are done. Call ``finish`` before anything else is written."""
+    """Draws the share of ``total`` steps that are done. Close it before anything else is written."""
 
     def __init__(self, console: Console, total: int, *, clock: Callable[[], float] = time.monotonic) -> None:
         self._err = console.err
@@ -37,7 +37,7 @@ class Progress:
         self._done += 1
         self(self._done)
 
-    def finish(self) -> None:
+    def close(self) -> None:
         if self._wanted:
             self._err.write("\r\x1b[K")
             self._err.flush()

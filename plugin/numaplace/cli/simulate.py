@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
 from numaplace.cli.comparison import comparison_document, comparison_tables
@@ -95,12 +96,9 @@ def main(argv: Sequence[str], console: Console) -> int:
         return _compare(scenario, arguments, console)
     if arguments.runs:
         return _many(scenario, arguments, console)
-    progress = Progress(console, len(scenario.steps))
     answer = None if arguments.seed is None else random_picks(arguments.seed)
-    try:
+    with closing(Progress(console, len(scenario.steps))) as progress:
         run = simulate(scenario, progress=progress, answer=answer)
-    finally:
-        progress.finish()
     if arguments.output != "table":
         console.say_result(run_document(run), arguments.output)
         return 0
@@ -134,11 +132,8 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
     settings = settings_for(scenario)
-    progress = Progress(console, sum(runs if one.by_chance else 1 for one in settings))
-    try:
+    with closing(Progress(console, sum(runs if one.by_chance else 1 for one in settings))) as progress:
         found = tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress.advance))
-    finally:
-        progress.finish()
     if arguments.output != "table":
         console.say_result(comparison_document(found, seed=seed, now=now), arguments.output)
     else:
@@ -148,11 +143,8 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
 
 def _many(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     runs, seed = arguments.runs, arguments.seed or 0
-    progress = Progress(console, runs)
-    try:
+    with closing(Progress(console, runs)) as progress:
         found = spreads(scenario, runs=runs, seed=seed, finished=lambda _: progress.advance())
-    finally:
-        progress.finish()
     if arguments.output != "table":
         console.say_result(spreads_document(found, runs=runs, seed=seed), arguments.output)
     else:
