@@ -77,17 +77,24 @@ def _failed(method: str, call: CallFact) -> Finding:
 
 
 def _speed(facts: Facts, call: CallFact) -> Finding:
-    share_seconds = facts.config.deadline_seconds * LIVE_SHARE
     pods = facts.pod_resources.pods or ()
     seen = f"{len(pods)} pods in {call.seconds * 1000:.1f} ms at {facts.pod_resources.socket.path}"
-    if facts.config.kubelet.live_list and call.seconds > share_seconds:
-        return Finding(
-            Level.WARNING,
-            "List takes longer than a decision can wait for it: decisions use the last poll",
-            f"{seen}; half of the deadline is {share_seconds * 1000:.0f} ms",
-            "raise deadline to more than twice that time, or find out why the kubelet is slow",
-        )
-    return Finding(Level.OK, "PodResources responds", seen)
+    summary = "List takes longer than a decision can wait for it: decisions use the last poll"
+    slow = too_slow(facts, call, summary=summary, detail=seen) if facts.config.kubelet.live_list else None
+    return slow or Finding(Level.OK, "PodResources responds", seen)
+
+
+def too_slow(facts: Facts, call: CallFact, *, summary: str, detail: str) -> Finding | None:
+    """Return a warning if the call took longer than a decision waits for it."""
+    share_seconds = facts.config.deadline_seconds * LIVE_SHARE
+    if call.seconds <= share_seconds:
+        return None
+    return Finding(
+        Level.WARNING,
+        summary,
+        f"{detail}; half of the deadline is {share_seconds * 1000:.0f} ms",
+        "raise deadline to more than twice that time, or find out why the kubelet is slow",
+    )
 
 
 def _get(call: CallFact, *, got: bool) -> Finding:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.config.schema import ClusterMode
+from numaplace.doctor.checks.pod_resources import too_slow
 from numaplace.doctor.checks.registration import denied
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding, Level
-from numaplace.kubelet.podresources.poller import LIVE_SHARE
 from numaplace.model.text import counted
 
 _SINCE = "kubelets have it by default from 1.37 (feature gate PodsAPI)"
@@ -37,17 +37,10 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
             "see the kubelet's log: journalctl -u kubelet; numaplace retries automatically",
         )
     else:
-        share_seconds = facts.config.deadline_seconds * LIVE_SHARE
         detail = f"{counted(seen.pods, 'pod')} in {call.seconds * 1000:.1f} ms at {socket.path}"
-        if call.seconds > share_seconds:
-            yield Finding(
-                Level.WARNING,
-                "the kubelet's Pods API takes longer than a decision can wait for it",
-                f"{detail}; half of the deadline is {share_seconds * 1000:.0f} ms",
-                "raise deadline to more than twice that time, or find out why the kubelet is slow",
-            )
-        else:
-            yield Finding(Level.OK, "the kubelet reports the requests of its pods (Pods API)", detail)
+        summary = "the kubelet's Pods API takes longer than a decision can wait for it"
+        slow = too_slow(facts, call, summary=summary, detail=detail)
+        yield slow or Finding(Level.OK, "the kubelet reports the requests of its pods (Pods API)", detail)
 
 
 def _not_used(facts: Facts, why: str) -> Finding:
