@@ -35,6 +35,7 @@ from numaplace.process.file_lock import FileLocks, any_locked
 from numaplace.process.logs import EventLog
 
 LOCKS_FOLDER = "locks"
+WAITING = "waiting for the other daemon on this node to stop"
 
 POLL_SECONDS = 0.02
 SUCCESSOR_SECONDS = 5.0
@@ -119,7 +120,7 @@ class Handover:
         elif not self._waited:
             self._waited = True
             self._metrics.set_handover(HandoverState.WAITING)
-            self._log.info("waiting for the other daemon on this node to stop")
+            self._log.info(WAITING)
         return self._serving
 
     async def wait(self, config: Config) -> None:

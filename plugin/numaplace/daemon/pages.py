@@ -22,6 +22,7 @@ from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
 from numaplace.config.schema import Config
 from numaplace.daemon.cluster.explainer import NodeAtMoment
+from numaplace.daemon.handover import WAITING
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.places.page import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.in_service import ResourcesInService
@@ -47,8 +48,6 @@ if TYPE_CHECKING:
 
 NOTHING_OFF = NOTHING_TO_DO | {Reason.UNDER_ADMISSION, Reason.KUBELET_STARTED}
 """Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
-
-WAITING = "waiting for the other daemon on this node to stop"
 
 
 @dataclass(slots=True)
