@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from numaplace.api.steering import Steering
 from numaplace.config.schema import ClusterMode, Config, SteeringMode
 from numaplace.doctor.checks.declared_requests import too_large
-from numaplace.doctor.checks.steering_settings import USUAL_FILE, advice, obstacle
+from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 from numaplace.engine.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.kubelet.config.model import KnownKubelet, steering_node
-from numaplace.kubelet.config.read import KubeletSettings
+from numaplace.kubelet.config.read import USUAL_FILE, KubeletSettings
 from numaplace.kubelet.versions import untested_text
 from numaplace.model.names import Strategy
 from numaplace.model.podresources import Allocatable
@@ -101,7 +101,7 @@ def _blocked(facts: Facts) -> Finding | None:
     seen = facts.daemon.steering if facts.daemon else None
     causes, file = [obstacle(config, policy)], ""
     if config.kubelet.config_file is None and not (seen and seen.kubelet.policy):
-        file = next(iter(facts.kubelet.sources), USUAL_FILE)
+        file = next(iter(facts.kubelet.sources), str(USUAL_FILE))
         without = config.cluster.enabled is ClusterMode.OFF
         causes.append(
             f"kubelet.configFile is not set, and {'the API server is not used' if without else _CONFIGZ}"
@@ -146,7 +146,7 @@ def judged(facts: Facts) -> Finding | None:
     if settings is None:
         if daemon_knows:
             return None
-        missing = advice(facts.config, "", file="" if facts.config.kubelet.config_file else USUAL_FILE)
+        missing = advice(facts.config, "", file="" if facts.config.kubelet.config_file else str(USUAL_FILE))
         return Finding(
             Level.UNKNOWN,
             "whether steering can work is not known: it depends on the kubelet's Topology Manager policy",

@@ -6,8 +6,6 @@ from numaplace.config.schema import ClusterMode, Config, SteeringMode
 from numaplace.engine.options import PolicyName
 from numaplace.model.names import Strategy
 
-USUAL_FILE = "/var/lib/kubelet/config.yaml"
-
 
 def obstacle(config: Config, policy: str) -> str:
     """Return why steering can never withhold topology under this aligning policy; empty if it can."""

@@ -4,7 +4,6 @@ from numaplace.kubelet.emulator.emulator import KubeletEmulator
 from numaplace.kubelet.emulator.values import (
     KUBELET_RATE_LIMIT,
     NO_FAULTS,
-    UNEXPECTED_ADMISSION_ERROR,
     Admission,
     Call,
     ContainerSpec,
@@ -20,7 +19,6 @@ from numaplace.kubelet.emulator.values import (
 __all__ = [
     "KUBELET_RATE_LIMIT",
     "NO_FAULTS",
-    "UNEXPECTED_ADMISSION_ERROR",
     "Admission",
     "Call",
     "ContainerSpec",

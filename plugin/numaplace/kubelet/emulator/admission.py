@@ -17,13 +17,16 @@ from numaplace.kubelet.emulator.node import Node, PodRecord
 from numaplace.kubelet.emulator.order import MapOrder
 from numaplace.kubelet.emulator.plugins import PluginClient, PluginServer
 from numaplace.kubelet.emulator.values import (
-    UNEXPECTED_ADMISSION_ERROR,
     Admission,
     Call,
     ContainerSpec,
     Limits,
 )
-from numaplace.managers.admission import TOPOLOGY_AFFINITY_ERROR, TOPOLOGY_AFFINITY_MESSAGE
+from numaplace.managers.admission import (
+    TOPOLOGY_AFFINITY_ERROR,
+    TOPOLOGY_AFFINITY_MESSAGE,
+    UNEXPECTED_ADMISSION_ERROR,
+)
 from numaplace.managers.device_manager import AllocateCall, Calls, ContainerRequest
 from numaplace.managers.device_manager import Call as Step
 from numaplace.managers.devices import PreferredCall

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from itertools import count
 
 from numaplace.kubelet.api import deviceplugin_pb2, podresources_pb2
+from numaplace.kubelet.constants import HEALTHY
 from numaplace.kubelet.emulator.managers import ResourceManagers
 from numaplace.kubelet.emulator.order import MapOrder
 from numaplace.kubelet.emulator.values import ContainerSpec, EmulatedNode, PodSpec
@@ -19,8 +20,6 @@ from numaplace.managers.device_manager import ContainerKind, DeviceManager, PodU
 from numaplace.model.device import Device
 from numaplace.model.names import DeviceId, PodKey, ResourceName
 from numaplace.model.podresources import MemoryBlock
-
-HEALTHY = "Healthy"
 
 
 @dataclass(slots=True)

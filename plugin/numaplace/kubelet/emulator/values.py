@@ -14,9 +14,6 @@ from numaplace.model.names import DeviceId, PodKey, ResourceName
 from numaplace.model.podresources import MemoryBlock
 from numaplace.model.topology import NumaTopology
 
-UNEXPECTED_ADMISSION_ERROR = "UnexpectedAdmissionError"
-"""The reason of a rejection, as in the pod's status, except those of the Topology Manager."""
-
 KubeletMethod = Literal["List", "Get", "GetAllocatableResources", "ListPods"]
 """Calls of the PodResources API, and of the Pods API."""
 
