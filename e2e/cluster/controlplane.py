@@ -6,10 +6,12 @@ import contextlib
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 import yaml
 from cluster.api import Api, ApiError
+from cluster.builds import built
 from harness.process import Process
 from harness.waiters import until
 
@@ -129,6 +131,13 @@ def control_plane(
         yield plane
     finally:
         plane.kill()
+
+
+def webhook_control_plane(scratch: Path, nodes: Sequence[str]) -> AbstractContextManager[ControlPlane]:
+    """Return the control plane that run.sh has built, set up to call the gate's webhook."""
+    return control_plane(
+        built("controlplane"), built("etcd"), scratch / "plane", nodes=nodes, server_flags=WEBHOOK_FLAGS
+    )
 
 
 def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path, flags: Mapping[str, object]) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +15,8 @@ from pathlib import Path
 
 from cluster.anycluster import IMAGE, Cluster
 from cluster.api import Json
-from cluster.controlplane import WEBHOOK_FLAGS, control_plane
+from cluster.builds import built
+from cluster.controlplane import webhook_control_plane
 from cluster.kubelet import DEVICE_PLUGINS, STATE
 from cluster.large_node import TOPOLOGY, LargeNode, large_node
 from cluster.local import join
@@ -152,24 +152,11 @@ def _daemon_set(operator: Operator, devices: Sequence[Device], host_directory: P
     }
 
 
-def built(name: str) -> Path:
-    """Return the path of a build of run.sh."""
-    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name.upper()}"])
-
-
 @contextlib.contextmanager
 def fresh_cluster(scratch: Path) -> Iterator[Fresh]:
     """Run the cluster until the block ends. The second node has the older kubelet."""
     with contextlib.ExitStack() as stack:
-        plane = stack.enter_context(
-            control_plane(
-                built("controlplane"),
-                built("etcd"),
-                scratch / "plane",
-                nodes=("n1", "n2"),
-                server_flags=WEBHOOK_FLAGS,
-            )
-        )
+        plane = stack.enter_context(webhook_control_plane(scratch, ("n1", "n2")))
         large = [
             stack.enter_context(large_node("containerd", scratch, number=number, kubelet=kubelet))
             for number, kubelet in enumerate(("KUBELET", "OLDER_KUBELET"), 1)

@@ -20,7 +20,8 @@ from pathlib import Path
 
 import yaml
 from cluster.api import Json
-from cluster.controlplane import WEBHOOK_FLAGS, ControlPlane, control_plane
+from cluster.builds import built
+from cluster.controlplane import ControlPlane, webhook_control_plane
 from cluster.helm import CHART
 from cluster.kubelet import POD_RESOURCES, Kubelet
 from cluster.nodes import NodeSpec, Space, space
@@ -53,10 +54,6 @@ _POD_ADDRESS = "192.0.2.1"
 """The stub runtime reports it for every pod. It is added to the cluster's bridge."""
 
 REPLICAS = ("10.88.0.21", "10.88.0.22")
-
-
-def _program(name: str) -> Path:
-    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
 
 
 def denial_of(pod: Json) -> str:
@@ -141,15 +138,13 @@ class GatedCluster:
         self.chart: list[Json] = []
 
     def kubectl(self, *arguments: str, text: str = "") -> str:
-        return _run(
-            _program("KUBECTL"), "--kubeconfig", self.plane.kubeconfig("admin"), *arguments, text=text
-        )
+        return _run(built("kubectl"), "--kubeconfig", self.plane.kubeconfig("admin"), *arguments, text=text)
 
     def install(self, *, nomination: bool) -> None:
         """Apply the chart without its workloads."""
         values = {"image": {"repository": "none"}, "config": {"strategy": "least-allocated"}}
         values["gate"] = {"enabled": True, "marker": True, "nomination": nomination}
-        helm = (_program("HELM"), "template", "numaplace", CHART, "--namespace", NAMESPACE, "--values", "-")
+        helm = (built("helm"), "template", "numaplace", CHART, "--namespace", NAMESPACE, "--values", "-")
         self.chart = [one for one in yaml.safe_load_all(_run(*helm, text=json.dumps(values))) if one]
         objects = [one for one in self.chart if one["kind"] not in ("DaemonSet", "Deployment")]
         self.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(objects))
@@ -245,7 +240,7 @@ class GatedCluster:
 
     def doctor(self) -> str:
         """Return the standard error of ``kubectl numaplace doctor``. Its exec fails in a stub runtime."""
-        env = {"KUBECTL": str(_program("KUBECTL")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
+        env = {"KUBECTL": str(built("kubectl")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
         command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "doctor", "n1"]
         return subprocess.run(
             command, env=os.environ | env, capture_output=True, text=True, check=False
@@ -312,22 +307,14 @@ def gated_cluster(scratch: Path) -> Iterator[GatedCluster]:
     for address in (_POD_ADDRESS, *REPLICAS):
         _run("ip", "address", "add", f"{address}/32", "dev", "nodes")
     with contextlib.ExitStack() as stack:
-        plane = stack.enter_context(
-            control_plane(
-                _program("CONTROLPLANE"),
-                _program("ETCD"),
-                scratch / "plane",
-                nodes=names,
-                server_flags=WEBHOOK_FLAGS,
-            )
-        )
+        plane = stack.enter_context(webhook_control_plane(scratch, names))
         cluster = GatedCluster(plane)
         stack.callback(cluster.stop_gate)
         plane.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
         cluster.install(nomination=False)
         _announce_gate(cluster)
         for number, name in enumerate(names, 1):
-            spec = NodeSpec(name, number, NUMA_NODES, CPUS_EACH, _program("KUBELET"))
+            spec = NodeSpec(name, number, NUMA_NODES, CPUS_EACH, built("kubelet"))
             where = stack.enter_context(space(spec, scratch))
             cluster.workers.append(_worker(stack, cluster, where))
 

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 from cluster.api import Json
+from cluster.builds import built
 from cluster.controlplane import ControlPlane, control_plane
 from cluster.helm import CHART
 from cluster.kubelet import DEVICE_PLUGINS, POD_RESOURCES, Kubelet
@@ -48,10 +49,6 @@ REASONS = ("TopologyAffinityError", "UnexpectedAdmissionError")
 pytestmark = pytest.mark.timeout(300 + 10 * REJECTIONS)
 
 
-def _program(name: str) -> Path:
-    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
-
-
 def _wait(condition, what: str):
     return until(condition, what, limit_seconds=180, every_seconds=0.2)
 
@@ -62,8 +59,8 @@ class Worker:
     def __init__(self, stack: contextlib.ExitStack, plane: ControlPlane, number: int) -> None:
         self.name, self.api, self.running = f"n{number}", plane.api, list[str]()
         self._numbers = itertools.count()
-        spec = NodeSpec(self.name, number, NUMA_NODES, CPUS_EACH, _program("KUBELET"))
-        self._where = where = stack.enter_context(space(spec, _program("SCRATCH")))
+        spec = NodeSpec(self.name, number, NUMA_NODES, CPUS_EACH, built("kubelet"))
+        self._where = where = stack.enter_context(space(spec, built("scratch")))
         runtime = StubRuntime(where.folder / "cri.sock")
         stack.callback(runtime.stop)
         options = KubeletOptions(*SETTINGS[number - 1], static_cpu_manager=True, static_memory_manager=True)
@@ -137,10 +134,8 @@ class Worker:
 def cluster() -> Iterator[tuple[ControlPlane, list[Worker]]]:
     numbers = range(1, len(SETTINGS) + 1)
     with contextlib.ExitStack() as stack:
-        folder, names = _program("SCRATCH") / "plane", [f"n{number}" for number in numbers]
-        plane = stack.enter_context(
-            control_plane(_program("CONTROLPLANE"), _program("ETCD"), folder, nodes=names)
-        )
+        folder, names = built("scratch") / "plane", [f"n{number}" for number in numbers]
+        plane = stack.enter_context(control_plane(built("controlplane"), built("etcd"), folder, nodes=names))
         workers = [Worker(stack, plane, number) for number in numbers]
         # A process ends with the thread that started it, so the pool stays.
         list(stack.enter_context(ThreadPoolExecutor()).map(Worker.start, workers))
@@ -227,7 +222,7 @@ case "$*" in
 *--selector*) echo 'n1|numaplace|daemon|Running||true|||["--config","{worker.daemon.config_file}"]' ;;
 exec*) while [ "$1" != numaplace ] || [ "$2" != explain ]; do shift; done; shift
     NODE_NAME=n1 exec {COMMAND} "$@" ;;
-*) exec {_program("KUBECTL")} "$@" ;;
+*) exec {built("kubectl")} "$@" ;;
 esac
 """)
     kubectl.chmod(0o755)

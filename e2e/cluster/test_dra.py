@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 import yaml
 from cluster.api import Json
+from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.dra_driver import DRA, DraDriver
 from cluster.gated import NAMESPACE, PODS, GatedCluster
@@ -39,10 +40,6 @@ GPUS, NICS = "gpu.example.com", "dra.net"
 CLAIMS = f"{DRA}/namespaces/default/resourceclaims"
 CPUS = {0: frozenset(range(16)), 1: frozenset(range(16, 32))}
 GUARANTEED = {"cpu": 2, "memory": "64Mi"}
-
-
-def _program(name: str) -> Path:
-    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
 
 
 class Nri:
@@ -88,7 +85,7 @@ class DraCluster(GatedCluster):
         self.where, self.mode = where, ""
         self.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
         helm = [
-            _program("HELM"),
+            built("helm"),
             "template",
             "numaplace",
             CHART,
@@ -199,11 +196,9 @@ class DraCluster(GatedCluster):
 def running() -> Iterator[DraCluster]:
     scratch = Path(os.environ["NUMAPLACE_CLUSTER_SCRATCH"])
     with contextlib.ExitStack() as stack:
-        plane = control_plane(_program("CONTROLPLANE"), _program("ETCD"), scratch / "plane", nodes=["n1"])
+        plane = control_plane(built("controlplane"), built("etcd"), scratch / "plane", nodes=["n1"])
         cluster = DraCluster(stack.enter_context(plane))
-        cluster.start(
-            stack, stack.enter_context(space(NodeSpec("n1", 1, 2, 16, _program("KUBELET")), scratch))
-        )
+        cluster.start(stack, stack.enter_context(space(NodeSpec("n1", 1, 2, 16, built("kubelet")), scratch)))
         yield cluster
 
 

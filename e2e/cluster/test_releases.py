@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 from cluster.anycluster import IMAGE_REPOSITORY as BUILT_REPOSITORY
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, Fresh, built
+from cluster.builds import built
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, Fresh
 from cluster.large_node import ALL
 from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite

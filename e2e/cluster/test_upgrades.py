@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from cluster.anycluster import IMAGE_REPOSITORY, IMAGE_TAG, KUBELET_CONFIGURATION
+from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.exporter import OBJECTS
 from cluster.helm import Helm
@@ -30,10 +31,6 @@ RAN = "pods ran with VF, GPU and CPU on one NUMA node"
 PODS_AT_ONCE = 4
 """With the two resident pods, a NUMA node always has room: no pod has a reason to be split."""
 EXCLUSIVE_CPUS = len(ALL) - len(TOPOLOGY.nodes)
-
-
-def path_of(name):
-    return Path(os.environ[f"NUMAPLACE_CLUSTER_{name}"])
 
 
 def values_for(large):
@@ -166,13 +163,13 @@ class Site:
 
 @pytest.fixture(scope="module")
 def node():
-    scratch = path_of("SCRATCH")
+    scratch = built("scratch")
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(
-            control_plane(path_of("CONTROLPLANE"), path_of("ETCD"), scratch / "plane", nodes=("n1",))
+            control_plane(built("controlplane"), built("etcd"), scratch / "plane", nodes=("n1",))
         )
         large = stack.enter_context(large_node("containerd", scratch, number=1))
-        large.runtime.import_image(path_of("IMAGE"))
+        large.runtime.import_image(built("image"))
         large.install_driver(NVIDIA, NVIDIA.devices(SPREAD))
         stack.enter_context(kubelet(large.space, plane=plane, runtime_socket=large.runtime.socket))
         relay = large.space.outside(Path("/var/lib/numaplace/device-plugins"))
@@ -180,7 +177,7 @@ def node():
         plugin = PersonaProcess(NVIDIA, relay, large.space.folder)
         stack.callback(plugin.kill)
         helm = Helm(
-            path_of("HELM"), plane.kubeconfig("admin"), scratch / "helm", release=RELEASE, namespace=NAMESPACE
+            built("helm"), plane.kubeconfig("admin"), scratch / "helm", release=RELEASE, namespace=NAMESPACE
         )
         site = Site(plane.api, large, helm)
         helm.install(site.values)
