@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from numaplace.config.fields import fields_of
 from numaplace.config.schema import Config
 from numaplace.errors import Problems
-from numaplace.reading.document import Items, Scalar, Section
+from numaplace.reading.document import Items, Node, Scalar, Section, is_null
 from numaplace.reading.keys import Keys
 from numaplace.reading.kinds import BOOL
 
@@ -29,11 +29,10 @@ def is_chart_values(top: Section) -> bool:
 def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, Section]]:
     """Yield the common configuration, then each of ``nodeConfigs``, with their keys in the file."""
     top = Keys(values, "", problems)
-    gate = _gate_settings(top)
-    common = _merged(gate, _config_of(top))
-    yield "config", common
+    common, gate = _config_of(top), _gate_settings(top)
+    yield "config", _with_gate(common, gate)
     for entry in top.mappings("nodeConfigs"):
-        yield entry.path("config"), _merged(common, _config_of(entry))
+        yield entry.path("config"), _with_gate(_merged(common, _config_of(entry)), gate)
 
 
 def _config_of(keys: Keys) -> Section:
@@ -41,14 +40,24 @@ def _config_of(keys: Keys) -> Section:
     return Section(keys.where) if config is None else config.section
 
 
-def _gate_settings(top: Keys) -> Section:
+def _gate_settings(top: Keys) -> dict[str, Node]:
     gate = top.mapping("gate")
     if gate is None or not gate.value("enabled", BOOL, default=False):
-        return Section(top.where)
-    settings = {"serviceAccount": Scalar(gate.where, GATE_ACCOUNT)}
+        return {}
+    settings: dict[str, Node] = {"serviceAccount": Scalar(gate.where, GATE_ACCOUNT)}
     if gate.value("marker", BOOL, default=False):
         settings["marker"] = Scalar(gate.place("marker"), "true", "bool")
-    return Section(top.where, {"gate": Section(gate.where, settings)})
+    return settings
+
+
+def _with_gate(config: Section, settings: dict[str, Node]) -> Section:
+    """Follow ``numaplace.gate.config``: the chart's account always applies, its marker only by default."""
+    own = config.entries.get("gate")
+    if isinstance(own, Section) and not is_null(own.entries.get("marker")):
+        settings = {key: node for key, node in settings.items() if key != "marker"}
+    if not settings or not (is_null(own) or isinstance(own, Section)):
+        return config
+    return _merged(config, Section(config.where, {"gate": Section(config.where, settings)}))
 
 
 def _merged(base: Section, own: Section) -> Section:
