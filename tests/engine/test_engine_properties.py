@@ -105,10 +105,19 @@ def test_scores_choose_only_among_structural_equals(
         assert average_distance(topology, chosen.mask or 0) == average_distance(
             topology, structural.mask or 0
         )
-    if selection.score_decided and all(hint.score for hint in hints):
-        better = chosen.score > structural.score
-        assert better == (options.strategy is Strategy.MOST_ALLOCATED)
-        assert chosen.score != structural.score
+
+
+@given(st.lists(st.integers(1, 100), min_size=NODES, max_size=NODES, unique=True), st.data())
+def test_the_best_score_wins_among_structural_equals(scored: list[int], data: st.DataObject) -> None:
+    hints = data.draw(st.permutations([Hint(1 << node, True, score) for node, score in enumerate(scored)]))
+    topology = data.draw(topologies)
+    for strategy, best in ((Strategy.MOST_ALLOCATED, max), (Strategy.LEAST_ALLOCATED, min)):
+        options = PolicyOptions(strategy=strategy)
+        selection = select(
+            hints, topology=topology, policy="restricted", options=options, best_non_preferred=1
+        )
+        assert selection.chosen.score == best(scored)
+        assert selection.score_decided == (best(scored) != scored[0])
 
 
 @given(st.lists(merged, max_size=12), topologies, policies, options_of, best_counts)

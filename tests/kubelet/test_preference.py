@@ -10,11 +10,12 @@ ids = st.frozensets(names)
 sizes = st.integers(-3, 16)
 
 
-@given(ids, lists, sizes)
-def test_the_fallback_is_valid_wherever_a_valid_answer_exists(available, must, size):
+@given(st.frozensets(names, min_size=1), lists, st.data())
+def test_the_fallback_is_valid_wherever_a_valid_answer_exists(available, must, data):
+    size = data.draw(st.integers(max(len(set(must)), 1), len(available.union(must))))
+    assert complaint_about_request(available, must, size) == ""
     answer = fallback(available, must, size)
-    if not complaint_about_request(available, must, size):
-        assert complaint_about_answer(answer, available=available, must_include=must, size=size) == ""
+    assert complaint_about_answer(answer, available=available, must_include=must, size=size) == ""
 
 
 @given(ids, lists, sizes)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from numaplace.errors import AllocationError
 from numaplace.managers.devices import AllocationRequest, PickOrder, PreferredCall, devices_to_allocate
@@ -115,6 +115,14 @@ def shuffled(seed: int) -> PickOrder:
     return pick
 
 
+# Few generated requests have enough free devices for a call to the plugin.
+@example(
+    request_of(
+        {"devices": dict.fromkeys(NAMES, (0,)), "size": 3, "in_use": ["d0", "d1"], "reusable": ["d0"]}
+    ),
+    ["d1", "ghost", "d7"],
+    0,
+)
 @given(requests(), st.none() | st.lists(st.sampled_from([*NAMES, "ghost"])), st.integers(0, 9))
 def test_result_is_exact_and_drawn_from_what_is_free(
     request: AllocationRequest, reply: list[str] | None, seed: int

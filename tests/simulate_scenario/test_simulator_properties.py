@@ -82,7 +82,6 @@ def test_the_same_scenario_gives_the_same_outcome(document):
 @given(scenarios())
 def test_what_is_admitted_gets_what_it_asks_for(document):
     specs = {step["create"]["name"]: step["create"] for step in document["steps"] if "create" in step}
-    policy = document["kubelet"]["topologyManagerPolicy"]
     for step in run_document(simulate(parsed(document)))["steps"]:
         if not step.get("admitted"):
             continue
@@ -98,9 +97,17 @@ def test_what_is_admitted_gets_what_it_asks_for(document):
                 assert len(held) == asked.get(resource, 0)
             whole = isinstance(asked["cpu"], int)
             assert len(parse_cpu_list(container["cpus"])) == (asked["cpu"] if whole else 0)
-            if policy == "single-numa-node" and container["affinity"] is not None:
+
+
+@settings(max_examples=examples(30))
+@given(scenarios())
+def test_single_numa_node_admits_on_one_numa_node_only(document):
+    document["kubelet"]["topologyManagerPolicy"] = "single-numa-node"
+    for step in run_document(simulate(parsed(document)))["steps"]:
+        for container in step["containers"] if step.get("admitted") else ():
+            assert container["preferred"]
+            if len(document["node"]["numaNodes"]) > 1:
                 assert len(container["affinity"]) == 1
-                assert container["preferred"]
 
 
 @pytest.mark.parametrize("enforcement", ["off", "kubelet", "preferred"])

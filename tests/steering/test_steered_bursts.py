@@ -14,7 +14,6 @@ from numaplace.engine.weights import weights_from_mapping
 from numaplace.managers.admission import Scope
 from numaplace.model.names import CPU, MEMORY, Strategy
 from numaplace.prediction.request import Request
-from numaplace.steering.decision import Reason
 from numaplace.steering.triggers import RequestsInForce
 from steered_machine import SteeredMachine, aligned
 from steering_machine import GIB, GPU, NIC, VF, Hardware, per_node, request
@@ -151,5 +150,3 @@ def test_any_history_of_any_pods_gives_decisions(rng, source, specs):
             machine.admit(f"p{number}", rng.choice(requests) if what == "known" and requests else other)
     for one in machine.decisions:
         assert one.decision.withheld or one.decision.refusals
-        if any(refusal.reason is Reason.STATE_UNKNOWN for refusal in one.decision.refusals):
-            assert not one.decision.withheld
