@@ -12,7 +12,7 @@ from typing import Any
 from daemon.daemon_site import Site, build_site
 from numaplace.cli.doctor import reach_of
 from numaplace.devices.fake import FakeHost
-from numaplace.doctor.checks.table import examine
+from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level, is_ok
 from numaplace.doctor.look import look
@@ -36,13 +36,16 @@ class Report:
     def worse_than_ok(self) -> list[Finding]:
         return [one for one in self.findings if one.level is not Level.OK]
 
+    def of(self, check: str, level: Level) -> list[Finding]:
+        assert check in CHECKS
+        return [finding for finding in self.findings if (finding.check, finding.level) == (check, level)]
+
     def one(self, check: str, level: Level, *words: str) -> Finding:
         """The only finding of that check and level whose summary or detail has all the words."""
         found = [
             one
-            for one in self.findings
-            if (one.check, one.level) == (check, level)
-            and all(word in f"{one.summary}\n{one.detail}" for word in words)
+            for one in self.of(check, level)
+            if all(word in f"{one.summary}\n{one.detail}" for word in words)
         ]
         assert len(found) == 1, "\n".join(map(str, self.findings))
         return found[0]

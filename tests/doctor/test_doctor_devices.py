@@ -29,7 +29,7 @@ async def test_a_numa_node_that_does_not_exist(running: Patient) -> None:
     report = await running.examine()
     found = report.warning("numa", "1 of 8 devices", "numa_node in sysfs is 7; this machine has 0, 1")
     assert "offline" in found.advice
-    assert not [one for one in report.findings if one.check == "devices" and "NUMA" in one.summary]
+    assert not report.of("devices", Level.WARNING)
 
 
 async def test_all_devices_on_one_node(running: Patient) -> None:

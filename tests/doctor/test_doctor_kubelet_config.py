@@ -77,7 +77,7 @@ async def test_an_object_with_a_part_of_the_configuration(patient: Patient) -> N
 
     report = await findings()
     report.one("kubelet-config", Level.OK, "CPU manager static", "only a part")
-    assert not [one for one in report.findings if "does not start" in one.summary]
+    assert not report.of("kubelet-config", Level.PROBLEM)
     (await findings(systemReserved={"memory": "2Gi"})).problem("kubelet-config", "reservedMemory")
 
 
@@ -200,7 +200,7 @@ async def test_a_kubelet_that_does_not_start_with_it(
 async def test_what_a_kubelet_starts_with(patient: Patient, keys: dict[str, Any]) -> None:
     patient.kubelet_file(**keys)
     report = await patient.examine()
-    assert not [one for one in report.findings if "does not start" in one.summary]
+    assert not report.of("kubelet-config", Level.PROBLEM)
 
 
 async def test_a_switched_off_api(running: Patient) -> None:
@@ -492,4 +492,4 @@ async def test_34_numa_nodes_of_which_two_have_memory(running: Patient) -> None:
     )
     report = await running.examine()
     assert "memoryManagerPolicy: None" in report.warning("numa", "2^34 sets").advice
-    assert not [one for one in report.findings if "more than the kubelet allows" in one.summary]
+    assert not report.of("numa", Level.PROBLEM)
