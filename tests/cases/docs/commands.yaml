@@ -49,7 +49,7 @@
 - {command: numaplace doctor --config /etc/numaplace/config.yaml, test: "e2e/test_doctor.py::test_healthy_node"}
 - command: |-
     numaplace doctor -o json | jq -r '.findings[] | select(.level == "problem") | .summary + ": " + .advice'
-  test: tests/doctor/test_doctor_healthy.py
+  not run: It needs jq; tests/doctor/test_doctor_text.py checks the keys that it reads.
 
 - {command: git clone <this repository> numaplace && cd numaplace, not run: The address of the repository is the reader's own.}
 - {command: "docker build -t registry.example.com/numaplace:0.2.0 .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
@@ -58,9 +58,9 @@
 - {command: python3 -m venv /opt/numaplace, not run: It changes the machine; the Dockerfile has an equivalent step.}
 - {command: /opt/numaplace/bin/pip install --require-hashes -r requirements/run.lock, not run: It changes the machine; the Dockerfile has an equivalent step.}
 - {command: /opt/numaplace/bin/pip install --no-deps ., not run: It changes the machine; the Dockerfile has an equivalent step.}
-- {command: cp docs/examples/numaplace.service /etc/systemd/system/, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
+- {command: cp docs/examples/numaplace.service /etc/systemd/system/, not run: It changes the machine; tests/docs/test_examples.py parses the unit's command.}
 - {command: systemctl daemon-reload, not run: It is systemd's own command and knows nothing of numaplace.}
-- {command: systemctl enable --now numaplace, test: "tests/docs/test_examples.py::test_commands_of_unit_and_daemonset_are_understood"}
+- {command: systemctl enable --now numaplace, not run: It needs systemd; tests/docs/test_examples.py parses the unit's command.}
 - command: |-
     journalctl -u numaplace -o cat | jq -c 'select(.event == "decision") | {pod, resource, ids, numa, why}'
   not run: It is the expression of kubectl numaplace logs on another source.
