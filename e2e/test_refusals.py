@@ -41,8 +41,9 @@ def test_more_than_a_numa_node_has(site: EquippedNode) -> None:
         shown(said)
     else:
         assert said.reason == "UnexpectedAdmissionError"
-        assert f"requested number of devices unavailable for {NVIDIA}. Requested: {gpus}" in said.message
-        assert "`requested number of devices unavailable for …. Requested: 1, Available: 0`" in PAGE
+        cause = "requested number of devices unavailable for"
+        assert f"{cause} {NVIDIA}. Requested: {gpus}" in said.message
+        assert f"| `{cause} " in PAGE
 
 
 def test_the_plugin_is_away(site: EquippedNode) -> None:

@@ -62,7 +62,8 @@ def test_commands_work(site: Site, shell: Shell, train: None) -> None:
         if "jq -c" in command and "--tail 1000" in command
         for line in text.out.splitlines()
     ]
-    assert not decisions or "default/train" in {one["pod"] for one in decisions}
+    if shutil.which("jq"):
+        assert "default/train" in {one["pod"] for one in decisions}
 
 
 def _named(command: str, site: Site) -> str:

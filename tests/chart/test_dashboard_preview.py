@@ -70,7 +70,7 @@ def test_every_panel_is_drawn_where_it_is(drawn: str) -> None:
 
 
 def test_what_is_chosen_is_asked_for(drawn: str) -> None:
-    assert drawn
+    assert Prometheus.asked
     assert all('node=~"worker-1"' in query for query in Prometheus.asked)
     assert not any("$" in query for query in Prometheus.asked)
 

@@ -100,7 +100,7 @@ def test_completion_knows_commands_and_options(shell, run):
 def test_tables_fit_the_terminal(terminal):
     shown = terminal(NO_COLOR="1", COLUMNS="110")("simulate", str(ROOT / "docs/examples/scenario.yaml")).out
     assert max(map(len, shown.splitlines())) <= 110
-    assert "without scores" in " ".join(shown.split()) or "else NUMA" in " ".join(shown.split())
+    assert "else NUMA" in " ".join(shown.split())
 
 
 def test_the_command_page_documents_every_command():

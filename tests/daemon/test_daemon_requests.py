@@ -11,12 +11,14 @@ from typing import Any
 import pytest
 from daemon_site import GPU, VF, Site, build_site, pod, preferred
 from effort import examples
+from grpc import StatusCode, aio
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from in_memory import short_folder
 from numaplace.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.kubelet.channel import open_channel
 from numaplace.kubelet.emulator import NO_FAULTS, Faults
+from waiting import LIMIT_SECONDS
 
 
 class Loop:
@@ -150,8 +152,9 @@ def test_bytes_that_are_no_request_harm_nobody(loop: Loop) -> None:
         endpoint = next(one for one in loop.site.kubelet.endpoints if one.resource == VF)
         channel = open_channel(endpoint.socket_path)
         call = channel.unary_unary("/v1beta1.DevicePlugin/GetPreferredAllocation")
-        with pytest.raises(Exception, match=r"."):
-            await call(b"\xff\xff\xff", timeout=5)
+        with pytest.raises(aio.AioRpcError) as caught:
+            await call(b"\xff\xff\xff", timeout=LIMIT_SECONDS)
+        assert caught.value.code() is StatusCode.UNKNOWN, "gRPC's code for a request that it cannot parse"
         await channel.close()
         assert await preferred(loop.stubs[VF], loop.ids[VF], size=1)
 

@@ -9,7 +9,7 @@ import pytest
 from numaplace.kubelet.config.model import KnownKubelet
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.kubelet.config.running_version import running_version
-from numaplace.kubelet.versions import TESTED, TESTED_MINORS, minor_number, minor_of, untested_text
+from numaplace.kubelet.versions import TESTED, minor_number, minor_of, untested_text
 
 ROOT = Path(__file__).parent.parent.parent
 
@@ -70,7 +70,10 @@ def test_kubelets_that_may_list_ended_pods(version: str, gates: dict[str, bool],
 
 def test_the_page_on_compatibility_names_them() -> None:
     page = (ROOT / "docs" / "compatibility.md").read_text()
-    assert all(f"{minor}" in page for minor in TESTED_MINORS)
+    rows = re.findall(r"^\| kubelet \| ([^|]*) \|", page, re.MULTILINE)
+    assert {version for row in rows for version in row.split(", ")} == {
+        one.removeprefix("v") for one in TESTED
+    }
 
 
 @pytest.mark.parametrize(

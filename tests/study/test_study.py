@@ -48,6 +48,7 @@ def test_the_optimum_stands_above_all_arms(capsys: pytest.CaptureFixture[str]) -
     assert main([*COMMAND[:-1], "short-gpu-2x4", "-o", "json"]) == 0
     document = json.loads(capsys.readouterr().out)
     assert document["results"] == []
+    assert document["short"]
     assert all(0 < entry["alignedOfOptimum"]["mean"] <= 100 for entry in document["short"])
 
 
