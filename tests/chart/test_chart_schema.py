@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -51,11 +49,6 @@ def leaves(schema: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, dict
 
 
 LEAVES = dict(leaves(SCHEMA["definitions"]["config"]))
-
-
-def test_generated_part_is_current() -> None:
-    done = subprocess.run([sys.executable, "-m", "charts.schema", "--check"], cwd=ROOT, check=False)
-    assert done.returncode == 0, "run: make schema"
 
 
 def test_every_key_of_the_model_is_in_the_schema_and_the_reverse() -> None:

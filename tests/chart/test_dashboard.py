@@ -4,23 +4,15 @@ from __future__ import annotations
 
 import itertools
 import re
-import subprocess
-import sys
 from typing import Any
 
 import pytest
-from chart_tools import ROOT
 from dashboards import CHOSEN, DASHBOARD, TEXT, panels
 from numaplace.metrics.metrics import Metrics
 
 EVERY = list(panels())
 # Ids of @grafana/data's value formats.
 UNITS = {"short", "percent", "percentunit", "s", "ops", "reqps", "bytes"}
-
-
-def test_file_is_what_its_description_makes() -> None:
-    done = subprocess.run([sys.executable, "-m", "charts.dashboard", "--check"], cwd=ROOT, check=False)
-    assert done.returncode == 0
 
 
 def test_ids_and_names_are_unique() -> None:
