@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from effort import examples
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from numaplace.kubelet.config.model import KnownKubelet
 from steering_world import GPU, World
@@ -15,6 +15,7 @@ STEPS = st.tuples(st.sampled_from(("grant", "grant", "list", "wait", "wait", *WH
 
 
 @settings(max_examples=examples(80), suppress_health_check=list(HealthCheck))
+@example([("grant", 0), ("unknown", 0), ("grant", 0)])
 @given(st.lists(STEPS, max_size=25))
 def test_any_history(steps):
     async def play():
