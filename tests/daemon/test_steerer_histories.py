@@ -15,7 +15,7 @@ STEPS = st.tuples(st.sampled_from(("grant", "grant", "list", "wait", "wait", *WH
 
 
 @settings(max_examples=examples(80), suppress_health_check=list(HealthCheck))
-@example([("grant", 0), ("unknown", 0), ("grant", 0)])
+@example([("unknown", 0), ("list", 0), ("wait", 2), ("list", 0), ("grant", 0)])
 @given(st.lists(STEPS, max_size=25))
 def test_any_history(steps):
     async def play():
