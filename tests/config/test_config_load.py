@@ -9,7 +9,7 @@ from numaplace.config import load_config
 from numaplace.config.schema import Config, GpuVendor, NumaFrom, RelayConfig, SteeringMode
 from numaplace.errors import ConfigError
 from numaplace.model.names import Strategy
-from numaplace.reading.document import parse_document
+from numaplace.reading.document import SMALL_LENGTH, parse_document
 from yaml_text import read_yaml
 
 CASES = Path(__file__).parent.parent / "cases" / "config"
@@ -166,12 +166,11 @@ def test_deep_nesting_is_refused_not_a_crash(opening):
         parse_document(opening * 5000, source="f")
 
 
-@pytest.mark.parametrize("large", [False, True])
 @pytest.mark.parametrize("levels", [400, 700])
 @pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ("{a: ", "}")])
-def test_nesting_that_the_parser_still_takes_is_refused_too(opening, closing, levels, large):
+def test_nesting_that_the_parser_still_takes_is_refused_too(opening, closing, levels):
     with pytest.raises(ConfigError, match="nested too deeply"):
-        parse_document("a: " + opening * levels + closing * levels, source="f", large=large)
+        parse_document("a: " + opening * levels + closing * levels, source="f")
 
 
 @pytest.mark.parametrize(
@@ -304,6 +303,17 @@ def test_what_is_for_exclusive_cpus_has_no_effect_without_them(tmp_path):
 )
 def test_a_syntax_error_names_a_character_that_looks_like_a_space(text, cause, large):
     with pytest.raises(ConfigError) as error:
-        parse_document(text, source="file", large=large)
+        parse_document(text + "\n" * SMALL_LENGTH * large, source="file")
     [problem] = error.value.problems
     assert cause in problem if cause else "U+" not in problem
+
+
+@pytest.mark.parametrize("large", [False, True])
+def test_text_that_is_not_unicode_is_rejected(large):
+    with pytest.raises(ConfigError, match="file: is not YAML"):
+        parse_document("strategy: \ud800" + "\n" * SMALL_LENGTH * large, source="file")
+
+
+def test_a_tab_may_follow_a_key_or_a_value_as_for_kubectl():
+    top, _ = parse_document("strategy:\tnone\t# a comment", source="file")
+    assert top.entries["strategy"].text == "none"

@@ -48,10 +48,9 @@ def load(tmp_path, text):
     ],
 )
 def test_own_keys_win_then_the_first_mapping_of_a_list(text, expected):
-    for large in (False, True):
-        top, problems = parse_document(ANCHORS + text, source="file", large=large)
-        assert not problems
-        assert plain(top)["c"] == expected
+    top, problems = parse_document(ANCHORS + text, source="file")
+    assert not problems
+    assert plain(top)["c"] == expected
     assert load_plain(ANCHORS + text)["c"] == expected
 
 

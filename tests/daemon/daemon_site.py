@@ -18,7 +18,6 @@ from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 from host_model import HostModel
 from in_memory import short_folder
@@ -278,9 +277,7 @@ class Site:
         return file
 
     def load(self, **changes: Any) -> Loaded:
-        # The C parser, as for long files. tests/config covers the slow one, which has better messages.
-        with mock.patch("numaplace.reading.document.SMALL_LENGTH", 0):
-            return load_config(self.write(self.document(**changes)), env={}, flags={})
+        return load_config(self.write(self.document(**changes)), env={}, flags={})
 
     def config(self, **changes: Any) -> Config:
         config = self.load(**changes).config

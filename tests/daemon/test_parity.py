@@ -420,8 +420,6 @@ async def test_all_accounts_of_the_node_agree(root, api, monkeypatch, history: H
         "numaplace.cluster.connection.fetch",
         lambda url, **limits: fetch(url, **limits | {"timeout_seconds": LIMIT_SECONDS}),
     )
-    # Each command reads the configuration again: use the C parser, as for long files.
-    monkeypatch.setattr("numaplace.reading.document.SMALL_LENGTH", 0)
     machine, kubelet = replace(MACHINE, static_cpus=False, static_memory=False), {}
     if history.kubelet:
         policy, scope = history.kubelet["policy"], history.kubelet["scope"]

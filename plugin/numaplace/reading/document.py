@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -24,7 +25,7 @@ from numaplace.reading.limits import MAX_KEY_LENGTH, TooLargeError, check_size
 # Some builds of PyYAML lack the C parser.
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 SMALL_LENGTH = 64 * 1024
-"""Longer texts are parsed by the C parser, in a tenth of the time."""
+"""After a syntax error, texts up to this length are parsed again by the slow parser, for its message."""
 
 _INVISIBLE = re.compile(rf"\t|{INVISIBLE.pattern}")
 _JSON_START = re.compile(r"\ufeff?\s*[\[{]")
@@ -112,16 +113,15 @@ def nearest(node: Node, *path: str | int) -> Node:
 
 
 def parse_document(
-    text: str, *, source: str, list_key: str = "", several_key: str = "", large: bool = False
+    text: str, *, source: str, list_key: str = "", several_key: str = ""
 ) -> tuple[Section, Problems]:
     """Return the document's top mapping and the problems that do not stop the reading (a key given twice).
 
     ``source`` is the file's name, for messages. A list on its own is read as that of ``list_key``, if given,
-    and several documents as the list of ``several_key``. ``large`` is for long files: the C parser, whose
-    error messages are shorter. Raises ``ConfigError`` with file, line and column where the text is not YAML,
-    or not a mapping.
+    and several documents as the list of ``several_key``. Raises ``ConfigError`` with file, line and column
+    where the text is not YAML, or not a mapping.
     """
-    documents, problems = parse_documents(text, source=source, large=large)
+    documents, problems = parse_documents(text, source=source)
     tops = documents or (Scalar(source, "", "null"),)
     if len(tops) > 1 and not several_key:
         raise ConfigError((f"{tops[1].where}: a second document begins here, after ---: expected only one",))
@@ -135,24 +135,32 @@ def parse_document(
     return top, problems
 
 
-def parse_documents(text: str, *, source: str, large: bool = False) -> tuple[tuple[Node, ...], Problems]:
+def parse_documents(text: str, *, source: str) -> tuple[tuple[Node, ...], Problems]:
     """Return the documents that are not empty, of whatever kind; otherwise as ``parse_document``."""
     converter = _Converter(source)
     text = _json_as_yaml(text)
-    loader = _FAST_LOADER if large or len(text) > SMALL_LENGTH else yaml.SafeLoader
     try:
-        check_size(text, loader=loader)
-        nodes = [node for node in yaml.compose_all(text, Loader=loader) if not _is_empty(node)]
+        try:
+            nodes = _compose(text, _FAST_LOADER)
+        except (yaml.YAMLError, UnicodeError):
+            if len(text) > SMALL_LENGTH:
+                raise
+            nodes = _compose(text, yaml.SafeLoader)
         return tuple(converter.convert(node, path="") for node in nodes), converter.problems
     except TooLargeError as error:
         raise ConfigError((f"{source}:{error.line}: {error.problem}",)) from error
     except yaml.MarkedYAMLError as error:
         raise ConfigError((_syntax_problem(error, text, source=source),)) from error
-    except yaml.YAMLError as error:
+    except (yaml.YAMLError, UnicodeError) as error:
         reason = " ".join(str(error).split())
         raise ConfigError((f"{source}: is not YAML: {reason}",)) from error
     except RecursionError as error:
         raise ConfigError((f"{source}: is nested too deeply",)) from error
+
+
+def _compose(text: str, loader: Any) -> list[yaml.Node]:
+    check_size(text, loader=loader)
+    return [node for node in yaml.compose_all(text, Loader=loader) if not _is_empty(node)]
 
 
 def _json_as_yaml(text: str) -> str:

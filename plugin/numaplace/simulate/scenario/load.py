@@ -43,7 +43,7 @@ def load_scenario(file: Path) -> Scenario:
 def parse_scenario(text: str, *, source: str) -> Scenario:
     """Return the scenario of a text; ``source`` is its name in messages. Raises ``ScenarioError``."""
     try:
-        documents, problems = parse_documents(text, source=source, large=True)
+        documents, problems = parse_documents(text, source=source)
     except ConfigError as error:
         raise ScenarioError(error.problems) from error
     first, *others = documents or (Section(source),)

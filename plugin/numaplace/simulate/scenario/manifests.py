@@ -80,7 +80,7 @@ def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPAC
     also if the text has no workload.
     """
     try:
-        documents, problems = parse_documents(text, source=source, large=True)
+        documents, problems = parse_documents(text, source=source)
     except ConfigError as error:
         raise ManifestError(error.problems) from error
     manifests = read_manifests(tuple(objects_of(documents, problems)), namespace=namespace)
