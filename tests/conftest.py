@@ -6,17 +6,23 @@ import fcntl
 import gc
 import os
 from collections.abc import Generator, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from _pytest.runner import runtestprotocol
-from effort import examples
+from effort import EFFORT, examples
 from hypothesis import HealthCheck, settings
 from in_memory import short_folder
 
 # Collecting tests creates almost no garbage.
 gc.disable()
+
+# A thread that wakes does not preempt the running one. gRPC's threads wake several times for each call.
+with suppress(OSError):
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 # Each API client would take 30 ms to load the system's certificate authorities.
 os.environ["SSL_CERT_FILE"] = os.devnull
@@ -32,6 +38,9 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture],
 )
 settings.load_profile("repeatable")
+if EFFORT < 1:
+    # Each worker would parse all source files for constants, which so few examples hardly ever draw.
+    mock.patch("hypothesis.internal.conjecture.providers.is_local_module_file", return_value=False).start()
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 import yaml
+from any_text import any_text
 from effort import examples
 from hypothesis import given
 from hypothesis import settings as hypothesis_settings
@@ -146,8 +147,7 @@ def _selection(resource: dict) -> str:
     return repr({key: value for key, value in resource.get("sriov", resource).items() if value})
 
 
-# The fixture is a folder that each example overwrites; a busy machine is no fault of the test.
-
+ASCII = st.characters(max_codepoint=127)
 RESOURCES = st.lists(
     st.one_of(
         st.fixed_dictionaries({"gpu": st.fixed_dictionaries({"vendor": st.sampled_from(["nvidia", "amd"])})}),
@@ -156,8 +156,10 @@ RESOURCES = st.lists(
                 "sriov": st.fixed_dictionaries(
                     {},
                     optional={
-                        "pfNames": st.lists(st.from_regex(r"\Aen[a-z0-9]{1,8}(#[0-9](-9)?)?\Z"), max_size=2),
-                        "vendors": st.lists(st.from_regex(r"\A[0-9a-f]{4}\Z"), max_size=2),
+                        "pfNames": st.lists(
+                            st.from_regex(r"\Aen[a-z0-9]{1,8}(#[0-9](-9)?)?\Z", alphabet=ASCII), max_size=2
+                        ),
+                        "vendors": st.lists(st.from_regex(r"\A[0-9a-f]{4}\Z", alphabet=ASCII), max_size=2),
                         "linkTypes": st.lists(st.sampled_from(["ether", "infiniband"]), max_size=2),
                         "rdma": st.booleans(),
                     },
@@ -192,7 +194,7 @@ def test_the_effective_configuration_is_json():
 
 
 @hypothesis_settings(max_examples=examples(150))
-@given(text=st.one_of(st.text(), st.text(alphabet="abc:{}[]-&*!'\"#\n ,?|>")))
+@given(text=st.one_of(any_text(), st.text(alphabet="abc:{}[]-&*!'\"#\n ,?|>")))
 def test_any_text_is_loaded_or_refused(text, tmp_path):
     file: Path = tmp_path / "c.yaml"
     file.write_text(text, encoding="utf-8", newline="")

@@ -13,13 +13,13 @@ from dataclasses import replace
 import pytest
 from cluster_site import env_of, free
 from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, fetch, http_anywhere, pod, until
+from forked_daemon import forked_daemon
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.daemon import handover
 from numaplace.devices.host import parse_cpulist
 from numaplace.kubelet.sockets import socket_name
 from numaplace.nri.fake import FakeRuntime
 from numaplace.process.file_lock import FileLocks, any_locked
-from numaplace.simulate.process import running_daemon
 from personas import NVIDIA
 from relay_site import SPREAD, relay_site
 from turn_requests import turn
@@ -148,10 +148,10 @@ async def test_a_waiting_daemon_that_stops_leaves_no_trace(site):
 
 
 async def test_a_reloaded_waiting_daemon_replaces_a_killed_one(site):
-    async with running_daemon(site.write(site.document(resources=ONLY_VF), "first.yaml")) as first:
+    async with forked_daemon(site.write(site.document(resources=ONLY_VF), "first.yaml")) as first:
         await site.registered(VF)
         http = http_anywhere()
-        async with running_daemon(site.write(site.document(resources=ONLY_VF, http=http))) as second:
+        async with forked_daemon(site.write(site.document(resources=ONLY_VF, http=http))) as second:
             await second.wait_line(lambda line: "waiting for" in line["event"], timeout_seconds=LIMIT_SECONDS)
             site.write(site.document(http=http))
             second.send(signal.SIGHUP)

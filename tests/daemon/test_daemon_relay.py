@@ -382,7 +382,7 @@ async def test_a_list_that_is_too_large_changes_nothing(relay: RelaySite) -> Non
     async with relay.serving(SQUAT) as served:
         plugin = await relay.vendor(SQUAT)
         await relay.at_kubelet(SQUAT.resource)
-        plugin.service.set_devices([Device(f"d{number:08d}" + "x" * 190) for number in range(100_000)])
+        plugin.service.set_devices([Device(f"d{number:08d}".ljust(2000, "x")) for number in range(10_000)])
         await soon(lambda: served.count("numaplace_vendor_lists_refused_total"))
         assert len(served.service(SQUAT.resource).real_devices) == 8
         assert len(served.log.events("a vendor's device plugin sent a list that is not taken")) == 1

@@ -10,6 +10,7 @@ from textwrap import indent
 from typing import Any
 
 import pytest
+from any_text import any_text
 from doctor_site import Patient, Report
 from hypothesis import given
 from hypothesis import strategies as st
@@ -381,8 +382,8 @@ def test_only_an_amount_above_zero_reserves_cpus(cpu: object, *, reserves: bool)
 
 
 JSON = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.text(max_size=5),
-    lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(max_size=5), inner, max_size=2),
+    st.none() | st.booleans() | st.integers() | any_text(max_size=5),
+    lambda inner: st.lists(inner, max_size=2) | st.dictionaries(any_text(max_size=5), inner, max_size=2),
     max_leaves=4,
 )
 KEYS = st.sampled_from(

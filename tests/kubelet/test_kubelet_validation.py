@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from any_text import any_text
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.kubelet.config.start_up import HostMachine, start_up_refusals, state_problems
@@ -84,8 +85,8 @@ def test_an_older_kubelet_may_have_a_backported_gate(gate: str, certain: bool) -
 
 
 VALUES = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.text(max_size=8),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=8), inner, max_size=3),
+    st.none() | st.booleans() | st.integers() | any_text(max_size=8),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(any_text(max_size=8), inner, max_size=3),
     max_leaves=6,
 )
 KEYS = sorted({key for case in CASES for key in case["config"]})

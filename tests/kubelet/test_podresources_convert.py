@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import pytest
+from any_text import any_text
 from effort import examples
 from google.protobuf.message import DecodeError
 from hypothesis import given, settings
@@ -19,7 +20,7 @@ from numaplace.model.names import MARKER
 from numaplace.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.slices import at_once
 
-names = st.text(max_size=6)
+names = any_text(max_size=6)
 node_ids = st.integers(-(2**63), 2**63 - 1) | st.integers(-2, 4)
 topologies = (
     st.builds(pr.TopologyInfo, nodes=st.lists(st.builds(pr.NUMANode, ID=node_ids), max_size=3)) | st.none()
@@ -250,42 +251,27 @@ def test_a_large_reply_is_decoded_in_many_steps() -> None:
 CONTAINERS = [pr.ContainerResources(devices=[pr.ContainerDevices(device_ids=["d"])] * 4) for _ in range(10)]
 
 
-@pytest.mark.parametrize(
-    "raw",
-    [
-        b"\x0a\x00" * 100_000,
-        b"\x12\x00" + b"\x0a\x00" * 100_000,
-        pr.ListPodResourcesResponse(
-            pod_resources=[pr.PodResources(containers=[pr.ContainerResources()] * 100_000)]
-        ).SerializeToString(),
-        pr.ListPodResourcesResponse(
-            pod_resources=[pr.PodResources(name="x" * (2 << 20))]
-        ).SerializeToString(),
-        pr.ListPodResourcesResponse(
-            pod_resources=[pr.PodResources(name=str(number), containers=CONTAINERS) for number in range(1000)]
-        ).SerializeToString(),
-        b"\x12\x00" + b"\x0a\x00" * 7_000_000,
-        pr.ListPodResourcesResponse(
-            pod_resources=[pr.PodResources(containers=[pr.ContainerResources(cpu_ids=range(100_000))])]
-        ).SerializeToString(),
-        pr.ListPodResourcesResponse(
-            pod_resources=[pr.PodResources(name=str(number), cpu_ids=range(65_536)) for number in range(7)]
-        ).SerializeToString(),
-    ],
-    ids=[
-        "pods",
-        "pods and an unknown field",
-        "containers",
-        "one pod",
-        "devices of many pods",
-        "millions of pods",
-        "CPUs",
-        "CPUs of many pods",
-    ],
-)
-def test_what_no_node_has_is_refused_before_it_costs_anything(raw: bytes) -> None:
+# Functions, because each worker imports this module, and only one runs its tests.
+TOO_LARGE = {
+    "pods": lambda: b"\x0a\x00" * 100_000,
+    "pods and an unknown field": lambda: b"\x12\x00" + b"\x0a\x00" * 100_000,
+    "containers": lambda: reply(pr.PodResources(containers=[pr.ContainerResources()] * 100_000)),
+    "one pod": lambda: reply(pr.PodResources(name="x" * (2 << 20))),
+    "devices of many pods": lambda: reply(
+        *(pr.PodResources(name=str(number), containers=CONTAINERS) for number in range(1000))
+    ),
+    "millions of pods": lambda: b"\x12\x00" + b"\x0a\x00" * 7_000_000,
+    "CPUs": lambda: reply(pr.PodResources(containers=[pr.ContainerResources(cpu_ids=range(100_000))])),
+    "CPUs of many pods": lambda: reply(
+        *(pr.PodResources(name=str(number), cpu_ids=range(65_536)) for number in range(7))
+    ),
+}
+
+
+@pytest.mark.parametrize("case", TOO_LARGE)
+def test_what_no_node_has_is_refused_before_it_costs_anything(case: str) -> None:
     with pytest.raises(PeerError) as refused:
-        ListDecoder().decode(raw)
+        ListDecoder().decode(TOO_LARGE[case]())
     assert refused.value.code == "TOO_LARGE"
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from any_text import any_text
 from damaged import damaged
 from effort import examples
 from google.protobuf.message import Message
@@ -122,7 +123,7 @@ async def test_any_lists(plugin: tuple[Raw, VendorConnection]) -> None:
     assert [message async for message in connection.lists()] == raw.lists
 
 
-ids = st.text(max_size=3) | st.text(min_size=60, max_size=70)
+ids = any_text(max_size=3) | any_text(min_size=60, max_size=70)
 numbers = st.integers(-2, 4) | st.integers(-(2**63), 2**63 - 1)
 devices = st.builds(
     pb.Device,

@@ -34,16 +34,22 @@ class FakeTree:
 
     def file(self, name: str, text: str) -> None:
         """Write a file, with the trailing newline that sysfs has."""
-        path = self.path(name)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"{text}\n" if text else "", encoding="utf-8")
+        with open(self._with_parent(name), "wb", buffering=0) as file:
+            file.write(f"{text}\n".encode() if text else b"")
 
     def link(self, name: str, target: str) -> None:
         """Make or replace a relative symbolic link to ``target``, also a name below the root."""
-        path = self.path(name)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self.remove(name)
-        path.symlink_to(os.path.relpath(self.path(target), path.parent))
+        path = self._with_parent(name)
+        if os.path.lexists(path):
+            self.remove(name)
+        os.symlink(os.path.relpath(os.path.join(self.root, target), os.path.dirname(path)), path)
+
+    def _with_parent(self, name: str) -> str:
+        """Return the path as text, which is quicker: a host has hundreds of files."""
+        path = os.path.join(self.root, name)
+        if not os.path.isdir(parent := os.path.dirname(path)):
+            os.makedirs(parent, exist_ok=True)
+        return path
 
     def remove(self, name: str) -> None:
         """Remove a file, link or directory tree; nothing happens when there is none."""

@@ -1,0 +1,9 @@
+"""Hypothesis's ``text()``, without the two seconds in which it tries to encode each code point."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from hypothesis import strategies as st
+
+any_text = partial(st.text, st.characters(exclude_categories=["Cs"]))
