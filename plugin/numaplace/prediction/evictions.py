@@ -12,7 +12,7 @@ from numaplace.model.mask import is_subset, mask_of, width
 from numaplace.model.names import Amounts, PodKey, ResourceName, is_memory
 from numaplace.model.podresources import ContainerUse, PodUse
 from numaplace.prediction.shared_devices import merged_sharers, without_repeats
-from numaplace.state.snapshot import Snapshot
+from numaplace.state.snapshot import Held, Snapshot
 
 MAX_MASKS = 64
 MAX_COMBINATIONS = 1000
@@ -55,9 +55,13 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
     weights = {
         pod.key: _weight(now, pod) + (len(members[pod.key]) - 1) * len(now.tallies) for pod in now.pods
     }
+    freed = {
+        pod.key: [held for container in pod.containers for held in now.held(_healthy_part(now, container))]
+        for pod in now.pods
+    }
     found = {}
     for places in _places(now, total, spread=spread):
-        leaving = _leaving(now, total, places, weights)
+        leaving = _leaving(now, total, places, freed=freed, weights=weights)
         if leaving:
             pods = sorted(member for key in leaving for member in members[key])
             found[tuple(pods)] = sum(weights[key] for key in leaving)
@@ -65,12 +69,17 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
 
 
 def _leaving(
-    now: Snapshot, total: Amounts, places: Places, weights: Mapping[PodKey, float]
+    now: Snapshot,
+    total: Amounts,
+    places: Places,
+    *,
+    freed: Mapping[PodKey, Sequence[Held]],
+    weights: Mapping[PodKey, float],
 ) -> tuple[PodKey, ...] | None:
     must, others = list[Holder](), list[Holder]()
-    for pod in now.pods:
-        if holder := _holder(now, pod, places, weights[pod.key]):
-            (must if _ties_memory(now, pod, places) else others).append(holder)
+    for key, held in freed.items():
+        if frees := _amounts_within(held, places):
+            (must if _ties_memory(held, places) else others).append(Holder(key, frees, weights[key]))
     lacking = {}
     for name, mask in places.items():
         free = now.usage(name, mask).free + sum(one.frees.get(name, 0) for one in must)
@@ -80,15 +89,14 @@ def _leaving(
     return None if more is None else (*keys_of(must), *more)
 
 
-def _ties_memory(now: Snapshot, pod: PodUse, places: Places) -> bool:
+def _ties_memory(held: Iterable[Held], places: Places) -> bool:
     """Return whether a pod has memory of a set of NUMA nodes that is not the wanted one.
 
     The kubelet gives memory of these nodes only as that set until it has left (``policy_static.go``).
     """
     return any(
         mask & places[name] and mask != places[name]
-        for container in pod.containers
-        for name, mask, _ in now.held(container)
+        for name, mask, _ in held
         if is_memory(name) and name in places
     )
 
@@ -123,13 +131,12 @@ def _narrowest(now: Snapshot, name: ResourceName, amount: int) -> list[int]:
     return [now.topology.mask]
 
 
-def _holder(now: Snapshot, pod: PodUse, places: Places, weight: float) -> Holder | None:
-    frees: dict[ResourceName, int] = {}
-    for container in pod.containers:
-        for name, mask, amount in now.held(_healthy_part(now, container)):
-            if mask & places.get(name, 0):
-                frees[name] = frees.get(name, 0) + amount
-    return Holder(pod.key, frees, weight) if frees else None
+def _amounts_within(held: Iterable[Held], places: Places) -> Amounts:
+    amounts: dict[ResourceName, int] = {}
+    for name, mask, amount in held:
+        if mask & places.get(name, 0):
+            amounts[name] = amounts.get(name, 0) + amount
+    return amounts
 
 
 def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:

@@ -88,7 +88,7 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
         return Room(mask)
     if not judge.compare_with(node.without({pod.key for pod in node.pods})):
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
-    if mask := judge.mask(now):
+    if judge.spreads and (mask := judge.mask(now)):
         return Room(mask)
     for leaving in evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):

@@ -43,7 +43,9 @@ def merged_sharers(snapshot: Snapshot) -> tuple[Snapshot, Mapping[PodKey, list[P
         replace(
             pods[0], containers=without_repeats(container for pod in pods for container in pod.containers)
         )
-        for _, pods in groups
+        if devices
+        else pods[0]
+        for devices, pods in groups
     )
     members = {pods[0].key: [pod.key for pod in pods] for _, pods in groups}
     return replace(snapshot, pods=tuple(merged)), members

@@ -43,9 +43,14 @@ def _table(devices: Iterable[tuple[DeviceId, int, bool]]) -> DeviceTable:
     healthy: dict[DeviceId, int] = {}
     free: dict[DeviceId, DeviceState] = {}
     used: dict[DeviceId, DeviceState] = {}
+    states: dict[tuple[int, bool], tuple[DeviceState, DeviceState]] = {}
     for device, mask, is_healthy in devices:
-        free[device] = DeviceState(mask=mask, healthy=is_healthy, allocated=False)
-        used[device] = DeviceState(mask=mask, healthy=is_healthy, allocated=True)
+        if (mask, is_healthy) not in states:
+            states[mask, is_healthy] = (
+                DeviceState(mask=mask, healthy=is_healthy, allocated=False),
+                DeviceState(mask=mask, healthy=is_healthy, allocated=True),
+            )
+        free[device], used[device] = states[mask, is_healthy]
         if is_healthy:
             healthy[device] = mask
     return DeviceTable(healthy, Counter(healthy.values()), free, used)

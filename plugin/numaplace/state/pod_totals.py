@@ -97,7 +97,7 @@ class _Sums:
                 del self._devices[resource]
         _count(self._cpus, one.cpus, sign)
         for resource, mask, size_bytes in one.memory:
-            _count_one(self._memory, (resource, mask), sign * size_bytes)
+            _count(self._memory, ((resource, mask),), sign * size_bytes)
 
     def totals(self) -> Totals:
         for resource, counts in self._devices.items():
@@ -109,17 +109,12 @@ class _Sums:
 _K = TypeVar("_K")
 
 
-def _count(counts: dict[_K, int], keys: Iterable[_K], sign: int) -> None:
+def _count(counts: dict[_K, int], keys: Iterable[_K], amount: int) -> None:
     for key in keys:
-        _count_one(counts, key, sign)
-
-
-def _count_one(counts: dict[_K, int], key: _K, amount: int) -> None:
-    after = counts.get(key, 0) + amount
-    if after:
-        counts[key] = after
-    else:
-        del counts[key]
+        if after := counts.get(key, 0) + amount:
+            counts[key] = after
+        else:
+            del counts[key]
 
 
 @dataclass(slots=True)

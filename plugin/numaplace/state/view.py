@@ -140,14 +140,16 @@ class NodeView:
         """Return the allocation state after these pods are deleted."""
         if not pods:
             return self.snapshot
+        remaining = [pod for pod in self.pods if pod.key not in pods]
         return build_snapshot(
             topology=self.topology,
             allocatable=self.allocatable,
-            pods=[pod for pod in self.pods if pod.key not in pods],
+            pods=remaining,
             devices=self.devices,
             granted=self.granted,
             taken_at_seconds=self.snapshot.taken_at_seconds,
-            cache=self._cache,
+            # The cache would forget all pods, and read them again for the next call.
+            cache=self._cache if remaining else None,
         )
 
 
