@@ -9,7 +9,7 @@ laminar concave functions). The tests compare it with trying all pairings.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -35,6 +35,9 @@ _Value = tuple[int, float]
 """What one more device is worth, and for how many in a row that holds."""
 
 NOTHING: _Value = (0, inf)
+
+_REACH = GPUDIRECT + 1
+"""So many levels of a site are within GPUDirect's reach. Free partners count only there."""
 
 
 class Near(StrEnum):
@@ -94,7 +97,7 @@ class Nearness:
         self._each = -(-partners.wanted // max(size, 1))
         self._size = len(partners.beside) + size
         self._mine = _areas(_counted(partners.beside))
-        self._taken: Counter[Site] = Counter()
+        self._taken: defaultdict[Site, int] = defaultdict(int)
         self._held, self._number_held = _areas(_counted(partners.held)), len(partners.held)
         self._several = False
         self._aim = Near.PARTNERS if partners.held else Near.FREE_PARTNERS
@@ -113,7 +116,8 @@ class Nearness:
         sites.
         """
         rule = self._beside_held if self._number_held else self._near_free if self._wanted else None
-        near = {site: NOTHING if rule is None else self._worth(rule, site) for site in sites}
+        levels = None if self._number_held else _REACH
+        near = {site: NOTHING if rule is None else self._worth(rule, site[:levels]) for site in sites}
         nearest = max(value for value, _ in near.values())
         if self._number_held and not nearest and not self._several:
             # Every partner that is near any of them has its device: more for each.
@@ -125,7 +129,7 @@ class Nearness:
         equal = [site for site in equal if order[site] == lowest]
         lasting = {site: near[site][1] for site in equal}
         if len(equal) > 1 and self._spares:
-            spared = {site: self._worth(self._sparing, site) for site in equal}
+            spared = {site: self._worth(self._sparing, site[:_REACH]) for site in equal}
             most = max(value for value, _ in spared.values())
             equal = [site for site, (value, _) in spared.items() if value == most]
             narrowed = narrowed or len(equal) < len(spared)
@@ -142,18 +146,18 @@ class Nearness:
         for area in enumerate(site):
             self._mine[area] += 1
         self._taken[site] += 1
-        if self._wanted and self._taken.total() == self._wanted:
+        if self._wanted and sum(self._taken.values()) == self._wanted:
             # More devices than partners: these will be beside the devices taken so far.
             self._held, self._number_held = _areas(self._taken), self._wanted
 
     @cached_property
     def _free(self) -> Mapping[_Area, int]:
-        return _areas(self._partners.free())
+        return _areas(self._partners.free(), levels=_REACH)
 
     @cached_property
     def _all(self) -> Mapping[_Area, int]:
         """The devices that were free, with those of the container, in each area."""
-        found = _areas(self._available)
+        found = _areas(self._available, levels=_REACH)
         for _, site in self._partners.beside:
             for area in enumerate(site):
                 found[area] += 1
@@ -164,7 +168,7 @@ class Nearness:
         """Whether it matters to others which of equally near devices are taken."""
         return bool(self._number_held or not self._wanted)
 
-    def _worth(self, rule: Callable[[_Area], _Value], site: Site) -> tuple[int, float]:
+    def _worth(self, rule: Callable[[_Area], _Value], site: Sequence[str]) -> tuple[int, float]:
         worth, lasting = 0, inf
         for area in enumerate(site):
             if area[1]:
@@ -183,8 +187,6 @@ class Nearness:
 
     def _near_free(self, area: _Area) -> _Value:
         """Worth as many free partners as each device is to have, if the area has so many left."""
-        if area[0] > GPUDIRECT:
-            return NOTHING
         left = self._free[area] - self._each * self._mine[area]
         if left >= self._each:
             return self._each, left // self._each
@@ -193,20 +195,23 @@ class Nearness:
     def _sparing(self, area: _Area) -> _Value:
         """Worth less once the area has no more devices than free partners: each one taken costs a pair."""
         free = self._free[area]
-        if not free or area[0] > GPUDIRECT:
+        if not free:
             return NOTHING
         more = self._all[area] - self._mine[area] - free
         return (0, more) if more > 0 else (-1, inf)
 
 
-def _counted(devices: Iterable[Placed]) -> Counter[Site]:
-    return Counter(site for _, site in devices)
+def _counted(devices: Iterable[Placed]) -> Sites:
+    counts: dict[Site, int] = {}
+    for _, site in devices:
+        counts[site] = counts.get(site, 0) + 1
+    return counts
 
 
-def _areas(sites: Sites) -> defaultdict[_Area, int]:
-    """Return how many devices there are in each area."""
+def _areas(sites: Sites, *, levels: int | None = None) -> defaultdict[_Area, int]:
+    """Return how many devices there are in each area, or in those of the first ``levels``."""
     found: defaultdict[_Area, int] = defaultdict(int)
     for site, count in sites.items():
-        for area in enumerate(site):
+        for area in enumerate(site[:levels]):
             found[area] += count
     return found

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import filterfalse
 
 from numaplace.model.located import LocatedResources, Placed
 from numaplace.model.names import DeviceId, IdsByResource, ResourceName, Strategy
@@ -74,7 +75,7 @@ def _free(
         if name in states and name in located:
             there, state = located[name], states[name]
             # Most devices are healthy, and few in use: only those are looked at one by one.
-            gone = (there.sites.keys() - state.table.healthy.keys()) | state.in_use
+            gone = state.in_use.union(filterfalse(state.table.healthy.__contains__, there.sites))
             for site, ids in there.at.items():
                 free[site] = free.get(site, 0) + len(ids)
             for one in gone & there.sites.keys():

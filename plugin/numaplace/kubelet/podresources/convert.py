@@ -13,7 +13,6 @@ pod that is known.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
 from typing import cast
@@ -75,7 +74,7 @@ class ListDecoder:
         self._known: dict[int, _Known] = {}
         self._ordered: dict[bytes, _Known] = {}
         self._parts = 0
-        self._resources: Counter[ResourceName] = Counter()
+        self._resources: set[ResourceName] = set()
 
     def decode(self, raw: bytes) -> tuple[PodUse, ...]:
         """Return the pods in the reply's order; ``PeerError`` if it is invalid (``DECODE``) or too large."""
@@ -112,7 +111,10 @@ class ListDecoder:
             pod = yield from _pod_of(message)
             known = self._ordered[ordered] = self._known[id(pod)] = _Known(pod, ordered, _parts_of(pod))
             self._parts += known.parts
-            self._resources.update(_resources_of(pod))
+            self._resources |= _resources_of(pod)
+            if len(self._resources) > MAX_RESOURCES:
+                # The set still has the resources of forgotten pods.
+                self._resources = {name for kept in self._known.values() for name in _resources_of(kept.pod)}
             _check_size(parts=self._parts, resources=len(self._resources))
         if len(known.forms) >= MAX_FORMS:
             del self._by_form[known.forms.pop(0)]
@@ -124,7 +126,6 @@ class ListDecoder:
         for identity in self._known.keys() - map(id, pods):
             gone = self._known.pop(identity)
             self._parts -= gone.parts
-            self._resources -= Counter(_resources_of(gone.pod))
             del self._ordered[gone.ordered]
             for form in gone.forms:
                 del self._by_form[form]
