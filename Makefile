@@ -26,9 +26,9 @@ $(STAMP): $(RUNS) requirements/dev.lock
 demo: $(RUNS)
 	@$(BIN)/numaplace demo
 
-# Two processes a core, for some tests wait while others compute; a file's tests stay together, with what they
-# share. NUMAPLACE_TEST_SEEDS: a sixth of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
-PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$((2 * $$(nproc))) --dist loadfile
+# One process more than there are cores, because some tests wait; each process collects all tests. A file's tests stay
+# together. NUMAPLACE_TEST_SEEDS: a sixth of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
+PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$(($$(nproc) + 1)) --dist loadfile
 
 test: $(STAMP)
 	$(PYTEST) tests
