@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import ast
 import hashlib
 import json
-import marshal
 import os
 import re
-import shlex
+import shutil
 import subprocess
-import sys
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -23,7 +20,7 @@ from numaplace import __version__
 from yaml_text import read_yaml
 
 FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
-FAKE = Path(__file__).with_name("fake_kubectl.py")
+FAKE = Path(__file__).with_name("fake_kubectl.sh")
 FILE = "/etc/numaplace/config.yaml"
 COMMANDS = ["explain", "nodes", "fit", "report"]  # about the cluster
 COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "version"]
@@ -68,8 +65,14 @@ class Plugin:
         nodes: Sequence[str] = ("worker-1", "worker-2", "worker-3"),
         plugins: Sequence[str] = (),
     ) -> None:
-        site = {"pods": pods, "said": said or {}, "refused": refused, "nodes": nodes, "plugins": plugins}
-        (self.folder / "site").write_bytes(marshal.dumps(site))
+        site = self.folder / "site"
+        shutil.rmtree(site, ignore_errors=True)
+        (site / "said").mkdir(parents=True)
+        for name, lines in {"pods": pods, "refused": refused, "nodes": nodes, "plugins": plugins}.items():
+            (site / name).write_text("".join(f"{line}\n" for line in lines))
+        for key, (out, err, code) in (said or {}).items():
+            for suffix, text in {"out": out, "err": err, "code": f"{code}\n"}.items():
+                (site / "said" / f"{key}.{suffix}").write_text(text)
 
     def __call__(self, *arguments: str, program: str = "kubectl-numaplace") -> Done:
         path = f"{self.folder}:{FOLDER}:{os.environ['PATH']}"
@@ -95,8 +98,8 @@ class Plugin:
 
     def calls(self, verb: str) -> list[list[str]]:
         """The calls of kubectl with this verb."""
-        lines = (self.folder / "calls").read_text().splitlines()
-        return [call for call in map(ast.literal_eval, lines) if verb in call]
+        calls = (record.split("\x1f")[:-1] for record in (self.folder / "calls").read_text().split("\x1e"))
+        return [call for call in calls if verb in call]
 
     def ran(self) -> list[list[str]]:
         """What was run in pods."""
@@ -105,11 +108,7 @@ class Plugin:
 
 @pytest.fixture
 def plugin(tmp_path: Path) -> Plugin:
-    kubectl = tmp_path / "kubectl"
-    kubectl.write_text(
-        f'#!/bin/sh\nexec {shlex.join([sys.executable, "-IS", str(FAKE), str(tmp_path)])} "$@"\n'
-    )
-    kubectl.chmod(0o755)
+    (tmp_path / "kubectl").symlink_to(FAKE)
     return Plugin(tmp_path)
 
 

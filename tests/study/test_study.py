@@ -30,7 +30,8 @@ def main(argv: list[str]) -> int:
 def test_json_is_complete_and_repeatable(capsys: pytest.CaptureFixture[str]) -> None:
     texts = []
     for processes in ("1", "2"):
-        assert main([*COMMAND, "-o", "json", "--processes", processes]) == 0
+        argv = [*COMMAND, "-o", "json", "--processes", processes]
+        assert study_main(argv, quick=replace(SMALL, jobs=6, warm_up=2)) == 0
         texts.append(capsys.readouterr().out)
     assert texts[0] == texts[1]
     document = json.loads(texts[0])

@@ -1,0 +1,68 @@
+#!/bin/sh
+# Stands in for kubectl, beside a directory "site". A shell starts in a tenth of Python's time.
+#
+# site/pods, site/plugins   the output of the plugin's templates
+# site/nodes, site/refused  one per line: the nodes, and the actions that this user may not do
+# site/said/KEY.{out,err,code}  the response to exec and logs; KEY is a pod, or a pod and a command
+#
+# Each call is appended to "calls", and the input of commands to "stdin".
+here=${0%/*}
+site=$here/site
+call=$(printf '%s\037' "$@")
+printf '%s\036' "$call" >>"$here/calls"
+
+listed() { grep -qxF -- "$2" "$site/$1"; }
+
+forbid() {
+    if listed refused "$1"; then
+        echo "Error from server (Forbidden): $2 is forbidden" >&2
+        exit 1
+    fi
+}
+
+while [ "${1#-}" != "$1" ]; do shift; done
+output='' subresource='' command='' stdin='' previous='' before=''
+for word; do
+    case $previous in
+    --output) output=${output:-$word} ;;
+    --subresource) subresource=" $word" ;;
+    esac
+    [ "$before" != -- ] || command=${command:-$word}
+    [ "$word" != --stdin ] || stdin=1
+    before=$previous previous=$word
+done
+
+case "$1 $2" in
+"auth can-i") if listed refused "$3 $4$subresource"; then echo no; else echo yes; fi ;;
+"get pods")
+    case $output in
+    go-template=*) forbid "list pods everywhere" pods && cat "$site/plugins" ;;
+    *) forbid "list pods" pods && cat "$site/pods" ;;
+    esac
+    ;;
+"get pod") if [ "$output" = json ]; then printf '{"kind": "Pod"}'; else cat "$site/said/node.out"; fi ;;
+"get validatingwebhookconfigurations")
+    if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
+    ;;
+"get node") listed nodes "$3" ;;
+"create --raw")
+    [ "${3%\?dryRun=All}" != "$3" ] || { echo "fake kubectl: not a dry run: $*" >&2; exit 1; }
+    cat >"$here/stdin"
+    cat "$site/said/binding.err" >&2
+    exit 1
+    ;;
+"exec --namespace" | "logs --namespace")
+    if [ "$1" = logs ]; then forbid "logs pods" logs; else forbid "create pods exec" exec; fi
+    said="$site/said/$4 ${command:-$1}"
+    [ -e "$said.code" ] || said=$site/said/$4
+    [ -z "$stdin" ] || { cat && echo; } >>"$here/stdin"
+    cat "$said.out"
+    cat "$said.err" >&2
+    read -r code <"$said.code"
+    exit "$code"
+    ;;
+*)
+    echo "fake kubectl does not know: $*" >&2
+    exit 1
+    ;;
+esac
