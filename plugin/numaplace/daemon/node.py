@@ -93,6 +93,7 @@ class Node:
         self._config = config
         self._former = former
         self._acts = self._replaced = False
+        self._starting = asyncio.Lock()
         self._plugins: DevicePlugins = (
             DevicePlugins(config, metrics=metrics, log=log, clock=clock, relay_times=relay_times)
             if former is None
@@ -114,7 +115,7 @@ class Node:
             metrics=metrics,
             log=log,
             clock=clock,
-            registered=lambda: self._pages.ready()[0],
+            registered=lambda: not self._starting.locked() and all(self.resources.registered.values()),
         )
         self._claims = None if self._cluster is None else self._make_claims(self._cluster)
         self._pods = PodSpecs(
@@ -203,7 +204,6 @@ class Node:
         self.port: int | None = None
         self._until_released: list[asyncio.Task[None]] = []
         self._acting: list[asyncio.Task[None]] = []
-        self._starting = asyncio.Lock()
 
     # Imported with their first use (see ``import_parts``).
 
