@@ -33,15 +33,20 @@ class Report:
     findings: list[dict[str, str]]
 
     def of(self, check: str) -> list[str]:
-        """What is not as it should be there, as "level: summary"."""
+        """What is not as it should be there, as "level: code"."""
         return [
-            f"{one['level']}: {one['summary']}"
+            f"{one['level']}: {one['code']}"
             for one in self.findings
             if one["check"] == check and one["level"] != "ok"
         ]
 
-    def summaries(self, check: str) -> str:
-        return "\n".join(one["summary"] for one in self.findings if one["check"] == check)
+    def summaries(self, check: str, level: str, code: str) -> str:
+        """The summaries of these findings; empty if there are none."""
+        return "\n".join(
+            finding["summary"]
+            for finding in self.findings
+            if (finding["check"], finding["level"], finding["code"]) == (check, level, code)
+        )
 
 
 @pytest.fixture(scope="module")
@@ -78,7 +83,7 @@ def test_before_a_daemon_runs(site: EquippedNode, tmp_path: Path) -> None:
     report = examine(site, somewhere_else(site, tmp_path))
     # It may be about to be installed: no problem of the node's.
     assert report.code == 0
-    assert report.of("daemon") == ["warning: numaplace does not run on this node"]
+    assert report.of("daemon") == ["warning: not-running"]
     assert report.of("registration") == report.of("other-plugins") == report.of("devices") == []
 
 
@@ -104,8 +109,8 @@ def test_a_resource_that_another_plugin_serves(site: EquippedNode) -> None:
         assert [len(call.devices) for call in rival.calls] == [2]
         report = examine(site, daemon.config_file)
         assert report.code == 1
-        assert any(f"{NVIDIA}: another plugin serves it" in one for one in report.of("other-plugins"))
-        assert any(reason in one for one in report.of("daemon"))
+        assert NVIDIA in report.summaries("other-plugins", "problem", "resource-conflict")
+        assert reason in report.summaries("daemon", "problem", "not-ready")
 
         site.node.kubelet.kill()
         site.node.kubelet.start()
@@ -141,10 +146,12 @@ def test_healthy_node(site: EquippedNode, daemon: Daemon) -> None:
     odd = [one for one in report.findings if one["level"] != "ok" and one["check"] != "limits"]
     assert odd == []
     assert report.code == 0
-    assert "the kubelet listens for registrations" in report.summaries("registration")
-    assert "Get is served" in report.summaries("pod-resources")
-    assert "Topology Manager policy none: numaplace chooses" in report.summaries("kubelet-config")
-    assert f"{NVIDIA}: {site.hardware.count(NVIDIA)} devices found" in report.summaries("devices")
+    assert report.summaries("registration", "ok", "socket-listening")
+    assert report.summaries("pod-resources", "ok", "get-served")
+    assert report.summaries("kubelet-config", "ok", "topology-manager-policy-none")
+    assert f"{NVIDIA}: {site.hardware.count(NVIDIA)} devices" in report.summaries(
+        "devices", "ok", "devices-found"
+    )
 
 
 def test_another_plugin_for_a_resource(site: EquippedNode, daemon: Daemon) -> None:
@@ -161,9 +168,7 @@ def test_another_plugin_for_a_resource(site: EquippedNode, daemon: Daemon) -> No
     finally:
         rival.stop()
     assert report.code == 1
-    assert f"problem: {NVIDIA}: the kubelet has devices of it that numaplace does not find" in "\n".join(
-        report.of("other-plugins")
-    )
+    assert NVIDIA in report.summaries("other-plugins", "problem", "unknown-devices")
 
 
 def test_a_kubelet_configuration_that_does_not_run(
@@ -176,8 +181,8 @@ def test_a_kubelet_configuration_that_does_not_run(
         yaml.safe_dump(document | {"cpuManagerPolicy": "static", "topologyManagerPolicy": "restricted"})
     )
     report = examine(site, daemon.config_file, kubelet_config=other)
-    assert "warning: the kubelet does not run with this cpuManagerPolicy: static" in report.of(
-        "kubelet-config"
+    assert "cpuManagerPolicy: static" in report.summaries(
+        "kubelet-config", "warning", "running-policy-differs"
     )
 
 
@@ -189,8 +194,8 @@ def test_the_kubelet_is_away(site: EquippedNode, daemon: Daemon) -> None:
         site.node.kubelet.start()
         site.wait_registered(daemon)
     assert report.code == 1
-    assert any("nothing listens on kubelet.sock" in one for one in report.of("registration"))
-    assert any("the PodResources API cannot be reached" in one for one in report.of("pod-resources"))
+    assert "problem: socket-not-listening" in report.of("registration")
+    assert "problem: socket-unreachable" in report.of("pod-resources")
     assert report.of("devices") == []
 
 
@@ -198,4 +203,4 @@ def test_pages_of_the_daemon_that_cannot_be_reached(
     site: EquippedNode, daemon: Daemon, tmp_path: Path
 ) -> None:
     report = examine(site, somewhere_else(site, tmp_path))
-    assert report.of("daemon") == ["unknown: the daemon runs, but its endpoints cannot be reached from here"]
+    assert report.of("daemon") == ["unknown: endpoints-unreachable"]

@@ -21,7 +21,7 @@ from numaplace.metrics.metrics import Metrics
 
 
 def declared(checkout):
-    """Return the commands, flags, variables, configuration keys, chart values and metrics."""
+    """Return the commands, flags, variables, configuration keys, chart values, metrics and doctor's codes."""
     schema = json.loads((checkout / "charts/numaplace/values.schema.json").read_text())
     lines = {
         *_settings(),
@@ -29,6 +29,8 @@ def declared(checkout):
         *_kubectl_plugin(checkout / "kubectl-plugin/kubectl-numaplace"),
         *(f"metric {name}" for name in Metrics(version="1", clock=lambda: 0.0).names()),
     }
+    if (codes := checkout / "tests/cases/doctor_codes.txt").exists():
+        lines.update(f"finding {line}" for line in codes.read_text().splitlines())
     for name, command in COMMANDS.items():
         lines.add(f"numaplace {name}")
         if parser := getattr(importlib.import_module(command.module), "parser", None):

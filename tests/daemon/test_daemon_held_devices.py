@@ -345,14 +345,14 @@ async def test_beside_the_kubelets_static_managers_a_split_is_reported(site, api
         [split] = (await dra.command("report"))["containers"]
         [finding] = await dra.findings()
     assert split["numaNodes"] == [0, 1]
-    assert (finding["level"], "without regard to claimed" in finding["summary"]) == ("warning", True)
+    assert (finding["level"], finding["code"]) == ("warning", "claims-not-aligned")
 
 
 async def test_the_dra_driver_for_cpus_excludes_nri(dra):
     dra.api.put(resource_slice([entry("cpus", {NUMA: 0})], name="cpus", driver="dra.cpu"))
     async with dra.serving("follow"):
         [finding] = await dra.findings()
-    assert (finding["level"], "dra.cpu" in finding["summary"]) == ("warning", True)
+    assert (finding["level"], finding["code"]) == ("warning", "cpu-driver-conflict")
 
 
 @MODES

@@ -137,11 +137,12 @@ sys.stdin.read()
 
 @dataclass(frozen=True)
 class Case:
-    """``said`` is in one line of the log, ``shown`` in one finding of doctor."""
+    """``said`` is in one line of the log, ``shown`` in one finding of doctor, which has the ``code``."""
 
     act: Callable[[RelaySite], Awaitable[None]]
     said: str
     shown: str
+    code: str = "plugin-fault"
 
     def __str__(self) -> str:
         return getattr(self.act, "__name__", self.said)
@@ -159,9 +160,9 @@ CASES = (
     Case(floods, Trouble.FLOOD.value, Trouble.FLOOD.value),
     Case(sends_20_mib, Trouble.LIST_REFUSED.value, "the kubelet's limit is 4194304"),
     Case(repeats_ids, Trouble.LIST_REPAIRED.value, "duplicate ids"),
-    Case(hangs, Trouble.HANGS.value, "does not respond"),
+    Case(hangs, Trouble.HANGS.value, "does not respond", "plugin-unresponsive"),
     Case(never_answers_allocate, Trouble.SLOW.value, Trouble.SLOW.value),
-    Case(takes_another_ones_name, "is parked", "when the other exits"),
+    Case(takes_another_ones_name, "is parked", "when the other exits", "registration-parked"),
     Case(changes_its_options, Trouble.OPTIONS.value, "other options"),
     Case(belongs_to_another_user, Trouble.UNREACHABLE.value, "user 65534 listens there"),
     wrong("has_another_version", "version 'v1alpha1'", version="v1alpha1"),
@@ -184,7 +185,8 @@ async def test_a_hostile_plugin(relay: RelaySite, case: Case) -> None:
         lines = await soon(lambda: served.log.events(f"a vendor's device plugin {case.said}"))
         assert len(lines) == 1, "said once"
         findings = await look(relay, served)
-        assert len([one for one in findings if case.shown in f"{one.summary} {one.detail}"]) == 1, findings
+        shown = [finding.code for finding in findings if case.shown in f"{finding.summary} {finding.detail}"]
+        assert shown == [case.code], findings
 
 
 async def look(relay: RelaySite, served: Served) -> list:

@@ -23,11 +23,15 @@ from yaml_text import write_yaml
 TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(8)), 1: frozenset(range(8, 16))})
 VF_ONLY = [{"name": "intel.com/vf", "sriov": {"drivers": ["iavf"]}}]
 GPU_ONLY = [{"name": "nvidia.com/gpu", "gpu": {"vendor": "nvidia"}}]
+CODES = frozenset((Path(__file__).parents[1] / "cases/doctor_codes.txt").read_text().splitlines())
 
 
 @dataclass(frozen=True)
 class Report:
     findings: tuple[Finding, ...]
+
+    def __post_init__(self) -> None:
+        assert {f"{finding.check} {finding.code}" for finding in self.findings} <= CODES
 
     @property
     def ok(self) -> bool:
@@ -40,22 +44,28 @@ class Report:
         assert check in CHECKS
         return [finding for finding in self.findings if (finding.check, finding.level) == (check, level)]
 
-    def one(self, check: str, level: Level, *words: str) -> Finding:
-        """The only finding of that check and level whose summary or detail has all the words."""
+    def with_code(self, check: str, code: str) -> list[Finding]:
+        """The findings of any level. The code must exist, so that an empty result proves something."""
+        assert f"{check} {code}" in CODES
+        return [finding for finding in self.findings if (finding.check, finding.code) == (check, code)]
+
+    def one(self, check: str, level: Level, code: str, *values: str) -> Finding:
+        """The only finding of that check, level and code whose summary or detail has all the values."""
         found = [
-            one
-            for one in self.of(check, level)
-            if all(word in f"{one.summary}\n{one.detail}" for word in words)
+            finding
+            for finding in self.with_code(check, code)
+            if finding.level is level
+            and all(value in f"{finding.summary}\n{finding.detail}" for value in values)
         ]
         assert len(found) == 1, "\n".join(map(str, self.findings))
         return found[0]
 
-    def problem(self, check: str, *words: str) -> Finding:
+    def problem(self, check: str, code: str, *values: str) -> Finding:
         assert not self.ok
-        return self.one(check, Level.PROBLEM, *words)
+        return self.one(check, Level.PROBLEM, code, *values)
 
-    def warning(self, check: str, *words: str) -> Finding:
-        return self.one(check, Level.WARNING, *words)
+    def warning(self, check: str, code: str, *values: str) -> Finding:
+        return self.one(check, Level.WARNING, code, *values)
 
 
 @dataclass

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
-from doctor_site import GPU_ONLY, VF_ONLY, Patient
+from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
 from emulator.smallplugin import SmallPlugin, device
 from numaplace.devices.fake import FakeHost
 from numaplace.doctor.checks.table import examine
@@ -20,14 +20,14 @@ GPU = "0000:50:00.0"
 async def test_firmware_that_does_not_say_the_numa_node(running: Patient) -> None:
     running.host.set_numa(GPU, -1)
     report = await running.examine()
-    found = report.warning("numa", "nvidia.com/gpu: 1 of 8 devices have no NUMA node", "is -1")
+    found = report.warning("numa", "devices-without-numa-node", "nvidia.com/gpu: 1 of 8", "is -1")
     assert "firmware" in found.advice
 
 
 async def test_a_numa_node_that_does_not_exist(running: Patient) -> None:
     running.host.set_numa(GPU, 7)
     report = await running.examine()
-    found = report.warning("numa", "1 of 8 devices", "numa_node in sysfs is 7; this machine has 0, 1")
+    found = report.warning("numa", "devices-without-numa-node", "1 of 8", "is 7", "0, 1")
     assert "offline" in found.advice
     assert not report.of("devices", Level.WARNING)
 
@@ -36,14 +36,17 @@ async def test_all_devices_on_one_node(running: Patient) -> None:
     for slot in range(4):
         running.host.set_numa(f"0000:6{slot}:00.0", 0)
     report = await running.examine()
-    assert "selectors" in report.warning("numa", "nvidia.com/gpu: all devices are on NUMA node 0").advice
+    assert (
+        "selectors"
+        in report.warning("numa", "devices-on-one-numa-node", "nvidia.com/gpu", "NUMA node 0").advice
+    )
 
 
 async def test_a_node_without_devices_is_no_trouble(running: Patient) -> None:
     running.host.numa_node(2, cpus="", memory_bytes=1 << 30)
     report = await running.examine()
-    report.one("numa", Level.OK, "intel.com/vf: devices on 2 NUMA nodes; none on NUMA 2")
-    report.one("numa", Level.OK, "3 NUMA nodes", "without CPUs: 2")
+    report.one("numa", Level.OK, "devices-spread", "intel.com/vf", "2 NUMA nodes", "none on NUMA 2")
+    report.one("numa", Level.OK, "numa-nodes-found", "3 NUMA nodes", "without CPUs: 2")
 
 
 async def test_a_sysfs_without_numa(running: Patient) -> None:
@@ -51,23 +54,26 @@ async def test_a_sysfs_without_numa(running: Patient) -> None:
     empty = running.site.root / "empty"
     (empty / "bus/pci/devices").mkdir(parents=True)
     report = await running.examine(host={"sysfs": str(empty), **host})
-    assert "host.sysfs" in report.warning("numa", "the kernel shows no NUMA nodes").advice
-    assert "sriov_numvfs" in report.problem("devices", "intel.com/vf: no device matches").advice
+    assert "host.sysfs" in report.warning("numa", "no-numa-nodes").advice
+    assert "sriov_numvfs" in report.problem("devices", "no-devices", "intel.com/vf").advice
 
 
 async def test_no_sysfs_at_all(running: Patient) -> None:
     report = await running.examine(host={"sysfs": str(running.site.root / "nothing")})
-    assert "host.sysfs" in report.problem("devices", "intel.com/vf: its devices cannot be scanned").advice
+    assert "host.sysfs" in report.problem("devices", "scan-failed", "intel.com/vf").advice
 
 
 async def test_more_numa_nodes_than_allowed(running: Patient) -> None:
     for node in range(2, 9):
         running.host.numa_node(node, cpus=str(16 + node))
     report = await running.examine()
-    assert "maxAllowableNUMANodes: 9" in report.warning("numa", "9 NUMA nodes are more than").advice
+    assert (
+        "maxAllowableNUMANodes: 9"
+        in report.warning("numa", "numaplace-limit-exceeded", "9 NUMA nodes").advice
+    )
     running.kubelet_file(topologyManagerPolicy="restricted")
     report = await running.examine(maxAllowableNUMANodes=16)
-    found = report.problem("numa", "more than the kubelet allows (8)")
+    found = report.problem("numa", "topology-manager-limit-exceeded", "(8)")
     assert 'max-allowable-numa-nodes: "9"' in found.advice
     running.kubelet_file(
         topologyManagerPolicy="restricted", topologyManagerPolicyOptions={"max-allowable-numa-nodes": "9"}
@@ -78,9 +84,9 @@ async def test_more_numa_nodes_than_allowed(running: Patient) -> None:
 async def test_a_selector_that_matches_nothing(running: Patient) -> None:
     resources = [{"name": "intel.com/vf", "sriov": {"pfNames": ["ens9"]}}]
     report = await running.examine(resources=resources)
-    found = report.problem("devices", "intel.com/vf: no device matches", "is not in [ens9]")
+    found = report.problem("devices", "no-devices", "intel.com/vf", "[ens9]")
     assert "selectors" in found.advice
-    report.warning("devices", "ens9 is not a PF of this host (PFs: ens0, ens1)")
+    report.warning("devices", "scan-warning", "ens9", "ens0, ens1")
 
 
 def no_iommu(host: FakeHost) -> None:
@@ -160,7 +166,7 @@ async def test_devices_left_out(running: Patient, name: str) -> None:
     spoil_host: Callable[[FakeHost], object] = spoil
     spoil_host(running.host)
     report = await running.examine(resources=resources)
-    found = report.warning("devices", "excluded", reason)
+    found = report.warning("devices", "devices-excluded", reason)
     assert advice in found.advice
 
 
@@ -177,7 +183,7 @@ async def test_two_resources_with_the_same_device(running: Patient) -> None:
     ]
     report = await running.examine(resources=resources)
     found = report.warning(
-        "devices", "8 devices matched by intel.com/vf and intel.com/fast: intel.com/vf keeps"
+        "devices", "selectors-overlap", "8 devices", "intel.com/fast", "intel.com/vf keeps"
     )
     assert "exclude each other" in found.advice
 
@@ -187,15 +193,16 @@ async def test_a_declared_device_that_is_ill_and_one_without_a_node(running: Pat
     file.write_text("devices:\n- {id: a, numaNode: 0, healthy: false}\n- {id: b}\n- {id: c, numaNode: 1}\n")
     resources = [{"name": "example.com/widget", "declared": {"file": str(file)}}]
     report = await running.examine(resources=resources)
-    assert "repair" in report.warning("devices", "1 unhealthy device", "a").advice
-    assert "name one of 0, 1" in report.warning("numa", "1 of 3 devices have no NUMA node").advice
+    found = report.warning("devices", "devices-unhealthy", "widget: 1 ")
+    assert (found.detail, "repair" in found.advice) == ("a", True)
+    assert "name one of 0, 1" in report.warning("numa", "devices-without-numa-node", "1 of 3").advice
 
 
 async def test_a_device_that_the_kubelet_does_not_count(running: Patient) -> None:
     async with running.site.serving(resources=VF_ONLY):
         running.host.pf("0000:7b:00.0", "ens7", numa=0, vfs=1)
         report = await running.examine(resources=VF_ONLY)
-    found = report.warning("devices", "does not count 1 device as allocatable that is there")
+    found = report.warning("devices", "devices-not-allocatable", "1 device")
     assert "run doctor again" in found.advice
 
 
@@ -204,7 +211,7 @@ async def test_a_whole_card_that_is_left_out_is_named_with_the_key(running):
     running.host.pf("0000:c1:00.0", "ens9", vfs=0)
     resource = {"name": "intel.com/vf", "sriov": {"vendors": ["8086"]}}
     report = await running.examine(resources=[resource])
-    assert "wholeCards: true" in report.warning("devices", "0000:c1:00.0").advice
+    assert "wholeCards: true" in report.warning("devices", "devices-excluded", "0000:c1:00.0").advice
     resource["sriov"]["wholeCards"] = False
     report = await running.examine(resources=[resource])
     assert [finding for finding in report.worse_than_ok() if finding.check == "devices"] == []
@@ -219,7 +226,7 @@ async def test_a_topology_file_that_is_of_no_use_is_reported_once(running, resou
     file.write_text(text)
     host = running.site.document()["host"] | {"topologyFile": str(file)}
     report = await running.examine(resources=resources, host=host)
-    report.warning("devices", str(file))
+    report.warning("devices", "topology-file-invalid", str(file))
 
 
 @pytest.mark.parametrize(
@@ -242,7 +249,8 @@ async def test_ids_that_cannot_be_located_for_pairs(running, resource, id_, clos
             resources=[*VF_ONLY, {"name": resource, "relay": {}}], closeness=closeness
         )
     found = [finding for finding in report.worse_than_ok() if finding.check == "devices"]
-    assert [(finding.level, id_ in finding.detail) for finding in found] == [(level, True)] * bool(level)
+    expected = [(level, "pci-path-unknown", True)] * bool(level)
+    assert [(finding.level, finding.code, id_ in finding.detail) for finding in found] == expected
 
 
 @pytest.mark.parametrize(
@@ -256,5 +264,7 @@ async def test_device_info_files_that_cannot_be_written(running, blocked, metric
     if metric is not None:
         sample = Sample("numaplace_device_info_failed", {"resource": "intel.com/vf"}, metric)
         facts = replace(facts, daemon=DaemonFact("http://127.0.0.1:9477", 200, "ready", samples=(sample,)))
-    found = [finding for finding in examine(facts) if "devinfo" in finding.detail]
-    assert [finding.level for finding in found] == [Level.WARNING] * warned
+    found = Report(examine(facts)).with_code("devices", "device-info-not-writable")
+    assert [(finding.level, "devinfo" in finding.detail) for finding in found] == [
+        (Level.WARNING, True)
+    ] * warned

@@ -30,9 +30,9 @@ async def test_a_healthy_node_has_nothing_to_fix(running: Patient) -> None:
         report = await running.examine(http=http)
     assert report.worse_than_ok() == []
     assert {one.check for one in report.findings} == CHECKS.keys()
-    report.one("pod-resources", Level.OK, "1 pods in")
-    report.one("kubelet-config", Level.OK, "numaplace chooses the NUMA nodes")
-    report.one("numa", Level.OK, "nvidia.com/gpu", "NUMA 0: 4, NUMA 1: 4")
+    report.one("pod-resources", Level.OK, "responding", "1 pods")
+    report.one("kubelet-config", Level.OK, "topology-manager-policy-none")
+    report.one("numa", Level.OK, "devices-spread", "nvidia.com/gpu", "NUMA 0: 4, NUMA 1: 4")
 
 
 async def test_looking_changes_nothing(running: Patient) -> None:
@@ -55,7 +55,9 @@ async def test_the_command_says_ok_in_json(running: Patient) -> None:
     shown = json.loads(out.out.getvalue())
     assert (code, shown["ok"]) == (0, True)
     assert list(shown) == ["apiVersion", "findings", "ok"]
-    assert {tuple(one) for one in shown["findings"]} == {("check", "level", "summary", "detail", "advice")}
+    assert {tuple(one) for one in shown["findings"]} == {
+        ("check", "level", "code", "summary", "detail", "advice")
+    }
     assert {one["level"] for one in shown["findings"]} <= set(Level)
 
 
@@ -92,31 +94,35 @@ def test_the_configuration_comes_from_the_environment_too(patient: Patient) -> N
 def test_without_a_file_it_asks_for_the_configuration() -> None:
     facts = SimpleNamespace(config=Config(), config_warnings=load_config(None, env={}, flags={}).warnings)
     (finding,) = configuration(facts)
-    assert "--config FILE" in finding.advice
+    assert (finding.code, "--config FILE" in finding.advice) == ("no-resources", True)
 
 
 @pytest.mark.parametrize(
-    ("mode", "summary"), [("off", "only observes"), ("exclusive", "strategy: least-allocated")]
+    ("mode", "code", "values"),
+    [("off", "observe-only", ()), ("exclusive", "configured", ("strategy: least-allocated",))],
 )
-async def test_no_resources_are_a_whole_configuration(running: Patient, mode: str, summary: str) -> None:
+async def test_no_resources_are_a_whole_configuration(running, mode, code, values):
     report = await running.examine(resources=[], strategy="least-allocated", nri={"mode": mode})
-    report.one("configuration", Level.OK, summary)
-    report.one("steering", Level.OK, "no resource is served")
-    assert not [one for one in report.findings if "--config FILE" in one.advice]
+    report.one("configuration", Level.OK, code, *values)
+    report.one("steering", Level.OK, "no-resource")
+    assert not report.with_code("configuration", "no-resources")
 
 
 async def test_what_vendors_plugins_supply_counts_as_resources(running: Patient) -> None:
     relayed = [{"name": "amd.com/gpu", "relay": {}}]
     report = await running.examine(resources=relayed, relay={"accept": ["*/npu"]}, strategy="none")
-    report.one("configuration", Level.OK, "resources: amd.com/gpu, */npu; strategy: none")
+    report.one("configuration", Level.OK, "configured", "resources: amd.com/gpu, */npu; strategy: none")
     report = await running.examine(resources=[], relay={"accept": ["*"]}, strategy="most-allocated")
-    report.one("configuration", Level.OK, "resources: *; strategy: most-allocated")
-    assert not [one for one in report.findings if "no strategy is set" in one.summary]
+    report.one("configuration", Level.OK, "configured", "resources: *; strategy: most-allocated")
+    assert not report.with_code("steering", "no-strategy")
 
 
 async def test_keys_without_effect_are_named(running: Patient) -> None:
     report = await running.examine(strategy="none", weights="cpu=2")
-    assert "numaplace config check" in report.warning("configuration", "weights", "no effect").advice
+    assert (
+        "numaplace config check"
+        in report.warning("configuration", "config-warning", "weights", "no effect").advice
+    )
 
 
 @pytest.mark.parametrize("check", CHECKS)

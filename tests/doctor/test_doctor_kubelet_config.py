@@ -16,7 +16,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.api.steering import Kubelet, Steering
 from numaplace.doctor.checks.kubelet_config import kubelet_config
-from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Finding, Level
 from numaplace.kubelet.config.distributions import DISTRIBUTIONS, Distribution
@@ -31,18 +30,20 @@ ALIGNED = {"topologyManagerPolicy": "best-effort"}
 async def test_under_an_aligning_policy_the_kubelet_chooses(running: Patient, policy: str) -> None:
     running.kubelet_file(topologyManagerPolicy=policy, topologyManagerScope="pod")
     report = await running.examine()
-    report.one("kubelet-config", Level.OK, f"policy {policy}, scope pod", "the kubelet chooses")
+    report.one("kubelet-config", Level.OK, "topology-manager-aligns", f"policy {policy}, scope pod")
     assert report.ok
 
 
 async def test_a_file_that_is_no_kubelet_configuration(running: Patient) -> None:
     running.kubelet_file(kind="Pod")
     report = await running.examine()
-    assert "--kubelet-config" in report.problem("kubelet-config", "is not a KubeletConfiguration").advice
+    assert (
+        "--kubelet-config" in report.problem("kubelet-config", "file-invalid", "KubeletConfiguration").advice
+    )
     for text in (b"a: [", b"\xff", b"a: 2024-13-45", b"[" * 5000, b"a: !!bool x", b"a: !!timestamp x"):
         (running.site.root / "kubelet.yaml").write_bytes(text)
         report = await running.examine()
-        report.problem("kubelet-config", "is not YAML")
+        report.problem("kubelet-config", "file-invalid", "YAML")
 
 
 RESTRICTED = "kind: KubeletConfiguration\ntopologyManagerPolicy: restricted\n"
@@ -61,7 +62,7 @@ async def test_a_file_with_the_configuration_inside(running: Patient, text: str)
     file = running.site.root / "theirs.yaml"
     file.write_text(text)
     report = await running.examine(kubelet={"configFile": str(file)})
-    report.one("kubelet-config", Level.OK, "policy restricted")
+    report.one("kubelet-config", Level.OK, "topology-manager-aligns", "restricted")
 
 
 async def test_an_object_with_a_part_of_the_configuration(patient: Patient) -> None:
@@ -77,9 +78,13 @@ async def test_an_object_with_a_part_of_the_configuration(patient: Patient) -> N
         return await patient.examine(kubelet={"configFile": str(file)})
 
     report = await findings()
-    report.one("kubelet-config", Level.OK, "CPU manager static", "only a part")
+    report.one(
+        "kubelet-config", Level.OK, "topology-manager-policy-none", "CPU manager static", "only a part"
+    )
     assert not report.of("kubelet-config", Level.PROBLEM)
-    (await findings(systemReserved={"memory": "2Gi"})).problem("kubelet-config", "reservedMemory")
+    (await findings(systemReserved={"memory": "2Gi"})).problem(
+        "kubelet-config", "setting-invalid", "reservedMemory"
+    )
 
 
 @pytest.mark.parametrize(
@@ -92,21 +97,31 @@ async def test_openshifts_gates_are_no_problem_and_no_gate_hides_another_one(
     patient.host.tree.directory(f"proc/1/root/{marker}")
     patient.kubelet_file(featureGates={gate: True, "NodeSwap": False}, cpuManagerPolicy="static")
     report = await patient.examine()
-    report.problem("kubelet-config", "CPU reservation")
-    gates = [(one.level, gate in one.summary) for one in report.findings if "featureGates." in one.summary]
-    assert gates == [(Level.PROBLEM, True), (Level.WARNING, False)] * named
+    report.problem("kubelet-config", "setting-invalid", "CPU reservation")
+    gates = [
+        (one.level, one.code, gate in one.summary)
+        for one in report.findings
+        if "featureGates." in one.summary
+    ]
+    assert (
+        gates
+        == [(Level.PROBLEM, "setting-invalid", True), (Level.WARNING, "setting-may-be-invalid", False)]
+        * named
+    )
 
 
 async def test_a_state_file_of_another_policy(patient: Patient) -> None:
     root = patient.site.load().config.kubelet.pod_resources_socket.parent.parent
-    (await patient.examine()).one("kubelet-config", Level.UNKNOWN, "cpu_manager_state", "cannot be seen")
+    (await patient.examine()).one(
+        "kubelet-config", Level.UNKNOWN, "state-files-unreadable", "cpu_manager_state"
+    )
     (root / "cpu_manager_state").write_text('{"policyName":"none","defaultCpuSet":"","checksum":1353318690}')
-    (await patient.examine()).one("kubelet-config", Level.OK, "no conflict", "cpu_manager_state")
+    (await patient.examine()).one("kubelet-config", Level.OK, "state-files-valid", "cpu_manager_state")
     patient.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
-    found = (await patient.examine()).problem("kubelet-config", "does not start with cpu_manager_state")
+    found = (await patient.examine()).problem("kubelet-config", "state-file-conflict", "cpu_manager_state")
     assert f"delete {root}/cpu_manager_state" in found.advice
     async with patient.kubelet:
-        (await patient.examine()).warning("kubelet-config", "will not start again with cpu_manager_state")
+        (await patient.examine()).warning("kubelet-config", "state-file-conflict", "cpu_manager_state")
 
 
 async def test_the_printed_kubelet_options_have_numaplaces_weights(running: Patient) -> None:
@@ -120,11 +135,12 @@ async def test_the_printed_kubelet_options_have_numaplaces_weights(running: Pati
     keys = read_yaml("{" + (await finding("v1.38.0")).summary.partition("itself: ")[2] + "}")
     options = keys["topologyManagerPolicyOptions"]
     assert options["numa-score-weights"] == "cpu=0,intel.com/vf=1,memory=1,nvidia.com/gpu=5"
-    assert (await finding("v1.38.0", **keys)).level is Level.OK
+    same = await finding("v1.38.0", **keys)
+    assert (same.level, same.code) == (Level.OK, "strategy-in-use")
     assert "needs kubelet 1.38, not 1.37" in (await finding("v1.37.2", **keys)).summary
     del options["numa-score-weights"]
     differing = await finding("", **keys)
-    assert differing.level is Level.WARNING
+    assert (differing.level, differing.code) == (Level.WARNING, "strategy-differs")
     assert "not scored: intel.com/vf, nvidia.com/gpu" in differing.detail
 
 
@@ -143,7 +159,7 @@ def test_flags_are_valid_values(patient: Patient) -> None:
 async def test_a_policy_that_no_kubelet_has(running: Patient) -> None:
     running.kubelet_file(topologyManagerPolicy="strict")
     report = await running.examine()
-    assert "single-numa-node" in report.problem("kubelet-config", "'strict' is no").advice
+    assert "single-numa-node" in report.problem("kubelet-config", "policy-invalid", "'strict'").advice
 
 
 @pytest.mark.parametrize(
@@ -184,10 +200,12 @@ async def test_a_kubelet_that_does_not_start_with_it(
 ) -> None:
     patient.kubelet_file(**keys)
     report = await patient.examine()
-    assert advice in report.problem("kubelet-config", "does not start", word).advice
+    assert advice in report.problem("kubelet-config", "setting-invalid", word).advice
     async with patient.kubelet:
         running = await patient.examine()
-    assert "name the file that it runs with" in running.warning("kubelet-config", word, "running").advice
+    assert (
+        "name the file that it runs with" in running.warning("kubelet-config", "setting-invalid", word).advice
+    )
 
 
 @pytest.mark.parametrize(
@@ -207,14 +225,14 @@ async def test_what_a_kubelet_starts_with(patient: Patient, keys: dict[str, Any]
 async def test_a_switched_off_api(running: Patient) -> None:
     running.kubelet_file(featureGates={"KubeletPodResourcesGetAllocatable": False})
     report = await running.examine()
-    assert "remove these gates" in report.problem("kubelet-config", "API is disabled").advice
+    assert "remove these gates" in report.problem("kubelet-config", "pod-resources-disabled").advice
 
 
 async def test_a_file_that_the_running_kubelet_does_not_have(running: Patient) -> None:
     """PodResources of this kubelet shows no CPUs, so its CPU manager is not static."""
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
     report = await running.examine()
-    found = report.warning("kubelet-config", "does not run with this cpuManagerPolicy", "shows none")
+    found = report.warning("kubelet-config", "running-policy-differs", "cpuManagerPolicy", "shows none")
     assert "restart the kubelet" in found.advice
 
 
@@ -225,7 +243,7 @@ async def test_a_file_that_the_running_kubelet_does_not_have(running: Patient) -
 async def test_cpus_apart_from_devices(running: Patient, changes: dict[str, Any], why: str) -> None:
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
     report = await running.examine(**changes)
-    found = report.warning("kubelet-config", "exclusive CPUs may be on another", why)
+    found = report.warning("kubelet-config", "cpus-not-aligned", why)
     assert "single-numa-node" in found.advice
     assert "followCPUs" in found.advice
 
@@ -233,8 +251,8 @@ async def test_cpus_apart_from_devices(running: Patient, changes: dict[str, Any]
 async def test_devices_that_follow_the_cpus(running: Patient) -> None:
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
     report = await running.examine(cluster={"enabled": "auto"}, strategy="most-allocated")
-    report.one("kubelet-config", Level.OK, "devices are placed beside the exclusive CPUs")
-    assert not [one for one in report.findings if "spreads devices less" in one.summary]
+    report.one("kubelet-config", Level.OK, "devices-follow-cpus")
+    assert not report.with_code("kubelet-config", "spread-reduced")
 
 
 @pytest.mark.parametrize(
@@ -253,11 +271,7 @@ async def test_least_allocated_beside_cpus_that_nobody_aligns(
 ) -> None:
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
     settings = {"strategy": "least-allocated", "cluster": {"enabled": "auto"}, **changes}
-    found = [
-        one
-        for one in (await running.examine(**settings)).findings
-        if "least-allocated spreads devices less" in one.summary
-    ]
+    found = (await running.examine(**settings)).with_code("kubelet-config", "spread-reduced")
     assert [advice in one.advice for one in found] == [True] * bool(advice)
 
 
@@ -361,7 +375,7 @@ async def test_a_file_that_was_changed_after_the_kubelets_start(running: Patient
     os.utime(file, None)
     os.utime(running.kubelet.device_plugins_dir / "kubelet.sock", (1, 1))
     report = await running.examine()
-    assert "restart the kubelet" in report.warning("kubelet-config", "changed after", str(file)).advice
+    assert "restart the kubelet" in report.warning("kubelet-config", "file-changed", str(file)).advice
 
 
 def test_a_gate_that_is_not_named_follows_the_group() -> None:
@@ -402,18 +416,24 @@ def test_any_document_can_be_read(document: dict[str, Any]) -> None:
     assert isinstance(settings_of(document), KubeletSettings)
 
 
-@pytest.mark.parametrize(("policy", "word"), [("none", "numaplace chooses"), ("restricted", "scope pod")])
-async def test_a_configuration_that_only_the_daemon_knows(running: Patient, policy: str, word: str) -> None:
+@pytest.mark.parametrize(
+    ("policy", "code", "value"),
+    [
+        ("none", "topology-manager-policy-none", "policy none"),
+        ("restricted", "topology-manager-aligns", "scope pod"),
+    ],
+)
+async def test_a_configuration_that_only_the_daemon_knows(running, policy, code, value):
     """In the daemon's pod no file may be seen, while the daemon has it from configz."""
     running.kubelet_file().unlink()
     facts = await running.facts()
     page = Steering("auto", Kubelet(policy=policy, scope="pod", source="configz"))
     (found,) = kubelet_config(replace(facts, daemon=DaemonFact("http://x", 200, steering=page)))
-    assert found.level is Level.OK
-    assert word in found.summary
+    assert (found.level, found.code) == (Level.OK, code)
+    assert value in found.summary
     assert "configz" in found.detail
     (unknown,) = kubelet_config(facts)
-    assert unknown.level is Level.UNKNOWN
+    assert (unknown.level, unknown.code) == (Level.UNKNOWN, "file-unreadable")
 
 
 async def test_drop_in_files_alone_are_read(running: Patient) -> None:
@@ -423,8 +443,8 @@ async def test_drop_in_files_alone_are_read(running: Patient) -> None:
     running.kubelet_file("kubelet.conf.d/00-defaults.conf", topologyManagerPolicy="best-effort")
     running.kubelet_file("kubelet.conf.d/90-numa.conf", topologyManagerPolicy="restricted")
     reach = {"kubelet_folder": folder, "usual_kubelet_file": running.site.root / "missing"}
-    findings = examine(await running.facts(reach=reach))
-    assert any("policy restricted" in one.summary for one in findings if one.check == "kubelet-config")
+    report = await running.examine(reach=reach)
+    report.one("kubelet-config", Level.OK, "topology-manager-aligns", "restricted")
 
 
 @pytest.mark.parametrize("distribution", DISTRIBUTIONS, ids=lambda one: one.name)
@@ -434,7 +454,7 @@ async def test_advice_says_how_a_setting_is_changed_on_this_distribution(
     patient.kubelet_file(cpuManagerPolicy="static")
     patient.host.tree.directory(f"proc/1/root{distribution.marker}")
     report = await patient.examine()
-    problem = report.problem("kubelet-config", "does not start")
+    problem = report.problem("kubelet-config", "setting-invalid")
     assert problem.advice.endswith(f". On {distribution.name}: {distribution.change}")
 
 
@@ -442,9 +462,8 @@ async def test_a_misspelt_key_is_named(running: Patient) -> None:
     """A kubelet starts without it."""
     running.kubelet_file(cpumanagerPolicy="static")
     (found,) = (one for one in (await running.examine()).worse_than_ok() if one.check == "kubelet-config")
-    assert (
-        'ignores cpumanagerPolicy: it has no such setting (did you mean "cpuManagerPolicy"?)' in found.summary
-    )
+    assert found.code == "key-unknown"
+    assert all(key in found.summary for key in ("cpumanagerPolicy", '"cpuManagerPolicy"'))
 
 
 @pytest.mark.parametrize(
@@ -470,13 +489,13 @@ async def test_a_kubelet_that_is_a_part_of_another_program(patient: Patient, fil
     patient.kubelet_file("kubelet.conf.d/00-defaults.conf", topologyManagerPolicy="best-effort")
     reach = {"kubelet_folder": folder, "usual_kubelet_file": patient.site.root / "missing"}
     report = await patient.examine(reach=reach)
-    found = report.one("kubelet-config", Level.OK, "policy restricted")
+    found = report.one("kubelet-config", Level.OK, "topology-manager-aligns", "restricted")
     assert found.detail.endswith(f"/{file}")
 
 
 async def test_a_kubelet_with_another_root_directory(patient: Patient) -> None:
     patient.host.tree.directory("proc/1/root/var/lib/k0s/kubelet")
-    found = (await patient.examine()).problem("pod-resources", "cannot be reached")
+    found = (await patient.examine()).problem("pod-resources", "socket-unreachable")
     assert "/var/lib/k0s/kubelet/pod-resources" in found.advice
 
 
@@ -492,5 +511,7 @@ async def test_34_numa_nodes_of_which_two_have_memory(running: Patient) -> None:
         reservedMemory=[{"numaNode": 0, "limits": {"memory": "100Mi"}}],
     )
     report = await running.examine()
-    assert "memoryManagerPolicy: None" in report.warning("numa", "2^34 sets").advice
+    assert (
+        "memoryManagerPolicy: None" in report.warning("numa", "memory-manager-limit-exceeded", "2^34").advice
+    )
     assert not report.of("numa", Level.PROBLEM)

@@ -26,36 +26,38 @@ async def examined(patient: Patient, page: NriStatus | None, *, others: int = 0,
 
 
 async def test_without_the_mode_nothing_is_asked(running: Patient) -> None:
-    (await running.examine()).one("nri", Level.OK, "does not pin")
+    (await running.examine()).one("nri", Level.OK, "mode-off")
 
 
 async def test_a_runtime_without_nri(running: Patient) -> None:
-    found = (await examined(running, NriStatus("follow"))).problem("nri", "/nowhere/nri.sock does not exist")
+    found = (await examined(running, NriStatus("follow"))).problem(
+        "nri", "socket-missing", "/nowhere/nri.sock"
+    )
     assert "disable = false" in found.advice
 
 
 async def test_a_runtime_that_refuses_us(running: Patient) -> None:
     page = NriStatus("follow", reason="the runtime has closed the connection")
     report = await examined(running, page, nri_socket=PathKind.SOCKET)
-    assert "has closed" in report.problem("nri", "is not connected").detail
+    assert "has closed" in report.problem("nri", "runtime-disconnected").detail
     report = await examined(running, None, nri_socket=PathKind.SOCKET)
-    report.one("nri", Level.UNKNOWN, "the daemon does not respond")
-    (await examined(running, page, nri_socket=PathKind.DENIED)).problem("nri", "permission")
+    report.one("nri", Level.UNKNOWN, "connection-unknown")
+    (await examined(running, page, nri_socket=PathKind.DENIED)).problem("nri", "permission-denied")
 
 
 async def test_a_runtime_that_is_connected(running: Patient) -> None:
     page = NriStatus(
         "follow", connected=True, runtime="containerd v2", containers=(NriContainer("d", "p", "c"),)
     )
-    (await examined(running, page)).one("nri", Level.OK, "containerd v2 is connected: 1 containers")
+    (await examined(running, page)).one("nri", Level.OK, "runtime-connected", "containerd v2", "1 containers")
     report = await examined(running, page, others=3)
-    assert "another NRI plugin" in report.warning("nri", "3 times").advice
+    assert "another NRI plugin" in report.warning("nri", "cpuset-conflict", "3 times").advice
 
 
 async def test_degraded_containers_are_named(running: Patient) -> None:
     lacking = DegradedContainer("default", "router", "main", "shared", "gets no exclusive CPUs")
     report = await examined(running, NriStatus("exclusive", connected=True, degraded=(lacking,)))
-    finding = report.warning("nri", "(shared): 1")
+    finding = report.warning("nri", "containers-degraded", "(shared): 1")
     assert finding.detail == "default/router, container main gets no exclusive CPUs"
     assert "nri.requireExclusiveCPUs" in finding.advice
 
@@ -64,14 +66,17 @@ async def test_a_kubelet_that_pins_by_itself(running: Patient) -> None:
     facts = await running.facts(**FOLLOW)
     seen = replace(facts.pod_resources, capacity=Allocatable(cpus=frozenset({1})))
     report = await examined(running, NriStatus("follow", connected=True), pod_resources=seen)
-    assert "cpuManagerPolicy: none" in report.warning("nri", "the kubelet's CPU manager").advice
+    assert (
+        "cpuManagerPolicy: none"
+        in report.warning("nri", "kubelet-managers-enabled", "cpuManagerPolicy static").advice
+    )
 
 
 async def test_exclusive_cpus_beside_a_kubelet_with_a_policy(running: Patient) -> None:
     page = NriStatus(
         "exclusive", connected=True, reason="the kubelet's Topology Manager policy is restricted"
     )
-    assert "restricted" in (await examined(running, page)).warning("nri", "managers are enabled").detail
+    assert "restricted" in (await examined(running, page)).warning("nri", "kubelet-managers-enabled").detail
 
 
 async def test_the_socket_is_looked_at_and_not_connected_to(running: Patient) -> None:
@@ -96,28 +101,30 @@ def test_a_page_that_is_none(text: str) -> None:
 async def test_isolated_cpus_are_named(running: Patient, mode: str) -> None:
     nri = {**FOLLOW["nri"], "mode": mode}
     running.site.host.tree.file("sys/devices/system/cpu/isolated", "4-7,12-15")
-    (await running.examine(nri=nri)).one("nri", Level.OK, "CPUs 4-7,12-15 are isolated")
+    (await running.examine(nri=nri)).one("nri", Level.OK, "cpus-isolated", "4-7,12-15")
     running.site.host.tree.file("sys/fs/cgroup/kubepods/cpuset.cpus.effective", "4-7")
-    assert "isolcpus" in (await running.examine(nri=nri)).warning("nri", "pods have no others").advice
+    assert "isolcpus" in (await running.examine(nri=nri)).warning("nri", "all-cpus-isolated").advice
 
 
 async def test_the_pods_quota_is_named_unless_the_kubelet_sets_none(running: Patient) -> None:
     facts = await running.facts(nri={**FOLLOW["nri"], "mode": "exclusive"})
-    Report(examine(facts)).one("nri", Level.OK, "cpuCFSQuota: false")
+    Report(examine(facts)).one("nri", Level.OK, "pod-cfs-quota", "cpuCFSQuota: false")
     without = replace(facts, kubelet=replace(facts.kubelet, document={"cpuCFSQuota": False}))
-    assert not [finding for finding in examine(without) if "quota" in finding.summary]
+    assert not Report(examine(without)).with_code("nri", "pod-cfs-quota")
 
 
 async def test_settings_that_do_not_fit_the_node(running: Patient) -> None:
     facts = await running.facts(nri={**FOLLOW["nri"], "mode": "exclusive", "reservedCPUs": "99"})
-    assert "99" in Report(examine(replace(facts, daemon=None))).problem("nri", "cannot work").detail
+    assert "99" in Report(examine(replace(facts, daemon=None))).problem("nri", "settings-invalid").detail
     samples = (Sample("numaplace_nri_inactive", {"reason": "settings"}, 1),)
     daemon = DaemonFact("", 200, "ready", samples, nri=NriStatus("exclusive", reason="too many"))
-    assert Report(examine(replace(facts, daemon=daemon))).problem("nri", "cannot work").detail == "too many"
+    assert (
+        Report(examine(replace(facts, daemon=daemon))).problem("nri", "settings-invalid").detail == "too many"
+    )
 
 
 async def test_dra_driver_cpu_is_named(running: Patient) -> None:
     registry = (await running.facts()).registry
     driver = SocketFact(registry.path / "dra.cpu-reg.sock", PathKind.SOCKET)
     report = await examined(running, None, registry=replace(registry, sockets=(driver,)))
-    report.warning("nri", "dra-driver-cpu and nri.mode exclude each other")
+    report.warning("nri", "cpu-driver-conflict")

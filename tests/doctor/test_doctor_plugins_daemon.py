@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from daemon.daemon_site import http_anywhere
-from doctor_site import GPU_ONLY, VF_ONLY, Patient
+from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
 from emulator.smallplugin import SmallPlugin, device
 from numaplace.api.codec import decode
 from numaplace.api.node_resource_topology import PublisherStatus
@@ -44,14 +44,14 @@ async def test_a_vendors_plugin_in_numaplaces_place(running: Patient) -> None:
     """The ids are ours, and nobody of ours serves."""
     async with vendor(running, VF, [running.host.vf("0000:1b:00.0", 0)]):
         report = await running.examine(resources=VF_ONLY)
-    found = report.problem("other-plugins", "another plugin serves it", "no numaplace listens")
+    found = report.problem("other-plugins", "resource-conflict")
     assert "remove its DaemonSet" in found.advice
 
 
 async def test_devices_that_are_not_numaplaces(running: Patient) -> None:
     async with running.site.serving(resources=VF_ONLY), vendor(running, VF, ["shared-0", "shared-1"]):
         report = await running.examine(resources=VF_ONLY)
-    assert "another resource name" in report.problem("other-plugins", "does not find", "shared-0").advice
+    assert "another resource name" in report.problem("other-plugins", "unknown-devices", "shared-0").advice
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ async def test_a_vendors_socket(running: Patient, resources: Any, endpoint: str,
     ):
         own = {"own_procfs": Path("/proc")}
         report = await running.examine(resources=resources, reach=own)
-    found = report.problem("other-plugins", "seems to serve it: ", who, endpoint)
+    found = report.problem("other-plugins", "socket-conflict", who, endpoint)
     assert "one of the two" in found.advice
     assert found.detail.startswith(OWN_NAME)
 
@@ -84,7 +84,7 @@ async def test_a_vendors_socket_in_the_watchers_folder(running: Patient) -> None
         SmallPlugin(folder, VF, [], endpoint="intel.com_vf.sock"),
     ):
         report = await running.examine(resources=VF_ONLY)
-    report.problem("other-plugins", "SR-IOV", "plugins_registry")
+    report.problem("other-plugins", "socket-conflict", "SR-IOV", "plugins_registry")
 
 
 async def test_plugins_of_other_resources_are_no_trouble(running: Patient) -> None:
@@ -95,7 +95,7 @@ async def test_plugins_of_other_resources_are_no_trouble(running: Patient) -> No
     ):
         report = await running.examine(resources=VF_ONLY, http=http)
     assert report.worse_than_ok() == []
-    report.one("other-plugins", Level.OK, "sockets of other plugins: nvidia-gpu.sock (")
+    report.one("other-plugins", Level.OK, "other-sockets-found", "nvidia-gpu.sock")
 
 
 async def test_numaplace_twice(running: Patient) -> None:
@@ -104,7 +104,7 @@ async def test_numaplace_twice(running: Patient) -> None:
         vendor(running, VF, ["v0"], endpoint=socket_name(VF, "0")),
     ):
         report = await running.examine(resources=VF_ONLY)
-    assert "two releases" in report.warning("other-plugins", "2 sockets of numaplace").advice
+    assert "two releases" in report.warning("other-plugins", "duplicate-daemon", "2 sockets").advice
 
 
 async def test_a_pods_device_that_is_gone(running: Patient) -> None:
@@ -113,26 +113,26 @@ async def test_a_pods_device_that_is_gone(running: Patient) -> None:
         (gone,) = admission.containers["main"][ResourceName(VF)]
         running.host.remove(gone)
         report = await running.examine(resources=VF_ONLY)
-    found = report.warning("other-plugins", "pods hold devices that no longer exist", gone)
+    found = report.warning("other-plugins", "allocated-devices-missing", gone)
     assert "VFs that were created again" in found.advice
 
 
 async def test_the_daemon_does_not_run(running: Patient) -> None:
     report = await running.examine(http=http_anywhere())
-    assert "systemctl start numaplace" in report.warning("daemon", "does not run").advice
+    assert "systemctl start numaplace" in report.warning("daemon", "not-running").advice
     assert report.ok
 
 
 async def test_a_daemon_whose_pages_are_elsewhere(running: Patient) -> None:
     async with running.site.serving():
         report = await running.examine(http=http_anywhere())
-    found = report.one("daemon", Level.UNKNOWN, "endpoints cannot be reached", NVIDIA)
+    found = report.one("daemon", Level.UNKNOWN, "endpoints-unreachable", NVIDIA)
     assert "in the daemon's pod" in found.advice
 
 
 async def test_pages_that_are_off(running: Patient) -> None:
     report = await running.examine()
-    assert "http.address" in report.one("daemon", Level.UNKNOWN, "are disabled").advice
+    assert "http.address" in report.one("daemon", Level.UNKNOWN, "http-disabled").advice
 
 
 async def test_a_daemon_that_is_not_ready(patient: Patient) -> None:
@@ -140,9 +140,9 @@ async def test_a_daemon_that_is_not_ready(patient: Patient) -> None:
     patient.kubelet.device_plugins_dir.mkdir()
     async with patient.site.serving(wait=False, http=http):
         report = await patient.examine(http=http)
-    found = report.problem("daemon", "not ready: not registered with the kubelet", NVIDIA)
+    found = report.problem("daemon", "not-ready", "not registered", NVIDIA)
     assert "the daemon's log" in found.advice
-    assert "check pod-resources" in report.warning("daemon", "does not know the allocation state").advice
+    assert "check pod-resources" in report.warning("daemon", "state-unknown").advice
 
 
 async def test_a_daemon_that_fell_back(running: Patient) -> None:
@@ -152,7 +152,7 @@ async def test_a_daemon_that_fell_back(running: Patient) -> None:
         await running.site.admit("holder", {ResourceName(VF): 1})
         running.kubelet.faults = Faults()
         report = await running.examine(http=http)
-    found = report.warning("daemon", "without a decision or without live state", VF)
+    found = report.warning("daemon", "fallbacks-used", VF)
     assert "PodResources was slow or unavailable" in found.advice
 
 
@@ -178,7 +178,7 @@ def teapot() -> Iterator[str]:
 async def test_something_else_at_the_address(running: Patient) -> None:
     with teapot() as address:
         report = await running.examine(http={"address": address})
-    assert "another port" in report.problem("daemon", "a program other than numaplace", "418").advice
+    assert "another port" in report.problem("daemon", "address-in-use", "418").advice
 
 
 async def test_no_http_at_the_address(running: Patient) -> None:
@@ -190,7 +190,7 @@ async def test_no_http_at_the_address(running: Patient) -> None:
     async with await asyncio.start_server(rude, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         report = await running.examine(http={"address": f"127.0.0.1:{port}"})
-    report.warning("daemon", "does not run")
+    report.warning("daemon", "not-running")
 
 
 def scraped(**values: float) -> tuple[Sample, ...]:
@@ -203,36 +203,53 @@ def scraped(**values: float) -> tuple[Sample, ...]:
 
 
 @pytest.mark.parametrize(
-    ("values", "level", "word", "advice"),
+    ("values", "level", "code", "shown", "advice"),
     [
-        ({"numaplace_snapshot_age_seconds": 300}, Level.WARNING, "its state is 300 s old", "pod-resources"),
+        ({"numaplace_snapshot_age_seconds": 300}, Level.WARNING, "state-stale", "300 s", "pod-resources"),
+        ({"numaplace_registered": 0}, Level.PROBLEM, "not-registered", VF, "daemon's log"),
         (
-            {"numaplace_registered": 0},
-            Level.PROBLEM,
-            f"not registered with the kubelet: {VF}",
-            "daemon's log",
+            {"numaplace_podresources_calls_total": 3},
+            Level.WARNING,
+            "pod-resources-rate-limited",
+            "3 calls",
+            "too often",
         ),
-        ({"numaplace_podresources_calls_total": 3}, Level.WARNING, "rate limit", "too often"),
-        ({"numaplace_inotify_available": 0}, Level.WARNING, "no inotify", "max_user_instances"),
-        ({"process_open_fds": 900, "process_max_fds": 1024}, Level.WARNING, "open files", "LimitNOFILE"),
+        (
+            {"numaplace_inotify_available": 0},
+            Level.WARNING,
+            "inotify-unavailable",
+            "numaplace_inotify_available",
+            "max_user_instances",
+        ),
+        (
+            {"process_open_fds": 900, "process_max_fds": 1024},
+            Level.WARNING,
+            "open-files-near-limit",
+            "900 of 1024",
+            "LimitNOFILE",
+        ),
     ],
 )
-async def test_what_the_daemons_metrics_tell(
-    running: Patient, values: dict[str, float], level: Level, word: str, advice: str
-) -> None:
+async def test_what_the_daemons_metrics_tell(running, values, level, code, shown, advice):
     facts = await running.facts()
     seen = DaemonFact("http://127.0.0.1:1", 200, "ready", scraped(**values))
-    found = [one for one in examine(replace(facts, daemon=seen)) if one.check == "daemon" and one.advice]
-    assert [(one.level, word in one.summary, advice in one.advice) for one in found] == [(level, True, True)]
+    report = Report(examine(replace(facts, daemon=seen)))
+    found = report.one("daemon", level, code, shown)
+    assert [finding for finding in report.worse_than_ok() if finding.check == "daemon"] == [found]
+    assert advice in found.advice
 
 
 async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
     facts = await running.facts()
-    for state, expected in (("serving", []), ("waiting", ["waits"]), ("unlocked", ["locks"])):
+    for state, expected in (
+        ("serving", []),
+        ("waiting", ["handover-waiting"]),
+        ("unlocked", ["handover-unlocked"]),
+    ):
         samples = (*scraped(), Sample("numaplace_handover_state", {"state": state}, 1))
         seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
         found = [one for one in examine(replace(facts, daemon=seen)) if one.check == "daemon" and one.advice]
-        assert [word for one in found for word in ("waits", "locks") if word in one.summary] == expected
+        assert [finding.code for finding in found] == expected
 
 
 def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:
@@ -241,44 +258,44 @@ def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:
 
 
 @pytest.mark.parametrize(
-    ("mode", "seen", "level", "advice"),
+    ("mode", "seen", "level", "code", "advice"),
     [
-        ("false", watched(None), Level.OK, ""),
-        ("auto", watched(None), Level.OK, ""),
-        ("true", watched(None), Level.WARNING, "NODE_NAME"),
-        ("auto", watched(1, OK=2), Level.OK, ""),
-        ("auto", watched(0, **{"403": 4}), Level.WARNING, "list and watch of pods"),
-        ("true", watched(0, UNAVAILABLE=4, OK=1), Level.WARNING, "NetworkPolicy"),
-        ("true", watched(0, **{"500": 1}), Level.WARNING, "daemon's log"),
+        ("false", watched(None), Level.OK, "api-server-not-used", ""),
+        ("auto", watched(None), Level.OK, "api-server-not-used", ""),
+        ("true", watched(None), Level.WARNING, "api-server-not-used", "NODE_NAME"),
+        ("auto", watched(1, OK=2), Level.OK, "watch-connected", ""),
+        ("auto", watched(0, **{"403": 4}), Level.WARNING, "watch-disconnected", "list and watch of pods"),
+        ("true", watched(0, UNAVAILABLE=4, OK=1), Level.WARNING, "watch-disconnected", "NetworkPolicy"),
+        ("true", watched(0, **{"500": 1}), Level.WARNING, "watch-disconnected", "daemon's log"),
     ],
 )
-async def test_the_api_server(
-    running: Patient, mode: str, seen: tuple[Sample, ...], level: Level, advice: str
-) -> None:
+async def test_the_api_server(running, mode, seen, level, code, advice):
     facts = await running.facts(cluster={"enabled": mode})
     daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *seen))
     (found,) = [one for one in examine(replace(facts, daemon=daemon)) if one.check == "cluster"]
-    assert found.level is level
+    assert (found.level, found.code) == (level, code)
     assert advice in found.advice
 
 
 @pytest.mark.parametrize(
-    ("page", "level", "summary"),
+    ("page", "level", "code"),
     [
-        (None, Level.WARNING, "not published"),
-        ('{"problem": ""}', Level.OK, "up to date"),
-        ('{"problem": "403", "advice": "allow it"}', Level.WARNING, "do not know"),
-        ('{"problem": "nfd also writes it", "otherProducer": "nfd"}', Level.WARNING, "another producer"),
+        (None, Level.WARNING, "topology-not-published"),
+        ('{"problem": ""}', Level.OK, "topology-published"),
+        ('{"problem": "403", "advice": "allow it"}', Level.WARNING, "topology-publish-failed"),
+        (
+            '{"problem": "nfd also writes it", "otherProducer": "nfd"}',
+            Level.WARNING,
+            "topology-producer-conflict",
+        ),
     ],
 )
-async def test_what_schedulers_are_told(
-    running: Patient, page: str | None, level: Level, summary: str
-) -> None:
+async def test_what_schedulers_are_told(running: Patient, page: str | None, level: Level, code: str) -> None:
     facts = await running.facts(cluster={"nodeResourceTopology": True})
     published = None if page is None else decode(page, PublisherStatus)
     daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *watched(1)), published=published)
     (_, found) = [one for one in examine(replace(facts, daemon=daemon)) if one.check == "cluster"]
-    assert (found.level, summary in found.summary) == (level, True)
+    assert (found.level, found.code) == (level, code)
 
 
 def test_the_daemon_has_the_metrics_that_are_read() -> None:
@@ -307,19 +324,21 @@ async def test_no_inotify_instance_left(running: Patient) -> None:
         raise OSError(24, "Too many open files")
 
     report = await running.examine(reach={"open_inotify": none_left})
-    assert "fs.inotify.max_user_instances" in report.warning("limits", "no inotify", "Too many").advice
+    assert (
+        "fs.inotify.max_user_instances" in report.warning("limits", "inotify-unavailable", "Too many").advice
+    )
 
 
 async def test_low_limits(running: Patient) -> None:
     running.host.tree.file("proc/sys/fs/inotify/max_user_instances", "16")
     report = await running.examine()
-    assert "sysctl" in report.warning("limits", "max_user_instances is 16").advice
+    assert "sysctl" in report.warning("limits", "inotify-limits-low", "max_user_instances is 16").advice
     facts = await running.facts()
     few = replace(facts, limits=LimitsFact(128, 65536, open_files=256))
-    assert any("LimitNOFILE" in one.advice for one in examine(few))
+    assert "LimitNOFILE" in Report(examine(few)).warning("limits", "open-files-limit-low", "256").advice
 
 
 async def test_limits_that_cannot_be_seen(running: Patient) -> None:
     running.host.tree.remove("proc/sys/fs/inotify/max_user_watches")
     report = await running.examine()
-    report.one("limits", Level.UNKNOWN, "cannot be read")
+    report.one("limits", Level.UNKNOWN, "inotify-limits-unknown")

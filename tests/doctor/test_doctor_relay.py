@@ -26,26 +26,26 @@ async def examined(patient: Patient, page: RelayStatus | None) -> Report:
 
 
 @pytest.mark.parametrize(
-    ("state", "level", "words"),
+    ("state", "level", "code", "values"),
     [
-        ("serving", Level.OK, "the NVIDIA device plugin supplies 8 devices, 7 healthy"),
-        ("away", Level.PROBLEM, "the NVIDIA device plugin is unavailable"),
-        ("hanging", Level.PROBLEM, "the NVIDIA device plugin does not respond"),
+        ("serving", Level.OK, "plugin-serving", ("8 devices, 7 healthy",)),
+        ("away", Level.PROBLEM, "plugin-unavailable", ("it ended",)),
+        ("hanging", Level.PROBLEM, "plugin-unresponsive", ("it ended",)),
     ],
 )
-async def test_who_supplies_a_resource(running: Patient, state: str, level: Level, words: str) -> None:
+async def test_who_supplies_a_resource(running, state, level, code, values):
     one = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", state, 12.0, 8, 7, reason="it ended")
     report = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(one,)))
-    assert "nvidia-gpu.sock, for 12 s" in report.one("relay", level, words).detail
+    assert (
+        "nvidia-gpu.sock, for 12 s"
+        in report.one("relay", level, code, "the NVIDIA device plugin", *values).detail
+    )
 
 
 async def test_what_to_change_where_none_has_registered(running: Patient) -> None:
     waiting = VendorPlugin("nvidia.com/gpu", state="waiting")
     page = RelayStatus(DIRECTORY, listening=True, resources=(waiting,))
-    assert (
-        DIRECTORY
-        in (await examined(running, page)).warning("relay", "no device plugin has registered").advice
-    )
+    assert DIRECTORY in (await examined(running, page)).warning("relay", "plugin-not-registered").advice
 
 
 async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) -> None:
@@ -57,8 +57,8 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         report = await examined(running, None)
         left = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "away", 12.0, 8, 0)
         gone_back = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(left,)))
-    gone_back.warning("relay", "has left the relay, and registers with the kubelet")
-    advice = report.problem("other-plugins", "seems to serve it: the NVIDIA device plugin").advice
+    gone_back.warning("relay", "plugin-left-relay")
+    advice = report.problem("other-plugins", "socket-conflict", "the NVIDIA device plugin").advice
     assert advice.index("numaplace.io/relay-nvidia=true") < advice.index("KUBELET_SOCKET")
     assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice
 
@@ -68,15 +68,15 @@ async def test_registrations_that_are_not_used(running: Patient) -> None:
         IgnoredRegistration(f"example.com/r{number}", "x.sock", "not wanted") for number in range(12)
     )
     report = await examined(running, RelayStatus(DIRECTORY, listening=True, parked=parked))
-    assert report.warning("relay", "example.com/r0").detail == "not wanted"
-    report.warning("relay", "2 more registrations")
+    assert report.warning("relay", "registration-parked", "example.com/r0").detail == "not wanted"
+    report.warning("relay", "more-registrations-parked", "2 more")
 
 
 async def test_a_daemon_without_a_relay_and_one_that_does_not_listen(running: Patient) -> None:
     report = await examined(running, None)
-    report.warning("relay", "another configuration")
+    report.warning("relay", "daemon-config-differs")
     report = await examined(running, RelayStatus(DIRECTORY))
-    report.problem("relay", "cannot register with numaplace")
+    report.problem("relay", "socket-not-listening")
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{", '{"resources": 1}'])

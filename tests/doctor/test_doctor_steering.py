@@ -53,19 +53,25 @@ CHECK = steering_only()
 
 
 @pytest.mark.parametrize(
-    ("keys", "changes", "word"),
+    ("keys", "changes", "code", "value"),
     [
-        ({"topologyManagerPolicy": "none"}, {}, "not needed"),
-        ({"topologyManagerPolicy": "single-numa-node"}, {}, "can work under policy single-numa-node"),
-        ({"topologyManagerPolicy": "best-effort"}, {"strategy": "none"}, "no strategy"),
-        ({"topologyManagerPolicy": "none"}, {"steering": {"mode": "off"}}, "not needed"),
+        ({"topologyManagerPolicy": "none"}, {}, "topology-manager-policy-none", "none"),
+        ({"topologyManagerPolicy": "single-numa-node"}, {}, "steering-possible", "single-numa-node"),
+        ({"topologyManagerPolicy": "best-effort"}, {"strategy": "none"}, "no-strategy", ""),
+        (
+            {"topologyManagerPolicy": "none"},
+            {"steering": {"mode": "off"}},
+            "topology-manager-policy-none",
+            "none",
+        ),
         (
             {
                 "topologyManagerPolicy": "best-effort",
                 "topologyManagerPolicyOptions": {"numa-allocation-strategy": "most-allocated"},
             },
             {},
-            "the kubelet follows a strategy itself",
+            "kubelet-has-a-strategy",
+            "numa-allocation-strategy",
         ),
         (
             {"topologyManagerPolicy": "restricted"},
@@ -73,43 +79,48 @@ CHECK = steering_only()
                 "strategy": "most-allocated",
                 "steering": {"requests": [{"nvidia.com/gpu": 1}], "trustRequests": True},
             },
-            "can work",
+            "steering-possible",
+            "restricted",
         ),
         (
             {"topologyManagerPolicy": "best-effort"},
             {"steering": {"requests": [{"nvidia.com/gpu": 1}, {"nvidia.com/gpu": 2}]}},
+            "steering-possible",
             "several sizes",
         ),
     ],
 )
-async def test_well_or_with_nothing_to_do(
-    running: Patient, keys: dict[str, Any], changes: dict[str, Any], word: str
-) -> None:
+async def test_well_or_with_nothing_to_do(running, keys, changes, code, value):
     finding = await found(running, keys, **changes)
-    assert (finding.level, finding.advice) == (Level.OK, "")
-    assert word in finding.summary
+    assert (finding.level, finding.code, finding.advice) == (Level.OK, code, "")
+    assert value in finding.summary
 
 
 @pytest.mark.parametrize(
-    ("keys", "changes", "word", "advice"),
+    ("keys", "changes", "code", "value", "advice"),
     [
-        ({}, {"known": False}, "cannot choose the NUMA node", "kubelet: {configFile: "),
-        ({"cpuManagerPolicy": "static"}, {}, "another cpuManagerPolicy than static", "restart the kubelet"),
+        ({}, {"known": False}, "settings-missing", "restricted", "kubelet: {configFile: "),
+        (
+            {"cpuManagerPolicy": "static"},
+            {},
+            "policy-unknown",
+            "another cpuManagerPolicy than static",
+            "restart the kubelet",
+        ),
         (
             {"featureGates": {"PodLevelResourceManagers": True}},
             {},
+            "policy-unknown",
             "PodLevelResourceManagers",
             "decides inside",
         ),
-        ({"topologyManagerPolicyOptions": {"new": "true"}}, {}, "'new'", "decides inside"),
+        ({"topologyManagerPolicyOptions": {"new": "true"}}, {}, "policy-unknown", "'new'", "decides inside"),
     ],
 )
-async def test_what_keeps_it_off(
-    running: Patient, keys: dict[str, Any], changes: dict[str, Any], word: str, advice: str
-) -> None:
+async def test_what_keeps_it_off(running, keys, changes, code, value, advice):
     finding = await found(running, {"topologyManagerPolicy": "restricted", **keys}, **changes)
-    assert finding.level is Level.WARNING
-    assert word in finding.summary
+    assert (finding.level, finding.code) == (Level.WARNING, code)
+    assert value in finding.summary
     assert advice in finding.advice
 
 
@@ -132,9 +143,10 @@ async def test_all_missing_settings_are_listed_at_once_and_suffice(
     running: Patient, policy: str, changes: dict[str, Any], missing: set[str]
 ) -> None:
     finding = await found(running, {"topologyManagerPolicy": policy}, **changes)
-    assert (finding.level, finding.summary) == (
+    assert (finding.level, finding.code, policy in finding.summary) == (
         Level.WARNING,
-        f"the strategy cannot choose the NUMA node under policy {policy}",
+        "settings-missing",
+        True,
     )
     pasted = yaml.safe_load("\n".join(re.findall("`(.*?)`", finding.advice.replace("RESOURCE", GPU))))
     assert {key for section in pasted.values() for key in section} == missing
@@ -147,7 +159,7 @@ async def test_with_the_gate_no_requests_are_needed(running: Patient) -> None:
     running.kubelet_file(**keys)
     assert obstacle((await steered(running, gate=gate)).config, "restricted") == ""
     findings = examine(await steered(running, gate=gate, known=False, resources=[]), CHECK)
-    (finding,) = (one for one in findings if "cannot choose" in one.summary)
+    (finding,) = Report(findings).with_code("steering", "settings-missing")
     sections = [one.partition(":")[0] for one in re.findall("`(.*?)`", finding.advice)]
     assert (finding.level, sections) == (Level.WARNING, ["kubelet", "gate"])
 
@@ -174,7 +186,8 @@ async def test_config_check_says_that_declared_requests_do_not_suffice(
 
 async def test_it_needs_the_state(patient: Patient) -> None:
     finding = await found(patient, {"topologyManagerPolicy": "restricted"})
-    assert (finding.level, "pod-resources" in finding.advice) == (Level.WARNING, True)
+    assert (finding.level, finding.code) == (Level.WARNING, "state-unknown")
+    assert "pod-resources" in finding.advice
 
 
 async def test_a_kubelet_that_only_the_daemon_knows(running: Patient) -> None:
@@ -183,7 +196,7 @@ async def test_a_kubelet_that_only_the_daemon_knows(running: Patient) -> None:
     unseen = replace(facts, kubelet=replace(facts.kubelet, settings=None, problem="not seen"))
     alone = judged(unseen)
     assert alone is not None
-    assert alone.level is Level.UNKNOWN
+    assert (alone.level, alone.code) == (Level.UNKNOWN, "policy-unknown")
     told = replace(unseen, daemon=DaemonFact("http://x", 200, steering=response()))
     assert judged(told) is None
 
@@ -200,7 +213,7 @@ def one(**fields: Any) -> Finding:
 
 def test_what_is_withheld_is_told() -> None:
     finding = one(withheld=(Withheld(GPU, (0, 1, 3)),), requests_source="seen", breaker=Breaker(trips=2))
-    assert finding.level is Level.OK
+    assert (finding.level, finding.code) == (Level.OK, "topology-withheld")
     assert "nvidia.com/gpu on NUMA 0-1,3" in finding.summary
     assert finding.detail == "requests: seen; the circuit breaker has opened 2 times"
 
@@ -210,14 +223,15 @@ def test_an_open_circuit_breaker_is_a_warning() -> None:
         breaker=Breaker(open=True, seconds_left=41.5, trips=1),
         refusals=(("held-off-after-a-refusal", "refused: ns/p"),),
     )
-    assert finding.level is Level.WARNING
+    assert (finding.level, finding.code) == (Level.WARNING, "circuit-breaker-open")
     assert finding.summary.endswith("42 s more: refused: ns/p")
     assert "once" in finding.detail
     assert "steering.headroom" in finding.advice
 
 
 def test_a_daemon_that_has_it_off() -> None:
-    assert one(mode="off").level is Level.WARNING
+    finding = one(mode="off")
+    assert (finding.level, finding.code) == (Level.WARNING, "daemon-config-differs")
 
 
 @pytest.mark.parametrize(
@@ -225,7 +239,11 @@ def test_a_daemon_that_has_it_off() -> None:
 )
 def test_reasons_that_pass_are_no_trouble(code: str) -> None:
     finding = one(refusals=((code, "because"),))
-    assert (finding.level, finding.summary) == (Level.OK, "nothing is withheld now: because")
+    assert (finding.level, finding.code, "because" in finding.summary) == (
+        Level.OK,
+        "transient-reasons",
+        True,
+    )
 
 
 @pytest.mark.parametrize(
@@ -240,7 +258,7 @@ def test_reasons_that_pass_are_no_trouble(code: str) -> None:
 )
 def test_reasons_that_stay_are_warnings(code: str, advice: str) -> None:
     finding = one(policy="", refusals=((code, "because"),))
-    assert (finding.level, finding.summary) == (Level.WARNING, "nothing is withheld: because")
+    assert (finding.level, finding.code, "because" in finding.summary) == (Level.WARNING, code, True)
     assert advice in finding.advice
 
 
@@ -297,7 +315,7 @@ def test_cpus_and_memory_that_the_kubelet_does_not_count_by_numa_node_lack_nowhe
 async def test_they_are_told_of_in_the_check(running: Patient) -> None:
     running.kubelet_file(topologyManagerPolicy="restricted")
     facts = await steered(running, steering={"requests": [{"nvidia.com/gpu": 1000}]})
-    assert any("1000 nvidia.com/gpu of" in one.summary for one in examine(facts, CHECK))
+    Report(examine(facts, CHECK)).warning("steering", "request-exceeds-capacity", "1000 nvidia.com/gpu")
 
 
 def test_one_reason_for_several_resources_is_told_once() -> None:
@@ -336,10 +354,12 @@ async def test_a_kubelet_that_was_not_tested(running: Patient) -> None:
         facts = replace(
             await steered(running, steering=steering), daemon=DaemonFact("http://x", steering=page)
         )
-        return [one for one in examine(facts) if "kubelet v1.99.0 was not tested" in one.summary]
+        return [
+            one for one in examine(facts) if one.code == "kubelet-not-tested" and "v1.99.0" in one.summary
+        ]
 
     general, steers = await told()
     assert (general.check, general.level) == ("kubelet-config", Level.WARNING)
-    assert steers.summary.startswith("steering stays off: ")
+    assert (steers.check, steers.level) == ("steering", Level.WARNING)
     assert "steering.kubeletVersions" in steers.advice
     assert [one.check for one in await told(kubeletVersions=["1.99"])] == ["kubelet-config"]

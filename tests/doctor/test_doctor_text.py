@@ -11,10 +11,17 @@ from numaplace.doctor.findings import Finding, Level
 
 DOCUMENT = Path(__file__).resolve().parents[2] / "docs/cli.md"
 FINDINGS = (
-    Finding(Level.OK, "two nodes", "read somewhere", check="numa"),
-    Finding(Level.WARNING, "all on one", "NUMA 0: 4", "move a card " * 20, check="numa"),
-    Finding(Level.PROBLEM, "no socket", "looked", "start it", check="registration"),
-    Finding(Level.UNKNOWN, "not seen", "denied", check="limits"),
+    Finding(Level.OK, "numa-nodes-found", "two nodes", "read somewhere", check="numa"),
+    Finding(
+        Level.WARNING,
+        "devices-on-one-numa-node",
+        "all on one",
+        "NUMA 0: 4",
+        "move a card " * 20,
+        check="numa",
+    ),
+    Finding(Level.PROBLEM, "socket-missing", "no socket", "looked", "start it", check="registration"),
+    Finding(Level.UNKNOWN, "inotify-limits-unknown", "not seen", "denied", check="limits"),
 )
 
 
@@ -48,6 +55,7 @@ def test_json_holds_everything() -> None:
     assert shown["findings"][2] == {
         "check": "registration",
         "level": "problem",
+        "code": "socket-missing",
         "summary": "no socket",
         "detail": "looked",
         "advice": "start it",

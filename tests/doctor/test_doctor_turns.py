@@ -14,14 +14,14 @@ HTTP = {"address": "127.0.0.1:1"}
 
 
 def warnings(facts):
-    return " ".join(str(one) for one in turns(facts) if one.level is Level.WARNING)
+    return {finding.code: finding.detail for finding in turns(facts) if finding.level is Level.WARNING}
 
 
 async def test_a_gate_or_a_marker_that_cannot_act_is_reported(patient):
     assert not list(turns(await patient.facts()))
-    assert "steers nothing without the binding gate" in warnings(await patient.facts(gate={"marker": True}))
+    assert "marker-without-gate" in warnings(await patient.facts(gate={"marker": True}))
     facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster={"enabled": False})
-    assert "the gate cannot request turns" in warnings(facts)
+    assert "turns-unavailable" in warnings(facts)
 
 
 async def test_the_daemon_s_counts_are_judged(patient):
@@ -31,11 +31,11 @@ async def test_the_daemon_s_counts_are_judged(patient):
         steering = Steering("auto", gate=GateUse(**counts))
         return warnings(replace(facts, daemon=DaemonFact("", steering=steering)))
 
-    assert said(requests=9, forbidden=1, unannounced=2, overdue=2) == ""
-    assert "were forbidden" in said(forbidden=1)
-    assert "without a turn" in said(unannounced=3)
-    assert "overdue" in said(requests=3, overdue=3)
-    assert "team/early" in said(marked_init_containers=("team/early",))
+    assert said(requests=9, forbidden=1, unannounced=2, overdue=2) == {}
+    assert "turns-forbidden" in said(forbidden=1)
+    assert "unannounced-pods" in said(unannounced=3)
+    assert "turns-overdue" in said(requests=3, overdue=3)
+    assert said(marked_init_containers=("team/early",)) == {"marker-in-init-container": "team/early"}
 
 
 async def test_the_gate_needs_no_declared_requests(patient):

@@ -23,6 +23,7 @@ def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
             {
                 "check": finding.check,
                 "level": finding.level.value,
+                "code": finding.code,
                 "summary": finding.summary,
                 "detail": finding.detail,
                 "advice": finding.advice,

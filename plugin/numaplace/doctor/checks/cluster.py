@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.config.schema import ClusterMode
 from numaplace.doctor.facts import DaemonFact, Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
@@ -28,7 +28,7 @@ def cluster(facts: Facts) -> Iterator[Finding]:
     """Yield what the daemon reads and writes at the API server; nothing if the daemon cannot be reached."""
     mode, seen = facts.config.cluster.enabled, facts.daemon
     if mode is ClusterMode.OFF:
-        yield Finding(Level.OK, "the API server is not used", "cluster.enabled is false")
+        yield Finding.ok("api-server-not-used", "the API server is not used", "cluster.enabled is false")
     elif seen is not None and seen.values("numaplace_build_info"):
         yield _used(seen, wanted=mode is ClusterMode.ON)
         if facts.config.cluster.node_resource_topology:
@@ -37,23 +37,23 @@ def cluster(facts: Facts) -> Iterator[Finding]:
 
 def _published(page: PublisherStatus | None) -> Finding:
     if page is None:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "topology-not-published",
             "free resources are not published to schedulers, although cluster.nodeResourceTopology is true",
             "the daemon has no endpoint /node-resource-topology",
             "it needs the API server; restart it if the setting is newer than the daemon",
         )
     if page.other_producer:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "topology-producer-conflict",
             "the node's NodeResourceTopology object has another producer, so numaplace does not write it",
             page.problem,
             page.advice,
         )
     if page.problem:
         what = "schedulers do not know the free resources of each NUMA node"
-        return Finding(Level.WARNING, what, page.problem, page.advice)
-    return Finding(Level.OK, "the node's NodeResourceTopology object is up to date")
+        return Finding.warning("topology-publish-failed", what, page.problem, page.advice)
+    return Finding.ok("topology-published", "the node's NodeResourceTopology object is up to date")
 
 
 def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
@@ -61,21 +61,23 @@ def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
     if not connected:
         detail = f"the daemon has no {CONNECTED}"
         if not wanted:
-            return Finding(Level.OK, "the API server is not used", f"cluster.enabled is auto; {detail}")
-        return Finding(
-            Level.WARNING,
+            return Finding.ok(
+                "api-server-not-used", "the API server is not used", f"cluster.enabled is auto; {detail}"
+            )
+        return Finding.warning(
+            "api-server-not-used",
             f"the API server is not used, although cluster.enabled is true; {_LOST}",
             detail,
             "the daemon needs NODE_NAME (the node's name, by fieldRef spec.nodeName) and a service account's "
             "token, or KUBECONFIG; its log names the missing setting",
         )
     if all(one.value for one in connected):
-        return Finding(Level.OK, "the daemon watches this node's pods at the API server")
+        return Finding.ok("watch-connected", "the daemon watches this node's pods at the API server")
     codes = {one.labels.get("code", ""): one.value for one in seen.values(CALLS) if one.value}
     shown = ", ".join(f"{code}: {count:.0f}" for code, count in codes.items())
     known = [advice for code, advice in _ADVICE.items() if code in codes]
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "watch-disconnected",
         f"the daemon does not watch this node's pods now; {_LOST}",
         f"{CONNECTED} is 0; calls since its start by code: {shown or 'none'}",
         "; ".join((*known, _LOOK)),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.config.schema import ClusterMode, Config
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.config.read import KubeletSettings
 from numaplace.model.names import CPU, Strategy
@@ -35,15 +35,15 @@ def _apart(config: Config) -> Finding:
         "single-numa-node; the kubelet then chooses the NUMA nodes"
     )
     if config.follow_cpus and config.cluster.enabled is not ClusterMode.OFF:
-        return Finding(
-            Level.OK,
+        return Finding.ok(
+            "devices-follow-cpus",
             "devices are placed beside the exclusive CPUs that the kubelet will assign (followCPUs), if the "
             "daemon knows its request and the kubelet's configuration",
             f"{seen}; kubelet.configFile is {config.kubelet.config_file or 'not set: configz is used'}",
         )
     missing = "followCPUs is false" if not config.follow_cpus else "cluster.enabled is false"
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "cpus-not-aligned",
         "exclusive CPUs may be on another NUMA node than the devices",
         f"{seen}; {missing}",
         f"followCPUs with the API server puts devices where the CPUs will be; or, {align}",
@@ -58,8 +58,8 @@ def _uneven(config: Config) -> Iterator[Finding]:
     weight = f"CPUs count in the scores (weight {config.weights.of(CPU)})"
     causes = ["devices follow the CPUs"] * follows + [weight] * counted
     settings = ["followCPUs: false"] * follows + ["weights: {cpu: 0}"] * counted
-    yield Finding(
-        Level.WARNING,
+    yield Finding.warning(
+        "spread-reduced",
         "least-allocated spreads devices less than it could: the kubelet takes exclusive CPUs from the "
         f"lowest NUMA nodes first, and {' and '.join(causes)}",
         "cpuManagerPolicy static under topologyManagerPolicy none",

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from numaplace import __version__
 from numaplace.doctor.facts import DaemonFact, Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.kubelet.constants import OWN_FOLDER
 from numaplace.kubelet.sockets import socket_prefix
 from numaplace.metrics.labels import HandoverState
@@ -18,8 +18,8 @@ FILES_SHARE = 0.8
 def daemon(facts: Facts) -> Iterator[Finding]:
     seen = facts.daemon
     if seen is None:
-        yield Finding(
-            Level.UNKNOWN,
+        yield Finding.unknown(
+            "http-disabled",
             "the daemon's health is not known: its HTTP endpoints are disabled",
             "http.address is off",
             "set http.address, for example 127.0.0.1:9477, or read the daemon's log",
@@ -27,8 +27,8 @@ def daemon(facts: Facts) -> Iterator[Finding]:
     elif not seen.status:
         yield _silent(facts, seen)
     elif not seen.values("numaplace_build_info"):
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "address-in-use",
             "a program other than numaplace responds at http.address",
             f"{seen.url}/readyz: status {seen.status}; /metrics has no numaplace_build_info",
             "give numaplace another port (http.address), or name the configuration that the daemon runs with",
@@ -46,14 +46,14 @@ def _silent(facts: Facts, seen: DaemonFact) -> Finding:
         if facts.folder.listeners(socket_prefix(resource.name))
     ]
     if serving:
-        return Finding(
-            Level.UNKNOWN,
+        return Finding.unknown(
+            "endpoints-unreachable",
             "the daemon runs, but its endpoints cannot be reached from here",
             f"it listens for {', '.join(serving)}; {seen.url}: {seen.text}",
             "run doctor in the daemon's pod, or name the configuration that the daemon runs with",
         )
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "not-running",
         "numaplace does not run on this node",
         f"{seen.url}: {seen.text}; no socket of its resources has a listener in {facts.folder.path}",
         "start it: systemctl start numaplace, or see kubectl -n numaplace get pods -o wide",
@@ -62,8 +62,8 @@ def _silent(facts: Facts, seen: DaemonFact) -> Finding:
 
 def _ready(seen: DaemonFact) -> Finding:
     if seen.status != 200:
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "not-ready",
             f"the daemon is not ready: {seen.text}",
             f"{seen.url}/readyz: status {seen.status}",
             "fix the problems that the checks registration and other-plugins report; the daemon's log says "
@@ -73,22 +73,22 @@ def _ready(seen: DaemonFact) -> Finding:
     other = (
         f"; it is version {', '.join(versions)}, doctor {__version__}" if versions != {__version__} else ""
     )
-    return Finding(Level.OK, f"the daemon is ready{other}", f"{seen.url}/readyz: {seen.text}")
+    return Finding.ok("ready", f"the daemon is ready{other}", f"{seen.url}/readyz: {seen.text}")
 
 
 def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
     states = {one.labels["state"] for one in seen.values("numaplace_handover_state") if one.value}
     if HandoverState.WAITING in states:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "handover-waiting",
             "this daemon waits: another numaplace daemon serves the node",
             "numaplace_handover_state is waiting",
             "during an upgrade, run doctor again. Otherwise stop one of the daemons: a service and a "
             "DaemonSet, or two releases of the chart",
         )
     if HandoverState.UNLOCKED in states:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "handover-unlocked",
             "the daemon does not hold its handover locks: its next upgrade may reject pods",
             "numaplace_handover_state is unlocked",
             f"the daemon's log has the reason; it must be able to create and lock files below "
@@ -99,16 +99,16 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
 def _complaints(seen: DaemonFact) -> Iterator[Finding]:
     unregistered = [one.labels["resource"] for one in seen.values("numaplace_registered") if not one.value]
     if unregistered and seen.status == 200:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "not-registered",
             f"not registered with the kubelet: {', '.join(unregistered)}",
             "numaplace_registered is 0",
             "the daemon's log says why the registration failed; see the check registration",
         )
     age = max((one.value for one in seen.values("numaplace_snapshot_age_seconds")), default=None)
     if age is None or age > STALE_SECONDS:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "state-unknown" if age is None else "state-stale",
             "the daemon does not know the allocation state"
             if age is None
             else f"its state is {age:.0f} s old",
@@ -119,8 +119,8 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
     fallbacks = [one for one in seen.values("numaplace_fallbacks_total") if one.value]
     if fallbacks:
         shown = (f"{one.labels['resource']} {one.labels['reason']}: {one.value:.0f}" for one in fallbacks)
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "fallbacks-used",
             "some responses were sent without a decision or without live state; all were valid",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
             "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or unavailable, "
@@ -133,8 +133,8 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
         if one.labels.get("code") == "RESOURCE_EXHAUSTED"
     )
     if throttled:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "pod-resources-rate-limited",
             "the kubelet has rejected PodResources calls of the daemon: its rate limit is shared by the "
             "whole node",
             f"{throttled:.0f} calls with RESOURCE_EXHAUSTED since the daemon's start",
@@ -145,8 +145,8 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
 
 def _files(seen: DaemonFact) -> Iterator[Finding]:
     if any(not one.value for one in seen.values("numaplace_inotify_available")):
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "inotify-unavailable",
             "the daemon has no inotify: it notices a restarted kubelet a second later",
             "numaplace_inotify_available is 0",
             "raise fs.inotify.max_user_instances and max_user_watches, then restart the daemon",
@@ -154,8 +154,8 @@ def _files(seen: DaemonFact) -> Iterator[Finding]:
     opened = max((one.value for one in seen.values("process_open_fds")), default=0.0)
     allowed = min((one.value for one in seen.values("process_max_fds")), default=0.0)
     if allowed and opened > allowed * FILES_SHARE:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "open-files-near-limit",
             "the daemon is near its limit of open files",
             f"{opened:.0f} of {allowed:.0f}",
             "raise its limit: LimitNOFILE= in its unit, or the container runtime's ulimits",

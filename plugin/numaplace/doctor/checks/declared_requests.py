@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.model.names import CPU, ResourceName, is_memory
 from numaplace.model.podresources import Allocatable, amounts_in
 from numaplace.model.quantity import quantity_text
@@ -23,8 +23,8 @@ def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocata
             if amount > has[name] and not _is_not_counted(name, capacity)
         ]
         if lacking:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "request-exceeds-capacity",
                 f"steering.requests[{number}] exceeds the capacity of this node: {', '.join(lacking)}",
                 "GetAllocatableResources of PodResources",
                 "correct it, or use a separate configuration for such nodes: an impossible request may keep "

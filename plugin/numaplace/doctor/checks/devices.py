@@ -9,7 +9,7 @@ from numaplace.config.accept import accepted
 from numaplace.devices.places import Place
 from numaplace.devices.sriov.selectors import NOT_REQUESTED
 from numaplace.doctor.facts import Facts, ScanFact
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.model.device import natural_key
 from numaplace.model.names import DeviceId, ResourceName
 from numaplace.model.pairs import usual_kind
@@ -68,8 +68,8 @@ _ADVICE = (
 def devices(facts: Facts) -> Iterator[Finding]:
     for resource, fact in facts.scans.items():
         if fact.scan.failed:
-            yield Finding(
-                Level.PROBLEM,
+            yield Finding.problem(
+                "scan-failed",
                 f"{resource}: its devices cannot be scanned",
                 "; ".join(fact.scan.warnings),
                 "in a container mount the host's /sys and set host.sysfs; a file of declared devices must be "
@@ -81,8 +81,8 @@ def devices(facts: Facts) -> Iterator[Finding]:
         yield from _unhealthy(facts, resource, fact)
     yield from _shared(facts)
     for problem in facts.topology_file_problems:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "topology-file-invalid",
             "host.topologyFile does not describe this host",
             problem,
             "name the NCCL topology file of this instance type (NCCL_TOPO_FILE), or remove the key",
@@ -97,19 +97,19 @@ def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Fin
     for warning in scan.warnings:
         if warning.startswith(placeless) or warning in facts.topology_file_problems:
             continue  # reported once, elsewhere
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "scan-warning",
             f"{resource}: {warning}",
             "scanned the host as the daemon does",
             "correct the configuration or the host; the message names the missing item",
         )
     if scan.devices:
-        yield Finding(Level.OK, f"{resource}: {counted(len(scan.devices), 'device')} found")
+        yield Finding.ok("devices-found", f"{resource}: {counted(len(scan.devices), 'device')} found")
         return
     reasons = _grouped(fact)
     shown = "; ".join(f"{len(ids)} x {reason}" for reason, ids in reasons.items())
-    yield Finding(
-        Level.PROBLEM,
+    yield Finding.problem(
+        "no-devices",
         f"{resource}: no device matches, so pods that request it stay pending",
         f"excluded: {shown}" if shown else "the host has no card of that kind, or no VFs",
         "change the selectors to match the host's devices; for VFs: echo 8 > "
@@ -121,8 +121,8 @@ def _left_out(resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
     for reason, ids in _grouped(fact).items():
         advice = _advice(reason)
         if advice:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "devices-excluded",
                 f"{resource}: {counted(len(ids), 'device')} excluded: {reason}",
                 listed(ids),
                 advice,
@@ -147,8 +147,8 @@ def _advice(reason: str) -> str:
 def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
     ill = [device.id for device in fact.scan.devices if not device.healthy]
     if ill:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "devices-unhealthy",
             f"{resource}: {counted(len(ill), 'unhealthy device')}",
             listed(ill),
             "the file that declares them marks them unhealthy: repair the device, then update the file",
@@ -156,8 +156,8 @@ def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator
     known = allocatable_ids(facts, resource)
     missing = [device.id for device in fact.scan.devices if device.healthy and device.id not in known]
     if known and missing:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "devices-not-allocatable",
             f"{resource}: the kubelet does not count {counted(len(missing), 'device')} as allocatable that "
             f"{'is' if len(missing) == 1 else 'are'} there",
             listed(missing),
@@ -182,8 +182,8 @@ def _shared(facts: Facts) -> Iterator[Finding]:
         if len(resources) > 1:
             pairs.setdefault(tuple(resources), []).append(device_id)
     for matching, ids in pairs.items():
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "selectors-overlap",
             f"{counted(len(ids), 'device')} matched by {' and '.join(matching)}: {matching[0]} keeps "
             f"{'it' if len(ids) == 1 else 'them'}",
             listed(ids),
@@ -201,8 +201,8 @@ def _device_info(facts: Facts) -> Iterator[Finding]:
     else:
         return
     if failing:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "device-info-not-writable",
             f"{listed(failing)}: device-info files cannot be written, so pods start without the PCI "
             "address in their network-status annotation, which KubeVirt needs",
             facts.device_info_error
@@ -227,8 +227,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
         if partners and served & {resource, *partners}:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "pci-path-unknown",
                 f"{count}, so closeness does not pair them with {listed(sorted(partners))}",
                 detail,
                 "docs/gpudirect.md lists the ids that can be located. Those of NVIDIA GPUs need the host's "
@@ -241,7 +241,9 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
             and resource in served - facts.scans.keys()
             and set(kinds.values()) != {DeviceKind.OTHER}
         ):
-            yield Finding(Level.UNKNOWN, f"{count}: if they are GPUs or NICs, they form no pairs", detail)
+            yield Finding.unknown(
+                "pci-path-unknown", f"{count}: if they are GPUs or NICs, they form no pairs", detail
+            )
 
 
 def _places_by_resource(facts: Facts) -> dict[ResourceName, dict[DeviceId, Place]]:

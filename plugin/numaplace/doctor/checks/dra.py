@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from numaplace.api.claims import ClaimsStatus
 from numaplace.config.schema import NriMode
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 
 CPU_DRIVER = "dra.cpu"
 _PERMISSIONS = {
@@ -25,18 +25,22 @@ def dra(facts: Facts) -> Iterator[Finding]:
         f"allow {', '.join(denied)} in resource.k8s.io for the daemon's service account (the chart's RBAC)"
     )
     if unknown := status.claims().unknown(facts.pod_resources.pods or ()):
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "devices-not-located",
             "some claimed devices cannot be located, so nothing is placed beside them",
             "; ".join(f"{why} (pods: {count})" for why, count in Counter(unknown.values()).items()),
             grant if denied else "the daemon needs the API server and the driver's slices; see docs/dra.md",
         )
     elif denied and status.drivers:
-        yield Finding(Level.WARNING, "the daemon may not read all DRA objects", "403 Forbidden", grant)
+        yield Finding.warning(
+            "permission-denied", "the daemon may not read all DRA objects", "403 Forbidden", grant
+        )
     elif denied:
-        yield Finding(Level.OK, "DRA devices are ignored: the daemon may not list ResourceSlices", grant)
+        yield Finding.ok(
+            "permission-denied", "DRA devices are ignored: the daemon may not list ResourceSlices", grant
+        )
     elif not status.drivers:
-        yield Finding(Level.OK, "no DRA devices are known on this node")
+        yield Finding.ok("no-devices", "no DRA devices are known on this node")
     if status.drivers:
         yield _drivers(facts, status)
 
@@ -48,18 +52,22 @@ def _drivers(facts: Facts, status: ClaimsStatus) -> Finding:
     if CPU_DRIVER in status.drivers:
         if pins:
             what = f"the DRA driver {CPU_DRIVER} sets the CPUs of all containers, so numaplace pins none"
-            return Finding(Level.WARNING, what, detail, "set nri.mode: off, or remove that driver")
+            return Finding.warning(
+                "cpu-driver-conflict", what, detail, "set nri.mode: off, or remove that driver"
+            )
     elif located and len(facts.topology.nodes) > 1 and capacity and (capacity.cpus or capacity.memory):
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "claims-not-aligned",
             "the kubelet assigns CPUs and memory without regard to claimed devices",
             detail,
             "`numaplace report` lists split containers; nri.mode: exclusive in place of the kubelet's static "
             "managers aligns them (docs/dra.md)",
         )
     if not located:
-        return Finding(Level.OK, "the DRA devices have no NUMA node, so nothing follows them", detail)
+        return Finding.ok(
+            "devices-without-numa-node", "the DRA devices have no NUMA node, so nothing follows them", detail
+        )
     follows = (
         "CPUs and numaplace's devices" if pins else "numaplace's devices, but not CPUs (nri.mode is off),"
     )
-    return Finding(Level.OK, f"{follows} are placed beside claimed devices", detail)
+    return Finding.ok("claims-followed", f"{follows} are placed beside claimed devices", detail)

@@ -9,7 +9,7 @@ from numaplace.doctor.checks.cpus import cpus_beside_devices
 from numaplace.doctor.checks.kubelet_state import state_files
 from numaplace.doctor.checks.kubelet_strategy import kubelet_strategy
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.engine.options import PolicyName
 from numaplace.errors import visible
 from numaplace.kubelet.config.gates import is_openshift
@@ -32,8 +32,8 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
         return
     yield _who_decides(facts, settings)
     if facts.kubelet.changed:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "file-changed",
             f"{facts.kubelet.changed} was changed after the kubelet's start: the running kubelet uses an "
             "older version of it",
             "the file is newer than the kubelet's socket, or was replaced under the mount that shows it here",
@@ -59,32 +59,32 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
 def _version(facts: Facts) -> Iterator[Finding]:
     version = facts.kubelet_version
     if untested := untested_text(version):
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "kubelet-not-tested",
             untested,
             "numaplace's model of the kubelet's managers may not match this version",
             "use a numaplace release that was tested with this kubelet, or first check on one node that pods "
             "start and where they run",
         )
     elif version:
-        yield Finding(Level.OK, f"kubelet {version}: its minor version was tested")
+        yield Finding.ok("kubelet-tested", f"kubelet {version}: its minor version was tested")
 
 
 def _unseen(facts: Facts) -> Finding:
     kubelet, page = facts.kubelet, facts.daemon.steering if facts.daemon else None
     if page is not None and page.kubelet.policy and not kubelet.refused:
         detail = f"as the daemon knows it ({page.kubelet.source}); from here, {kubelet.problem}"
-        return Finding(Level.OK, _decides(page.kubelet.policy, page.kubelet.scope or ""), detail)
+        return _decides(page.kubelet.policy, page.kubelet.scope or "", detail)
     if kubelet.refused:
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "file-invalid",
             "the kubelet's configuration cannot be parsed",
             kubelet.problem,
             "name the kubelet's own configuration (kind: KubeletConfiguration) with --kubelet-config, "
             "or fix it; kubectl get --raw /api/v1/nodes/<node>/proxy/configz prints it, too",
         )
-    return Finding(
-        Level.UNKNOWN,
+    return Finding.unknown(
+        "file-unreadable",
         "the kubelet's configuration cannot be read, so its Topology Manager policy is not known",
         kubelet.problem,
         "name the file with --kubelet-config or kubelet.configFile (ps -C kubelet -o args shows its "
@@ -101,33 +101,37 @@ def _who_decides(facts: Facts, settings: KubeletSettings) -> Finding:
     if facts.kubelet.partial:
         detail += ", which has only a part of the kubelet's configuration"
     if settings.policy not in tuple(PolicyName):
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "policy-invalid",
             f"{settings.policy!r} is not a Topology Manager policy: the kubelet does not start with it",
             detail,
             f"set topologyManagerPolicy to one of {', '.join(PolicyName)}",
             sets_kubelet=True,
         )
-    return Finding(Level.OK, _decides(settings.policy, settings.scope), detail)
+    return _decides(settings.policy, settings.scope, detail)
 
 
-def _decides(policy: str, scope: str) -> str:
+def _decides(policy: str, scope: str, detail: str) -> Finding:
     if policy == PolicyName.NONE:
-        return (
+        return Finding.ok(
+            "topology-manager-policy-none",
             "Topology Manager policy none: numaplace chooses the NUMA nodes by its strategy; CPUs and "
-            "memory are placed by the kubelet and the kernel"
+            "memory are placed by the kubelet and the kernel",
+            detail,
         )
-    return (
+    return Finding.ok(
+        "topology-manager-aligns",
         f"Topology Manager policy {policy}, scope {scope}: the kubelet chooses the NUMA nodes, numaplace "
-        "decides inside them"
+        "decides inside them",
+        detail,
     )
 
 
 def _ignored(facts: Facts) -> Iterator[Finding]:
     """Yield keys that no kubelet has: it starts with its defaults in their place, and says so in its log."""
     for key in sorted(map(str, facts.kubelet.document.keys() - KUBELET_CONFIGURATION)):
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "key-unknown",
             f"the kubelet ignores {visible(key)}: it has no such setting"
             f"{did_you_mean(key, KUBELET_CONFIGURATION)}",
             f"read from {', '.join(facts.kubelet.sources)}",
@@ -146,8 +150,8 @@ def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> I
         if refusal.certain:
             yield _not_started(refusal, runs=runs)
         elif not runs and not machine.openshift:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "setting-may-be-invalid",
                 f"the kubelet may not start with this setting: {refusal.key}: {refusal.text}",
                 "this depends on the kubelet's exact version and distribution",
                 "remove the gate if the kubelet's log rejects it",
@@ -155,8 +159,8 @@ def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> I
             )
     off = [gate for gate in _NEEDED_GATES if gates.get(gate) is False]
     if off:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "pod-resources-disabled",
             f"the kubelet's PodResources API is disabled: {', '.join(off)}",
             "featureGates of the kubelet's configuration",
             "remove these gates, which are on by default, and restart the kubelet",
@@ -168,15 +172,15 @@ def _not_started(refusal: Refusal, *, runs: bool) -> Finding:
     why = visible(f"{refusal.key}: {refusal.text}")
     advice = refusal.advice or f"correct {refusal.key}"
     if runs:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "setting-invalid",
             f"the running kubelet has another configuration, or will not start again: {why}",
             f"{refusal.source} rejects it, and the kubelet listens",
             f"name the file that it runs with (--kubelet-config); if this is that file: {advice}",
             sets_kubelet=True,
         )
-    return Finding(
-        Level.PROBLEM,
+    return Finding.problem(
+        "setting-invalid",
         f"the kubelet does not start with this setting: {why}",
         f"{refusal.source} rejects it, and nothing listens on the kubelet's socket",
         advice,
@@ -200,8 +204,8 @@ def _disagrees(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
     )
     for key, value, static, shown in pairs:
         if static != shown:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "running-policy-differs",
                 f"the kubelet does not run with this {key}: {value}",
                 f"PodResources shows {'some' if shown else 'none'} of it, as under "
                 f"{'a static' if shown else 'no static'} policy",

@@ -18,11 +18,16 @@ def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterat
     if files.hidden:
         unseen = f"{CPU_FILE} and {MEMORY_FILE} cannot be seen from here"
         if accepted:
-            yield Finding(Level.OK, f"{unseen}; the running kubelet has accepted them", files.hidden)
+            yield Finding.ok(
+                "state-files-unreadable", f"{unseen}; the running kubelet has accepted them", files.hidden
+            )
         else:
             advice = "run doctor as root on the node: the Helm chart does not mount them"
-            yield Finding(
-                Level.UNKNOWN, f"{unseen}; they can keep the kubelet from starting", files.hidden, advice
+            yield Finding.unknown(
+                "state-files-unreadable",
+                f"{unseen}; they can keep the kubelet from starting",
+                files.hidden,
+                advice,
             )
         return
     problems = state_problems(kubelet.document, machine, files.contents, partial=kubelet.partial)
@@ -33,9 +38,12 @@ def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterat
         path = files.directory / name
         yield Finding(
             Level.WARNING if runs else Level.PROBLEM,
+            "state-file-conflict",
             f"the kubelet {'will not start again' if runs else 'does not start'} with {name}: {problem}",
             f"{path}, compared with this machine and {', '.join(kubelet.sources)}",
             f"drain the node, stop the kubelet, delete {path}, and start the kubelet",
         )
     if problems and not any(problems.values()):
-        yield Finding(Level.OK, f"no conflict with this configuration in {' and '.join(problems)}")
+        yield Finding.ok(
+            "state-files-valid", f"no conflict with this configuration in {' and '.join(problems)}"
+        )

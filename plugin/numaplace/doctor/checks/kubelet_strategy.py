@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from numaplace.config.placement import placement_settings
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.engine.options import (
     NUMA_ALLOCATION_STRATEGY,
     NUMA_SCORE_WEIGHTS,
@@ -39,14 +39,16 @@ def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Findin
             if placement.strategies or placement.pod_overrides
             else ""
         )
-        yield Finding(Level.OK, f"{subject} can follow {ours} itself: {_equivalent(facts, ours)}{limit}")
+        yield Finding.ok(
+            "strategy-available", f"{subject} can follow {ours} itself: {_equivalent(facts, ours)}{limit}"
+        )
 
 
 def _its_own(facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, ours: Strategy) -> Finding:
     summary = f"the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY}: {theirs.strategy})"
     if not settings.minor:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "strategy-support-unknown",
             f"{summary}, which needs kubelet 1.38",
             "the kubelet's version is not known here; an older one does not start with the option",
             "check kubelet --version",
@@ -58,9 +60,9 @@ def _its_own(facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, 
         theirs.weights.of(name) == weights.of(name) for name in _resources(facts)
     )
     if same or ours is Strategy.NONE:
-        return Finding(Level.OK, summary, detail)
-    return Finding(
-        Level.WARNING,
+        return Finding.ok("strategy-in-use", summary, detail)
+    return Finding.warning(
+        "strategy-differs",
         f"{summary}; numaplace's strategy and weights differ, and do not choose the NUMA nodes",
         detail,
         f"for the same choice as numaplace's, set {_equivalent(facts, ours)}",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 
 LEAST_INSTANCES = 128
 LEAST_WATCHES = 8192
@@ -23,30 +23,30 @@ def limits(facts: Facts) -> Iterator[Finding]:
         f"max_user_watches {_shown(seen.inotify_watches)}"
     )
     if seen.inotify_error:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "inotify-unavailable",
             "no inotify instance is left: sockets and devices are only polled",
             f"{seen.inotify_error}; {shown}",
             _SYSCTL,
         )
     elif seen.inotify_instances is None or seen.inotify_watches is None:
-        yield Finding(
-            Level.UNKNOWN,
+        yield Finding.unknown(
+            "inotify-limits-unknown",
             "the inotify limits cannot be read; an instance can be created",
             "there is no sys/fs/inotify in procfs",
         )
     elif seen.inotify_instances < LEAST_INSTANCES or seen.inotify_watches < LEAST_WATCHES:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "inotify-limits-low",
             "the inotify limits are low for a node where many agents watch files",
             f"{shown}; expected at least {LEAST_INSTANCES} and {LEAST_WATCHES}",
             _SYSCTL,
         )
     else:
-        yield Finding(Level.OK, "inotify is available", shown)
+        yield Finding.ok("inotify-available", "inotify is available", shown)
     if seen.open_files is not None and seen.open_files < LEAST_OPEN_FILES:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "open-files-limit-low",
             "the limit of open files is low",
             f"the soft limit of this process is {seen.open_files}; the daemon's may differ",
             f"give the daemon at least {LEAST_OPEN_FILES}: LimitNOFILE= in its unit, or the container "

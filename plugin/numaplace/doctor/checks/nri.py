@@ -8,7 +8,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import NriMode
 from numaplace.doctor.facts import Facts, PathKind
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.errors import InputError
 from numaplace.metrics.nri import Inactive
 from numaplace.model.ranges import ranges
@@ -34,12 +34,12 @@ SWITCH_ON = (
 
 def nri(facts: Facts) -> Iterator[Finding]:
     if facts.config.nri.mode is NriMode.OFF:
-        yield Finding(Level.OK, "numaplace does not pin containers (nri.mode is off)")
+        yield Finding.ok("mode-off", "numaplace does not pin containers (nri.mode is off)")
         return
     page = facts.daemon.nri if facts.daemon else None
     if problem := _unusable(facts, page):
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "settings-invalid",
             "nri.mode exclusive cannot work on this node, so no container is pinned",
             problem,
             "change the setting that is named, or set nri.mode to follow",
@@ -47,7 +47,9 @@ def nri(facts: Facts) -> Iterator[Finding]:
     elif page is None or not page.connected:
         yield _not_connected(facts, page)
     elif not page.reason:
-        yield Finding(Level.OK, f"{page.runtime} is connected: {len(page.containers)} containers are pinned")
+        yield Finding.ok(
+            "runtime-connected", f"{page.runtime} is connected: {len(page.containers)} containers are pinned"
+        )
     yield from _degraded(page)
     yield from _others(facts, page)
     yield from _dra_driver(facts)
@@ -63,8 +65,8 @@ def _degraded(page: NriStatus | None) -> Iterator[Finding]:
             for c in containers
             if c.reason == reason
         ]
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "containers-degraded",
             f"containers lack the CPUs or memory that their spec entitles them to ({reason}): {len(found)}",
             "; ".join(found[:MOST_NAMED]),
             REMEDIES.get(reason, "recreate the pod once one NUMA node has enough free resources"),
@@ -89,8 +91,8 @@ def _unusable(facts: Facts, page: NriStatus | None) -> str:
 
 def _dra_driver(facts: Facts) -> Iterator[Finding]:
     for socket in facts.registry.listeners(DRA_CPU_DRIVER)[:1]:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "cpu-driver-conflict",
             "dra-driver-cpu and nri.mode exclude each other: the driver sets the CPUs of all containers",
             f"{socket.path} has a listener",
             "set nri.mode: off on this node, or remove the driver from it",
@@ -103,30 +105,33 @@ def _host(facts: Facts) -> Iterator[Finding]:
     limits = facts.machine.limits
     usable = frozenset(facts.machine.topology.node_of_cpu()) - limits.excluded
     if limits.excluded:
-        yield Finding(
-            Level.OK, f"CPUs {ranges(limits.excluded)} are outside the pods' cgroup, and are not used"
+        yield Finding.ok(
+            "cpus-outside-cgroup",
+            f"CPUs {ranges(limits.excluded)} are outside the pods' cgroup, and are not used",
         )
     if not (isolated := limits.isolated & usable):
         return
     named = f"CPUs {ranges(isolated)} are isolated (isolcpus)"
     if isolated == usable:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "all-cpus-isolated",
             f"{named}, and pods have no others: the kernel does not balance their load",
             "devices/system/cpu/isolated in host.sysfs",
             "leave some CPUs of the pods' cgroup out of isolcpus",
         )
     elif facts.config.nri.mode is NriMode.EXCLUSIVE:
-        yield Finding(Level.OK, f"{named}: they are assigned first as exclusive CPUs, and are never shared")
+        yield Finding.ok(
+            "cpus-isolated", f"{named}: they are assigned first as exclusive CPUs, and are never shared"
+        )
     else:
-        yield Finding(Level.OK, f"{named}: pinned containers do not run on them")
+        yield Finding.ok("cpus-isolated", f"{named}: pinned containers do not run on them")
 
 
 def _quota(facts: Facts) -> Iterator[Finding]:
     off = str(facts.kubelet.document.get("cpuCFSQuota")).lower() == "false"
     if facts.config.nri.mode is NriMode.EXCLUSIVE and not off:
-        yield Finding(
-            Level.OK,
+        yield Finding.ok(
+            "pod-cfs-quota",
             "containers with exclusive CPUs have no CFS quota, but NRI cannot lift the quota of their pod; "
             "for busy polling, set cpuCFSQuota: false in the kubelet's configuration",
         )
@@ -136,27 +141,27 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
     socket = facts.config.nri.socket
     match facts.nri_socket:
         case PathKind.MISSING:
-            return Finding(
-                Level.PROBLEM,
+            return Finding.problem(
+                "socket-missing",
                 "the container runtime offers no NRI, so no container is pinned",
                 f"{socket} does not exist",
                 SWITCH_ON,
             )
         case PathKind.DENIED:
-            return Finding(
-                Level.PROBLEM,
+            return Finding.problem(
+                "permission-denied",
                 "the container runtime's NRI socket cannot be reached",
                 f"{socket}: permission denied",
                 "run as root; with SELinux enforcing see docs/nri.md",
             )
     if page is None:
-        return Finding(
-            Level.UNKNOWN,
+        return Finding.unknown(
+            "connection-unknown",
             "whether the container runtime accepts numaplace is not known: the daemon does not respond",
             f"{socket} exists",
         )
-    return Finding(
-        Level.PROBLEM,
+    return Finding.problem(
+        "runtime-disconnected",
         "the container runtime is not connected, so no container is pinned",
         f"{socket}: {page.reason}",
         "the daemon's log says since when; the runtime's log says why it rejects a plugin",
@@ -165,8 +170,8 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
 
 def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
     if page is not None and page.connected and page.reason:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "kubelet-managers-enabled",
             "numaplace pins no container: the kubelet's managers are enabled",
             page.reason,
             "set nri.mode: off, or set the kubelet's policies to none; see docs/nri.md",
@@ -174,8 +179,8 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
         return
     capacity = facts.pod_resources.capacity
     if capacity is not None and capacity.cpus:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "kubelet-managers-enabled",
             "the kubelet's CPU manager sets the CPUs of all containers, so numaplace pins none",
             "PodResources shows exclusive CPUs, as under cpuManagerPolicy static",
             "set either nri.mode: off or cpuManagerPolicy: none; see docs/nri.md",
@@ -184,8 +189,8 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
     samples = facts.daemon.values("numaplace_nri_containers_total") if facts.daemon else ()
     count = sum(one.value for one in samples if one.labels.get("result") == "others")
     if count:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "cpuset-conflict",
             f"another component sets the CPUs of containers with devices: {count:.0f} times since the start",
             "they had a cpuset already when numaplace was called",
             "most likely another NRI plugin, such as dra-driver-cpu or nri-plugins (the container runtime's "

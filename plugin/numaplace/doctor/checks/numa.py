@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.engine.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
 from numaplace.errors import InputError
 from numaplace.model.device import Device
@@ -26,8 +26,8 @@ def numa(facts: Facts) -> Iterator[Finding]:
 def _nodes(facts: Facts) -> Finding:
     topology, sysfs = facts.topology, facts.config.host.sysfs
     if not facts.numa_shown:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "no-numa-nodes",
             "the kernel shows no NUMA nodes: the machine counts as one NUMA node",
             f"{sysfs}/devices/system/node has none",
             "in a container mount the host's /sys and set host.sysfs; on the host check for numa=off on "
@@ -35,16 +35,16 @@ def _nodes(facts: Facts) -> Finding:
         )
     shown = counted(len(topology.nodes), "NUMA node")
     if len(topology.nodes) == 1:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "one-numa-node",
             f"{shown}: there is nothing to choose between",
             f"read from {sysfs}/devices/system/node",
             "if the machine has several sockets or dies, disable node interleaving, or enable sub-NUMA "
             "clustering (NPS, SNC), in the firmware",
         )
     bare = [node for node in topology.nodes if not topology.cpus.get(node)]
-    return Finding(
-        Level.OK,
+    return Finding.ok(
+        "numa-nodes-found",
         f"{shown}: {numbers(topology.nodes)}",
         f"without CPUs: {numbers(bare)}" if bare else f"read from {sysfs}/devices/system/node",
     )
@@ -57,8 +57,8 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
     found, allowed = len(facts.topology.nodes), facts.config.max_allowable_numa_nodes
     settings = facts.kubelet.settings
     if found > allowed:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "numaplace-limit-exceeded",
             f"{found} NUMA nodes are more than maxAllowableNUMANodes ({allowed})",
             "numaplace aligns as a kubelet with such a limit would",
             f"set maxAllowableNUMANodes: {found}",
@@ -66,8 +66,8 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
     if settings is None:
         return
     if settings.memory_policy == "Static" and found > MOST_NODES_OF_THE_MEMORY_MANAGER:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "memory-manager-limit-exceeded",
             f"memoryManagerPolicy Static enumerates all 2^{found} sets of NUMA nodes for each container: "
             "the kubelet hangs",
             "NUMA nodes without memory count, too",
@@ -81,8 +81,8 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
     except InputError:
         return
     if found > limit:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "topology-manager-limit-exceeded",
             f"{found} NUMA nodes are more than the kubelet allows ({limit}) under policy "
             f"{settings.policy}: it does not start",
             f"topologyManagerPolicyOptions, {MAX_ALLOWABLE_NUMA_NODES}",
@@ -118,8 +118,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
                 "check for a NUMA node that is offline or numa=off; in a container, host.sysfs must be the "
                 "host's /sys"
             )
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "devices-without-numa-node",
             f"{resource}: {len(ids)} of {len(devices)} devices have no NUMA node: they follow no strategy",
             f"{detail}: {listed(ids)}",
             advice,
@@ -134,8 +134,8 @@ def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -
     bearing = [node for node, count in counts.items() if count]
     shown = ", ".join(f"NUMA {node}: {count}" for node, count in counts.items())
     if len(bearing) == 1:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "devices-on-one-numa-node",
             f"{resource}: all devices are on NUMA node {bearing[0]}: a strategy has nothing to choose",
             shown,
             "if more cards are in the machine, see the selectors and the check devices; create VFs on the "
@@ -143,4 +143,4 @@ def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -
         )
     empty = [node for node, count in counts.items() if not count]
     without = f"; none on NUMA {numbers(empty)}" if empty else ""
-    return Finding(Level.OK, f"{resource}: devices on {len(bearing)} NUMA nodes{without}", shown)
+    return Finding.ok("devices-spread", f"{resource}: devices on {len(bearing)} NUMA nodes{without}", shown)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from numaplace.doctor.checks.devices import allocatable_ids
 from numaplace.doctor.facts import Facts, SocketFact
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.doctor.vendors import change_for, usual_owner
 from numaplace.kubelet.constants import KUBELET_SOCKET
 from numaplace.kubelet.sockets import socket_prefix
@@ -39,8 +39,8 @@ def other_plugins(facts: Facts) -> Iterator[Finding]:
 
 def _twice(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Finding]:
     if len(ours) > 1:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "duplicate-daemon",
             f"{resource}: {len(ours)} sockets of numaplace have a listener: it may run twice on this node",
             ", ".join(one.path.name for one in ours),
             "stop one of the daemons: a service and a DaemonSet, or two releases of the chart. For a moment "
@@ -55,8 +55,8 @@ def _named_like(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
         owner = usual_owner(socket.path.name, resource)
         # With KUBELET_SOCKET, NVIDIA's plugin keeps its own socket beside the kubelet's.
         if owner and socket.listening and socket.path.name not in relayed:
-            yield Finding(
-                Level.PROBLEM,
+            yield Finding.problem(
+                "socket-conflict",
                 f"{resource}: another plugin seems to serve it: {owner}",
                 f"{_who(socket)} listens on {socket.path}, the name that this plugin uses",
                 _advice(facts, resource, owner),
@@ -71,8 +71,8 @@ def _advice(facts: Facts, resource: ResourceName, owner: str = "") -> str:
 def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Iterator[Finding]:
     known = allocatable_ids(facts, resource)
     if known and not serving and facts.folder.sockets:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "resource-conflict",
             f"{resource}: another plugin serves it: the kubelet has healthy devices, and no numaplace "
             "listens",
             listed(sorted(known)),
@@ -85,16 +85,16 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
     unseen = known - {device.id for device in fact.scan.devices}
     free = unseen - _held(facts, resource)
     if free:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "unknown-devices",
             f"{resource}: the kubelet has devices of it that numaplace does not find: another plugin "
             "serves it, or the daemon runs with another configuration",
             listed(sorted(free)),
             _ADVICE,
         )
     elif unseen:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "allocated-devices-missing",
             f"{resource}: pods hold devices that no longer exist",
             listed(sorted(unseen)),
             "numaplace keeps a device published while a pod holds it; find out why it disappeared (VFs that "
@@ -111,8 +111,8 @@ def _held(facts: Facts, resource: ResourceName) -> set[DeviceId]:
 def _leftovers(facts: Facts) -> Iterator[Finding]:
     dead = [one.path.name for one in facts.folder.sockets if one.error and one.path.name.startswith(_OURS)]
     if dead:
-        yield Finding(
-            Level.OK,
+        yield Finding.ok(
+            "stale-sockets",
             "stale sockets of a killed daemon remain; the next start removes them",
             listed(dead),
         )
@@ -125,9 +125,13 @@ def _others(facts: Facts) -> Finding:
         if one.path.name != KUBELET_SOCKET and not one.path.name.startswith(_OURS)
     ]
     if not others:
-        return Finding(Level.OK, "no other plugin has a socket here", f"scanned {facts.folder.path}")
+        return Finding.ok(
+            "no-other-sockets", "no other plugin has a socket here", f"scanned {facts.folder.path}"
+        )
     shown = (f"{one.path.name} ({_who(one) if one.listening else 'no listener'})" for one in others)
-    return Finding(Level.OK, f"sockets of other plugins: {listed(shown)}", f"scanned {facts.folder.path}")
+    return Finding.ok(
+        "other-sockets-found", f"sockets of other plugins: {listed(shown)}", f"scanned {facts.folder.path}"
+    )
 
 
 def _who(socket: SocketFact) -> str:

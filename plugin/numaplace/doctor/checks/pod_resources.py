@@ -13,26 +13,25 @@ from numaplace.kubelet.podresources.poller import LIVE_SHARE
 _ANSWERS = {
     "RESOURCE_EXHAUSTED": (
         Level.WARNING,
+        "rate-limited",
         "the kubelet's limit of 100 PodResources calls per second is exhausted by a client on this node",
         "find the client that calls too often (topology exporters, monitoring agents, CNI plugins), "
         "and run doctor again; numaplace itself backs off",
     ),
     "UNIMPLEMENTED": (
         Level.PROBLEM,
+        "not-implemented",
         "this kubelet does not implement the call",
         "use kubelet 1.23 or newer, and do not disable its KubeletPodResources feature gates",
     ),
     "DEADLINE_EXCEEDED": (
         Level.PROBLEM,
+        "deadline-exceeded",
         "the kubelet accepts the connection and does not respond",
         "check the kubelet's log and load; until it responds, decisions use the last known state, or none",
     ),
 }
-_OTHER = (
-    Level.PROBLEM,
-    "the call failed",
-    "see the kubelet's log: journalctl -u kubelet",
-)
+_OTHER = (Level.PROBLEM, "call-failed", "the call failed", "see the kubelet's log: journalctl -u kubelet")
 
 
 def pod_resources(facts: Facts) -> Iterator[Finding]:
@@ -62,8 +61,8 @@ def _no_socket(facts: Facts) -> Finding:
     }
     root = facts.distribution.root if facts.distribution else USUAL_ROOT
     elsewhere = "" if root == USUAL_ROOT else f": the kubelet's --root-dir is {root} here"
-    return Finding(
-        Level.PROBLEM,
+    return Finding.problem(
+        "socket-unreachable",
         "the PodResources API cannot be reached: the allocation state is not known",
         kinds.get(socket.kind, f"connecting to {socket.path}: {socket.error or 'it is not a socket'}"),
         f"start the kubelet; in a container mount the directory {root}/pod-resources (not the socket file, "
@@ -72,8 +71,8 @@ def _no_socket(facts: Facts) -> Finding:
 
 
 def _failed(method: str, call: CallFact) -> Finding:
-    level, summary, advice = _ANSWERS.get(call.code, _OTHER)
-    return Finding(level, f"PodResources {method}: {summary}", f"{call.code}: {call.text}", advice)
+    level, code, summary, advice = _ANSWERS.get(call.code, _OTHER)
+    return Finding(level, code, f"PodResources {method}: {summary}", f"{call.code}: {call.text}", advice)
 
 
 def _speed(facts: Facts, call: CallFact) -> Finding:
@@ -81,7 +80,7 @@ def _speed(facts: Facts, call: CallFact) -> Finding:
     seen = f"{len(pods)} pods in {call.seconds * 1000:.1f} ms at {facts.pod_resources.socket.path}"
     summary = "List takes longer than a decision can wait for it: decisions use the last poll"
     slow = too_slow(facts, call, summary=summary, detail=seen) if facts.config.kubelet.live_list else None
-    return slow or Finding(Level.OK, "PodResources responds", seen)
+    return slow or Finding.ok("responding", "PodResources responds", seen)
 
 
 def too_slow(facts: Facts, call: CallFact, *, summary: str, detail: str) -> Finding | None:
@@ -89,8 +88,8 @@ def too_slow(facts: Facts, call: CallFact, *, summary: str, detail: str) -> Find
     share_seconds = facts.config.deadline_seconds * LIVE_SHARE
     if call.seconds <= share_seconds:
         return None
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "slow-response",
         summary,
         f"{detail}; half of the deadline is {share_seconds * 1000:.0f} ms",
         "raise deadline to more than twice that time, or find out why the kubelet is slow",
@@ -99,9 +98,9 @@ def too_slow(facts: Facts, call: CallFact, *, summary: str, detail: str) -> Find
 
 def _get(call: CallFact, *, got: bool) -> Finding:
     if call.good and got:
-        return Finding(Level.OK, "Get is served")
-    return Finding(
-        Level.OK,
+        return Finding.ok("get-served", "Get is served")
+    return Finding.ok(
+        "get-not-served",
         "Get is not served (the default before kubelet 1.34): numaplace uses List, so nothing is lost",
         "the kubelet does not return a pod that it lists" if call.good else f"{call.code}: {call.text}",
     )

@@ -8,7 +8,7 @@ from numaplace.config.schema import ClusterMode
 from numaplace.doctor.checks.pod_resources import too_slow
 from numaplace.doctor.checks.registration import denied
 from numaplace.doctor.facts import Facts, PathKind
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.model.text import counted
 
 _SINCE = "kubelets have it by default from 1.37 (feature gate PodsAPI)"
@@ -30,8 +30,8 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
     elif call.code == "UNIMPLEMENTED":
         yield _not_used(facts, f"the kubelet serves a version other than v1alpha1: {call.text}")
     elif not call.good:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "call-failed",
             "the kubelet's Pods API fails: decisions use other sources of pod requests",
             f"{call.code}: {call.text}",
             "see the kubelet's log: journalctl -u kubelet; numaplace retries automatically",
@@ -40,10 +40,12 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
         detail = f"{counted(seen.pods, 'pod')} in {call.seconds * 1000:.1f} ms at {socket.path}"
         summary = "the kubelet's Pods API takes longer than a decision can wait for it"
         slow = too_slow(facts, call, summary=summary, detail=detail)
-        yield slow or Finding(Level.OK, "the kubelet reports the requests of its pods (Pods API)", detail)
+        yield slow or Finding.ok(
+            "responding", "the kubelet reports the requests of its pods (Pods API)", detail
+        )
 
 
 def _not_used(facts: Facts, why: str) -> Finding:
     without = facts.config.cluster.enabled is ClusterMode.OFF
     instead = "inferred from other pods" if without else "read from the API server"
-    return Finding(Level.OK, f"the kubelet's Pods API is not used: pod requests are {instead}", why)
+    return Finding.ok("not-used", f"the kubelet's Pods API is not used: pod requests are {instead}", why)

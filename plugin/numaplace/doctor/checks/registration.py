@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.doctor.facts import Facts, FolderFact, PathKind
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 
 _FOLDER_ADVICE = (
     "start the kubelet, which creates the directory; in a container mount the hostPath "
@@ -21,8 +21,8 @@ def registration(facts: Facts) -> Iterator[Finding]:
         return
     if folder.kind is not PathKind.DIRECTORY:
         what = "does not exist" if folder.kind is PathKind.MISSING else "is not a directory"
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "directory-missing" if folder.kind is PathKind.MISSING else "not-a-directory",
             f"the kubelet's device-plugin path {what}",
             f"examined {folder.path}",
             _FOLDER_ADVICE,
@@ -34,8 +34,8 @@ def registration(facts: Facts) -> Iterator[Finding]:
 
 def _writable(facts: Facts, folder: FolderFact) -> Iterator[Finding]:
     if folder.read_only:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "directory-read-only",
             "the device-plugin directory is mounted read-only: no socket can be created in it",
             f"the file system at {folder.path} is read-only",
             "mount it read-write (readOnly: false of that volumeMount)",
@@ -49,16 +49,16 @@ def _socket(facts: Facts) -> Finding:
     if socket.denied:
         return denied(facts, f"{socket.path} cannot be connected to")
     if socket.kind is PathKind.MISSING:
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "socket-missing",
             "there is no kubelet.sock: no kubelet uses this device-plugin directory",
             f"examined {socket.path}",
             "start the kubelet (systemctl status kubelet); if it runs, another directory is mounted or "
             "configured: kubelet.devicePluginDirectory must be the kubelet's directory",
         )
     if socket.kind is not PathKind.SOCKET:
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "not-a-socket",
             "kubelet.sock is not a socket",
             f"{socket.path} is a {socket.kind.value if socket.kind is PathKind.DIRECTORY else 'file'}",
             "a mount of the socket file made before the kubelet's start leaves an empty directory: stop the "
@@ -66,8 +66,8 @@ def _socket(facts: Facts) -> Finding:
             "kubelet",
         )
     if not socket.listening:
-        return Finding(
-            Level.PROBLEM,
+        return Finding.problem(
+            "socket-not-listening",
             "nothing listens on kubelet.sock: the kubelet is not running, or this is the socket of a "
             "previous kubelet",
             f"connecting to {socket.path}: {socket.error}",
@@ -75,20 +75,22 @@ def _socket(facts: Facts) -> Finding:
             "when the kubelet restarts",
         )
     who = f" ({socket.process})" if socket.process else ""
-    return Finding(Level.OK, f"the kubelet listens for registrations{who}", f"connected to {socket.path}")
+    return Finding.ok(
+        "socket-listening", f"the kubelet listens for registrations{who}", f"connected to {socket.path}"
+    )
 
 
 def denied(facts: Facts, what: str) -> Finding:
     """Return the finding for a lack of permission: a problem for root, unknown for others."""
     if facts.uid:
-        return Finding(
-            Level.UNKNOWN,
+        return Finding.unknown(
+            "permission-denied",
             f"{what} by this user",
             f"permission denied for user id {facts.uid}",
             "run doctor as root on the node, or in the daemon's pod",
         )
-    return Finding(
-        Level.PROBLEM,
+    return Finding.problem(
+        "permission-denied",
         f"{what}, although this is root",
         "permission denied for user id 0",
         "SELinux or AppArmor denies it (ausearch -m avc): give the container a type that may "

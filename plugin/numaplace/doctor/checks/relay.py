@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from numaplace.api.relay import RelayStatus, VendorPlugin
 from numaplace.config.accept import accepted
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.doctor.vendors import change_for, usual_owner
 from numaplace.model.names import ResourceName
 from numaplace.model.podresources import ids_by_resource
@@ -18,22 +18,22 @@ MAX_SHOWN = 10
 
 def relay(facts: Facts) -> Iterator[Finding]:
     if not facts.config.relays:
-        yield Finding(Level.OK, "no vendor plugin is configured to register with numaplace")
+        yield Finding.ok("not-configured", "no vendor plugin is configured to register with numaplace")
         return
     if facts.daemon is None or not facts.daemon.status:
         return
     page = facts.daemon.relay
     if page is None:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "daemon-config-differs",
             "the daemon has no relay: it runs with another configuration",
             f"{facts.daemon.url}/relay",
             "reload or restart it, or name the configuration that it runs with",
         )
         return
     if not page.listening:
-        yield Finding(
-            Level.PROBLEM,
+        yield Finding.problem(
+            "socket-not-listening",
             "vendor plugins cannot register with numaplace",
             f"no process listens in {page.directory}",
             "the daemon's log says why: the directory must be writable, and there may be a second daemon",
@@ -44,51 +44,55 @@ def relay(facts: Facts) -> Iterator[Finding]:
             yield _resource(facts, page, one)
     yield from _at_the_kubelet(facts, page)
     for trouble in page.troubles[:MAX_SHOWN]:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "plugin-fault",
             f"{trouble.resource}: its device plugin {trouble.trouble}",
             trouble.detail,
             "see the plugin's own log, and docs/relay.md, Faulty plugins",
         )
     if len(page.troubles) > MAX_SHOWN:
-        yield Finding(Level.WARNING, f"{len(page.troubles) - MAX_SHOWN} more warnings about device plugins")
+        yield Finding.warning(
+            "more-plugin-faults", f"{len(page.troubles) - MAX_SHOWN} more warnings about device plugins"
+        )
     for parked in page.parked[:MAX_SHOWN]:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "registration-parked",
             f"{parked.resource}: the device plugin at {parked.endpoint} is not used",
             parked.reason,
             "see docs/relay.md, Parked registrations",
         )
     if len(page.parked) > MAX_SHOWN:
-        yield Finding(Level.WARNING, f"{len(page.parked) - MAX_SHOWN} more registrations are not used")
+        yield Finding.warning(
+            "more-registrations-parked", f"{len(page.parked) - MAX_SHOWN} more registrations are not used"
+        )
 
 
 def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
     owner = usual_owner(one.endpoint, ResourceName(one.resource)) or "a device plugin"
     match one.state:
         case "waiting":
-            return Finding(
-                Level.WARNING,
+            return Finding.warning(
+                "plugin-not-registered",
                 f"{one.resource}: no device plugin has registered with numaplace yet",
                 f"numaplace listens in {page.directory}",
                 change_for(_likely_owner(facts, one.resource), facts.config),
             )
         case "serving":
-            return Finding(
-                Level.OK,
+            return Finding.ok(
+                "plugin-serving",
                 f"{one.resource}: {owner} supplies {one.devices} devices, {one.healthy} healthy",
                 f"{one.endpoint}, for {one.for_seconds:.0f} s",
             )
         case "away" if not one.healthy and one.resource in _kubelets_resources(facts):
-            return Finding(
-                Level.WARNING,
+            return Finding.warning(
+                "plugin-left-relay",
                 f"{one.resource}: {owner} has left the relay, and registers with the kubelet",
                 f"{one.endpoint}, for {one.for_seconds:.0f} s",
                 "if that is intended, remove the resource from numaplace's configuration",
             )
         case _:
-            return Finding(
-                Level.PROBLEM,
+            return Finding.problem(
+                "plugin-unresponsive" if one.state == "hanging" else "plugin-unavailable",
                 f"{one.resource}: {owner} "
                 + ("does not respond" if one.state == "hanging" else "is unavailable"),
                 f"{one.endpoint}, for {one.for_seconds:.0f} s: {one.reason}",
@@ -102,8 +106,8 @@ def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
     for resource in sorted(_kubelets_resources(facts) - known):
         if accepted(facts.config.relay.accept, resource):
             owner = _likely_owner(facts, resource)
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "plugin-not-redirected",
                 f"{resource}: {owner or 'a device plugin'} registers with the kubelet, not with numaplace",
                 "the kubelet has its devices, and relay.accept names the resource",
                 change_for(owner, facts.config),

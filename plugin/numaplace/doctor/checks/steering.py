@@ -108,8 +108,8 @@ def _blocked(facts: Facts) -> Finding | None:
         )
     if not any(causes):
         return None
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "settings-missing",
         f"the strategy cannot choose the NUMA node under policy {policy}",
         "; ".join(filter(None, causes)),
         advice(config, policy, file=file),
@@ -119,23 +119,23 @@ def _blocked(facts: Facts) -> Finding | None:
 def _off(facts: Facts) -> Finding | None:
     settings = facts.kubelet.settings
     if facts.config.strategies <= {Strategy.NONE}:
-        return Finding(Level.OK, "steering has nothing to do: no strategy is set")
+        return Finding.ok("no-strategy", "steering has nothing to do: no strategy is set")
     if not facts.config.serves and not facts.config.gate.service_account:
-        return Finding(Level.OK, "steering has nothing to do: no resource is served")
+        return Finding.ok("no-resource", "steering has nothing to do: no resource is served")
     if len(facts.topology.nodes) < 2:
-        return Finding(Level.OK, "steering has nothing to do: there is one NUMA node")
+        return Finding.ok("one-numa-node", "steering has nothing to do: there is one NUMA node")
     if settings is not None and settings.policy == PolicyName.NONE:
-        return Finding(
-            Level.OK,
+        return Finding.ok(
+            "topology-manager-policy-none",
             "steering is not needed: under Topology Manager policy none numaplace decides directly",
         )
     if settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options:
-        return Finding(
-            Level.OK,
+        return Finding.ok(
+            "kubelet-has-a-strategy",
             f"steering is not needed: the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY})",
         )
     if facts.config.steering.mode is SteeringMode.OFF:
-        return _blocked(facts) or Finding(Level.OK, "steering is disabled", "steering.mode is off")
+        return _blocked(facts) or Finding.ok("steering-off", "steering is disabled", "steering.mode is off")
     return None
 
 
@@ -147,8 +147,8 @@ def judged(facts: Facts) -> Finding | None:
         if daemon_knows:
             return None
         missing = advice(facts.config, "", file="" if facts.config.kubelet.config_file else str(USUAL_FILE))
-        return Finding(
-            Level.UNKNOWN,
+        return Finding.unknown(
+            "policy-unknown",
             "whether steering can work is not known: it depends on the kubelet's Topology Manager policy",
             facts.kubelet.problem,
             "see the check kubelet-config" + (f". Unless the policy is none, {missing}" if missing else ""),
@@ -157,8 +157,8 @@ def judged(facts: Facts) -> Finding | None:
         return None if daemon_knows else _changed(facts.kubelet.changed)
     calls = (facts.pod_resources.list, facts.pod_resources.allocatable)
     if not all(call is not None and call.good for call in calls):
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "state-unknown",
             "steering stays off while the allocation state is unknown",
             "PodResources does not respond",
             "see the check pod-resources",
@@ -166,11 +166,13 @@ def judged(facts: Facts) -> Finding | None:
     untested = untested_text(facts.kubelet_version, allowed=facts.config.steering.kubelet_versions)
     if untested:
         what, remedy = f"steering stays off: {untested}", LASTING[Reason.KUBELET_UNTESTED]
-        return Finding(Level.WARNING, what, "steering must predict the kubelet's decisions", remedy)
+        return Finding.warning(
+            "kubelet-not-tested", what, "steering must predict the kubelet's decisions", remedy
+        )
     problem = _problem(facts, settings)
     if problem:
-        return Finding(
-            Level.WARNING,
+        return Finding.warning(
+            "policy-unknown",
             f"steering stays off: the kubelet's decisions cannot be predicted: {problem}",
             f"read from {', '.join(facts.kubelet.sources)}",
             _NOT_PREDICTED,
@@ -179,8 +181,8 @@ def judged(facts: Facts) -> Finding | None:
 
 
 def _changed(file: str) -> Finding:
-    return Finding(
-        Level.WARNING,
+    return Finding.warning(
+        "policy-unknown",
         f"steering ignores {file}, which was changed after the kubelet's start",
         "see the check kubelet-config",
         "restart the kubelet, and then the pod that the file is mounted in",
@@ -200,11 +202,13 @@ def _problem(facts: Facts, settings: KubeletSettings) -> str:
 
 def _can_work(config: Config, settings: KubeletSettings) -> Finding:
     if config.gate.service_account:
-        return Finding(Level.OK, f"steering can work under policy {settings.policy}, in turns of the gate")
+        return Finding.ok(
+            "steering-possible", f"steering can work under policy {settings.policy}, in turns of the gate"
+        )
     declared = len(config.steering.requests)
     several = declared > 1 and config.steering.mode is SteeringMode.AUTO
-    return Finding(
-        Level.OK,
+    return Finding.ok(
+        "steering-possible",
         f"steering can work under policy {settings.policy}"
         f"{'; with requests of several sizes only where other pods are not affected' if several else ''}",
         f"requests in steering.requests: {declared}",
@@ -216,8 +220,8 @@ _CONFIGZ = "the daemon can read the node's configz only with get on nodes/proxy"
 
 def reported(seen: Steering, config: Config) -> Iterator[Finding]:
     if seen.mode == SteeringMode.OFF:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "daemon-config-differs",
             "the daemon does not steer: in its configuration steering is off",
             "its endpoint /steering; in the configuration that doctor reads it is on",
             "name the configuration that the daemon runs with (--config), or reload it",
@@ -225,8 +229,8 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
         return
     if seen.breaker.open:
         why = next((text for code, text in seen.reasons() if code == Reason.HELD_OFF), "a pod was rejected")
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "circuit-breaker-open",
             f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
             f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
             "kubectl describe that pod; if this recurs, name all requests in steering.requests or keep "
@@ -243,17 +247,19 @@ def _now(seen: Steering, config: Config) -> Iterator[Finding]:
     detail = "; ".join(details)
     if seen.withheld:
         named = "; ".join(f"{entry.resource} on NUMA {ranges(entry.numa_nodes)}" for entry in seen.withheld)
-        yield Finding(Level.OK, f"the daemon withholds topology of free devices: {named}", detail)
+        yield Finding.ok(
+            "topology-withheld", f"the daemon withholds topology of free devices: {named}", detail
+        )
     passing = []
     less = "nothing more is withheld" if seen.withheld else "nothing is withheld"
     for code, text in seen.reasons():
         if code in LASTING:
             why = "; ".join((code, *details))
-            yield Finding(Level.WARNING, f"{less}: {text}", why, _advice(code, seen, config))
+            yield Finding.warning(code, f"{less}: {text}", why, _advice(code, seen, config))
         else:
             passing.append(text)
     if passing:
-        yield Finding(Level.OK, f"{less} now: {'; '.join(passing)}", detail)
+        yield Finding.ok("transient-reasons", f"{less} now: {'; '.join(passing)}", detail)
 
 
 def _advice(code: str, seen: Steering, config: Config) -> str:

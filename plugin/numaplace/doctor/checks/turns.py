@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from numaplace.api.steering import GateUse
 from numaplace.config.schema import ClusterMode
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding
 from numaplace.model.names import MARKER
 from numaplace.model.text import counted
 
@@ -20,16 +20,16 @@ def turns(facts: Facts) -> Iterator[Finding]:
     config = facts.config
     if not config.gate.service_account:
         if config.gate.marker:
-            yield Finding(
-                Level.WARNING,
+            yield Finding.warning(
+                "marker-without-gate",
                 f"{MARKER} is served, but steers nothing without the binding gate",
                 "gate.marker is true and gate.serviceAccount is empty",
                 "install the gate, or remove the marker from all pods and set gate.marker: false",
             )
         return
     if config.http.listen is None or config.cluster.enabled is ClusterMode.OFF:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "turns-unavailable",
             "the gate cannot request turns, so no pod is steered",
             "the daemon needs its HTTP port, and the API server to recognise the gate's pods",
             "set http.address, and do not set cluster.enabled: false",
@@ -41,8 +41,8 @@ def turns(facts: Facts) -> Iterator[Finding]:
 
 def _reported(use: GateUse, account: str) -> Iterator[Finding]:
     if use.forbidden and not use.requests:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "turns-forbidden",
             "all requests for a turn were forbidden",
             f"{counted(use.forbidden, 'request')} came from outside the running pods of {account}",
             "if the gate or the daemon has just started, run doctor again in a minute. Otherwise check "
@@ -50,25 +50,25 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
             "the daemon without NAT",
         )
     elif use.unannounced >= IN_A_ROW:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "unannounced-pods",
             "pods reach this node without a turn, and are not steered",
             f"the last {use.unannounced} allocations were not announced by the gate",
             "check that the gate runs and reaches this daemon; static pods, pods with nodeName and pods of "
             "excluded namespaces never get a turn",
         )
     elif use.overdue >= IN_A_ROW:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "turns-overdue",
             "pods do not reach the kubelet during their turns",
             f"the last {use.overdue} turns were overdue",
             "look for another admission webhook that delays or denies bindings, or for a slow API server",
         )
     else:
-        yield Finding(Level.OK, f"the gate has sent {counted(use.requests, 'request')} for a turn")
+        yield Finding.ok("gate-in-use", f"the gate has sent {counted(use.requests, 'request')} for a turn")
     if marked := use.marked_init_containers:
-        yield Finding(
-            Level.WARNING,
+        yield Finding.warning(
+            "marker-in-init-container",
             f"a kubelet restart can fail pods that request {MARKER} in an ordinary init container",
             ", ".join(marked[:MOST_NAMES]) + (" and others" if len(marked) > MOST_NAMES else ""),
             "request the marker in app containers and sidecars only",
