@@ -12,6 +12,7 @@ from numaplace.devices.fake import FakeHost
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Sample
 from numaplace.doctor.findings import Level
+from numaplace.model.topology import NumaTopology
 
 PF = "0000:1b:00.0"
 GPU = "0000:50:00.0"
@@ -268,3 +269,10 @@ async def test_device_info_files_that_cannot_be_written(running, blocked, metric
     assert [(finding.level, "devinfo" in finding.detail) for finding in found] == [
         (Level.WARNING, True)
     ] * warned
+
+
+async def test_one_numa_node(patient):
+    facts = await patient.facts(strategy="least-allocated")
+    report = Report(examine(replace(facts, topology=NumaTopology((0,), {0: frozenset(range(16))}))))
+    assert "sub-NUMA" in report.warning("numa", "one-numa-node").advice
+    report.one("steering", Level.OK, "one-numa-node")

@@ -515,3 +515,12 @@ async def test_34_numa_nodes_of_which_two_have_memory(running: Patient) -> None:
         "memoryManagerPolicy: None" in report.warning("numa", "memory-manager-limit-exceeded", "2^34").advice
     )
     assert not report.of("numa", Level.PROBLEM)
+
+
+async def test_a_strategy_of_a_kubelet_whose_version_is_unknown(patient):
+    patient.kubelet_file(
+        **ALIGNED,
+        topologyManagerPolicyOptions={"numa-allocation-strategy": "most-allocated"},
+        featureGates={"TopologyManagerPolicyAlphaOptions": True},
+    )
+    (await patient.examine()).warning("kubelet-config", "strategy-support-unknown", "1.38")

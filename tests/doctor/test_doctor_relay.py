@@ -8,7 +8,7 @@ import pytest
 from doctor_site import Patient, Report
 from emulator.smallplugin import SmallPlugin, device
 from numaplace.api.codec import decode
-from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin
+from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin, VendorWarning
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Level
@@ -18,8 +18,8 @@ DIRECTORY = "/var/lib/numaplace/device-plugins"
 RELAYED = [{"name": "nvidia.com/gpu", "relay": {}}]
 
 
-async def examined(patient: Patient, page: RelayStatus | None) -> Report:
-    facts = await patient.facts(resources=RELAYED)
+async def examined(patient: Patient, page: RelayStatus | None, **changes) -> Report:
+    facts = await patient.facts(**{"resources": RELAYED, **changes})
     return Report(
         examine(replace(facts, daemon=DaemonFact("http://127.0.0.1:9477", 200, "ready", relay=page)))
     )
@@ -57,17 +57,23 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         report = await examined(running, None)
         left = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "away", 12.0, 8, 0)
         gone_back = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(left,)))
+        empty = RelayStatus(DIRECTORY, listening=True)
+        accepted = await examined(running, empty, resources=[], relay={"accept": ["nvidia.com/*"]})
+    assert "KUBELET_SOCKET" in accepted.warning("relay", "plugin-not-redirected", "nvidia.com/gpu").advice
     gone_back.warning("relay", "plugin-left-relay")
     advice = report.problem("other-plugins", "socket-conflict", "the NVIDIA device plugin").advice
     assert advice.index("numaplace.io/relay-nvidia=true") < advice.index("KUBELET_SOCKET")
     assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice
 
 
-async def test_registrations_that_are_not_used(running: Patient) -> None:
+async def test_many_parked_registrations_and_faults(running: Patient) -> None:
     parked = tuple(
         IgnoredRegistration(f"example.com/r{number}", "x.sock", "not wanted") for number in range(12)
     )
-    report = await examined(running, RelayStatus(DIRECTORY, listening=True, parked=parked))
+    faults = tuple(VendorWarning(f"example.com/f{number}", "hangs") for number in range(13))
+    report = await examined(running, RelayStatus(DIRECTORY, listening=True, parked=parked, troubles=faults))
+    report.warning("relay", "plugin-fault", "example.com/f0")
+    report.warning("relay", "more-plugin-faults", "3 more")
     assert report.warning("relay", "registration-parked", "example.com/r0").detail == "not wanted"
     report.warning("relay", "more-registrations-parked", "2 more")
 

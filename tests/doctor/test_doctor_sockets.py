@@ -27,6 +27,11 @@ async def test_no_folder(patient: Patient) -> None:
     assert "kubelet.devicePluginDirectory" in found.advice
 
 
+async def test_a_file_in_place_of_the_directory(patient):
+    patient.kubelet.device_plugins_dir.write_text("")
+    (await patient.examine()).problem("registration", "not-a-directory")
+
+
 async def test_a_folder_without_kubelet_socket(patient: Patient) -> None:
     patient.kubelet.device_plugins_dir.mkdir()
     report = await patient.examine()
@@ -36,7 +41,9 @@ async def test_a_folder_without_kubelet_socket(patient: Patient) -> None:
 async def test_the_socket_of_a_kubelet_that_died(patient: Patient) -> None:
     leave_socket(patient.kubelet.device_plugins_dir / "kubelet.sock")
     leave_socket(patient.kubelet.pod_resources_socket)
+    leave_socket(patient.kubelet.device_plugins_dir / "numaplace-killed.sock")
     report = await patient.examine()
+    report.one("other-plugins", Level.OK, "stale-sockets", "numaplace-killed.sock")
     assert "mount the directory" in report.problem("registration", "socket-not-listening", "refused").advice
     assert "goes stale" in report.problem("pod-resources", "socket-unreachable", "refused").advice
 

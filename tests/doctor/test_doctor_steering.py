@@ -253,6 +253,9 @@ def test_reasons_that_pass_are_no_trouble(code: str) -> None:
         ("several-sizes", "mode: always"),
         ("requests-unknown", "steering: {requests: "),
         ("nothing-steerable", "numaplace's resources"),
+        ("mixed-strategies", "same strategy"),
+        ("shared-cards", "relay.chooser"),
+        ("too-many", "steering.requests"),
         ("failed", "report"),
     ],
 )
@@ -363,3 +366,9 @@ async def test_a_kubelet_that_was_not_tested(running: Patient) -> None:
     assert (steers.check, steers.level) == ("steering", Level.WARNING)
     assert "steering.kubeletVersions" in steers.advice
     assert [one.check for one in await told(kubeletVersions=["1.99"])] == ["kubelet-config"]
+
+
+async def test_steering_that_is_off_under_an_unknown_policy(patient):
+    patient.kubelet_file().unlink()
+    facts = await steered(patient, steering={"mode": "off"})
+    Report(examine(facts, CHECK)).one("steering", Level.OK, "steering-off")
