@@ -32,7 +32,9 @@ async def test_the_daemon_s_counts_are_judged(patient):
         return warnings(replace(facts, daemon=DaemonFact("", steering=steering)))
 
     assert said(requests=9, forbidden=1, unannounced=2, overdue=2) == {}
-    assert "turns-forbidden" in said(forbidden=1)
+    assert said(forbidden=4) == {}, "two gate pods probe twice before the API server shows them as running"
+    assert "turns-forbidden" in said(forbidden=5)
+    assert said(requests=1, forbidden=5) == {}
     assert "unannounced-pods" in said(unannounced=3)
     assert "turns-overdue" in said(requests=3, overdue=3)
     assert said(marked_init_containers=("team/early",)) == {"marker-in-init-container": "team/early"}

@@ -13,6 +13,8 @@ from numaplace.model.text import counted
 
 IN_A_ROW = 3
 """Fewer unannounced allocations or overdue turns are normal: static pods, a failed binding."""
+FORBIDDEN_AT_START = 4
+"""A new gate pod is forbidden until the API server shows it as running, and probes every 10 seconds."""
 MOST_NAMES = 5
 
 
@@ -40,7 +42,7 @@ def turns(facts: Facts) -> Iterator[Finding]:
 
 
 def _reported(use: GateUse, account: str) -> Iterator[Finding]:
-    if use.forbidden and not use.requests:
+    if use.forbidden > FORBIDDEN_AT_START and not use.requests:
         yield Finding.warning(
             "turns-forbidden",
             "all requests for a turn were forbidden",
