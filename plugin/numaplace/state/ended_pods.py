@@ -79,6 +79,8 @@ def _has_devices(pod: PodUse) -> bool:
 
 
 def _within(pod: PodUse, before: PodUse) -> bool:
+    if _has_devices(pod) and not _has_devices(before):
+        return False  # The usual case, in each decision: the previous pod has been admitted.
     now, then = contribution_of(pod), contribution_of(before)
     devices = dict(then.devices)
     return (
