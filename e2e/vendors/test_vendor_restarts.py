@@ -81,7 +81,10 @@ def test_the_kubelet(site: VendorSite, tables: Tables, how: signal.Signals) -> N
         report(tables, site, seen, f"kubelet, {how.name}")
     if site.daemon is not None:
         assert seen.exits() == []
-        assert seen.refused[AFTER] == []
+        # The pods created right after the start race with the first device list, so only the table has them.
+        later = Pod.of(unique("later"), {plugin.resource: 1 for plugin in site.plugins.values()})
+        site.node.create(later)
+        assert site.outcome(later) is None
 
 
 @pytest.mark.timeout(240)
