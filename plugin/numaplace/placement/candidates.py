@@ -52,7 +52,7 @@ def fitting_masks(
 
 def count_in(counts: MaskCounts, mask: int) -> int:
     """Return how many devices have any of their nodes in the mask (the kubelet's rule for a device)."""
-    return sum(count for device_mask, count in counts.items() if device_mask & mask)
+    return sum([count for device_mask, count in counts.items() if device_mask & mask])
 
 
 def candidate_masks(
@@ -72,7 +72,7 @@ def candidate_masks(
     orders: list[list[int]] = []
     for wanted in range(max(1, width(fixed)), len(nodes) + 1):
         extra = wanted - width(fixed)
-        if extra > len(free) or not _may_fit(counts, free, fixed, extra=extra, size=size):
+        if extra > len(free) or (extra > 1 and not _may_fit(counts, free, fixed, extra=extra, size=size)):
             continue
         if comb(len(free), extra) <= MAX_COMBINATIONS:
             grown = [fixed | mask_of(chosen) for chosen in combinations(free, extra)]

@@ -168,7 +168,8 @@ def _check_size(*, parts: int = 0, resources: int) -> None:
 def _split(raw: bytes) -> list[bytes]:
     """Return the bytes of each pod of a List reply."""
     forms = parsed(pb.ListedPods(), raw).pods[:]
-    if len(forms) > MAX_PODS or max(map(len, forms), default=0) > MAX_POD_BYTES:
+    oversized = len(raw) > MAX_POD_BYTES and any(len(form) > MAX_POD_BYTES for form in forms)
+    if oversized or len(forms) > MAX_PODS:
         raise too_large(f"more than {MAX_PODS} pods, or one of more than {MAX_POD_BYTES} bytes")
     return forms
 
