@@ -235,7 +235,7 @@ class Site:
     """The host and the kubelet. ``truth`` holds the NUMA node of each device id.
 
     ``poll_seconds``: a shorter poll interval than may be configured. ``pods_api``: whether the daemon uses
-    the kubelet's Pods API.
+    the kubelet's Pods API. ``resources`` are served by default; each takes a quarter of a short test.
     """
 
     root: Path
@@ -244,12 +244,13 @@ class Site:
     truth: dict[str, int] = field(default_factory=dict)
     poll_seconds: float | None = None
     pods_api: bool = False
+    resources: tuple[ResourceName, ...] = (VF, GPU)
 
     def document(self, **changes: Any) -> dict[str, Any]:
         return {
             "strategy": "least-allocated",
             "deadline": "10s",
-            "resources": [{"name": name, **source} for name, source in SOURCES.items()],
+            "resources": [{"name": name, **SOURCES[name]} for name in self.resources],
             "kubelet": {
                 "devicePluginDirectory": str(self.kubelet.device_plugins_dir),
                 "podResourcesSocket": str(self.kubelet.pod_resources_socket),
@@ -315,7 +316,7 @@ class Site:
             yield Served(node, metrics, log, clock)
 
     async def registered(self, *resources: ResourceName) -> None:
-        for name in resources or tuple(SIZES):
+        for name in resources or self.resources:
             await self.kubelet.wait_registered(name, count=SIZES.get(name), timeout_seconds=LIMIT_SECONDS)
 
     async def admit(

@@ -46,6 +46,11 @@ def steering_site(
     return site
 
 
+def gpu_site(root: Path, **kubelet: Any) -> Site:
+    """A ``steering_site`` whose daemon serves only the GPUs."""
+    return replace(steering_site(root, **kubelet), resources=(GPU,))
+
+
 def kubelet_document(*, policy: PolicyName, scope: Scope, managers: bool) -> dict[str, Any]:
     """The kubelet's own configuration."""
     document: dict[str, Any] = {

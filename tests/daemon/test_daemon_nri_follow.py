@@ -19,6 +19,7 @@ RESULTS = "numaplace_nri_containers_total"
 
 @pytest.fixture
 async def node(site: Site, request: pytest.FixtureRequest) -> AsyncIterator[Node]:
+    site.resources = (VF,)
     runtime = FakeRuntime(site.root / "nri.sock", getattr(request, "param", None))
     async with runtime.running():
         yield Node(site, runtime)
@@ -34,6 +35,7 @@ def others(served: Served, reason: str) -> list[str]:
 
 
 async def test_a_container_runs_beside_its_devices(node: Node) -> None:
+    node.site.resources = (VF, GPU)
     async with node.serving() as served:
         first = await node.run("first", {VF: 1, GPU: 1})
         second = await node.run("second", {VF: 1})
@@ -57,6 +59,7 @@ async def test_a_container_runs_beside_its_devices(node: Node) -> None:
 
 async def test_init_containers_and_sidecars_run_beside_their_devices(node: Node) -> None:
     """The kubelet lists no init containers; their devices go over to the pod's next ones."""
+    node.site.resources = (VF, GPU)
     spec = pod(
         "staged",
         {VF: 1},

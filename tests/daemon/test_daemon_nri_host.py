@@ -23,6 +23,7 @@ PODS_CPUS = "sys/fs/cgroup/kubepods.slice/cpuset.cpus.effective"
 @pytest.fixture
 async def node(root):
     site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    site.resources = (VF,)
     runtime = FakeRuntime(root / "nri.sock")
     async with site.kubelet, runtime.running():
         yield Node(site, runtime)
@@ -123,6 +124,7 @@ async def test_followers_stay_off_isolated_cpus(node):
 @pytest.mark.parametrize("mode", ["follow", "exclusive"])
 @pytest.mark.parametrize(("status", "mems"), [("Node: 2\nStatus: online", "0,2"), ("Node: -1", "0")])
 async def test_gpu_memory_stays_usable_and_a_memory_expander_is_not_used(node, mode, status, mems):
+    node.site.resources = (VF, GPU)
     add_nodes(node, [2], 96 * GI)
     for gpu in node.site.host.tree.path("proc/driver/nvidia/gpus").iterdir():
         (gpu / "numa_status").write_text(status)
@@ -135,6 +137,7 @@ async def test_gpu_memory_stays_usable_and_a_memory_expander_is_not_used(node, m
 
 
 async def test_numa_nodes_without_cpus_do_not_count(node):
+    node.site.resources = (VF, GPU)
     add_nodes(node, range(2, 34))
     async with node.serving("exclusive", nri={"memory": True}) as served:
         train = await whole(node, "train", 4, {GPU: 1})

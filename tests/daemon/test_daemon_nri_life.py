@@ -25,6 +25,7 @@ PACKED = {"strategy": "most-allocated"}
 async def node(root, monkeypatch):
     monkeypatch.setattr("numaplace.daemon.nri.exclusive.TICK_SECONDS", 0.02)
     site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    site.resources = (VF,)
     runtime = FakeRuntime(root / "nri.sock", Behaviour(request_timeout_seconds=30.0))
     async with site.kubelet, runtime.running():
         yield Node(site, runtime)

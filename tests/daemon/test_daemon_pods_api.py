@@ -15,6 +15,7 @@ USED = "the kubelet's Pods API is used"
 def with_api(site: Site) -> Site:
     site.pods_api = True
     site.poll_seconds = 0.1
+    site.resources = (VF,)
     return site
 
 
@@ -24,6 +25,7 @@ def decisions(served: Served, name: str) -> list[dict[str, object]]:
 
 async def test_a_container_goes_where_the_rest_of_its_request_fits(with_api: Site) -> None:
     """No such container was seen before, and the VF may be asked about first: only the spec tells."""
+    with_api.resources = (VF, GPU)
     site = with_api
     async with site.serving(strategy="most-allocated") as served:
         assert await site.nodes("fills-0", {GPU: GPUS_PER_NODE}) == {0}

@@ -15,6 +15,7 @@ from numaplace.model.names import ResourceName
 from steering_site import (
     GIB,
     decided,
+    gpu_site,
     hidden,
     home,
     placed,
@@ -64,7 +65,7 @@ async def test_several_sizes_are_steered_only_where_told_always(site, mode, home
 @pytest.mark.parametrize("scope", list(Scope))
 @pytest.mark.parametrize("policy", [PolicyName.RESTRICTED, PolicyName.BEST_EFFORT])
 async def test_other_policies_and_scopes(root, policy, scope):
-    site = steering_site(root, policy=policy, scope=scope)
+    site = gpu_site(root, policy=policy, scope=scope)
     async with site.kubelet, steered(site):
         homes = [home(site, await placed(site, f"p{number}", {GPU: 1})) for number in range(4)]
         assert homes == [{0}, {1}] * 2
@@ -192,7 +193,7 @@ async def test_more_than_the_wanted_node_has_is_still_given(site):
 )
 async def test_where_it_cannot_steer_it_says_so_once(root, changes, reason):
     policy = PolicyName(changes.pop("kubelet_policy", "single-numa-node"))
-    site = steering_site(root, policy=policy)
+    site = gpu_site(root, policy=policy)
     if "kubelet_file" in changes:
         del changes["kubelet_file"]
         (root / "kubelet.yaml").unlink()
@@ -207,7 +208,7 @@ async def test_where_it_cannot_steer_it_says_so_once(root, changes, reason):
 
 
 async def test_where_it_cannot_steer_no_list_is_made_for_it(root):
-    site = steering_site(root, policy=PolicyName.NONE)
+    site = gpu_site(root, policy=PolicyName.NONE)
 
     async def lists_and_questions(served, name):
         await placed(site, name, {GPU: 1})

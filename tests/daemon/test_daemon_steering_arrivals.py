@@ -8,7 +8,7 @@ import pytest
 from cluster_site import created, env_of, known
 from daemon_site import GPU, GPUS_PER_NODE, until
 from numaplace.engine.options import PolicyName
-from steering_site import hidden, placed, quiet, reasons, steered, steering_site
+from steering_site import gpu_site, hidden, placed, quiet, reasons, steered
 
 ONE = {"requests": [{GPU: 1, "cpu": 3, "memory": "1Gi"}]}
 REFUSING = [PolicyName.SINGLE_NUMA_NODE, PolicyName.RESTRICTED]
@@ -29,7 +29,7 @@ async def packed(site, served):
 
 @pytest.mark.parametrize("policy", REFUSING)
 async def test_a_size_that_was_never_seen_is_not_refused(root, api, policy):
-    site = steering_site(root, policy=policy)
+    site = gpu_site(root, policy=policy)
     changes = {"env": env_of(site, api), "strategy": "most-allocated", "steering": {"requests": []}}
     async with site.kubelet, steered(site, **changes) as served:
         await watching(served)
@@ -39,7 +39,7 @@ async def test_a_size_that_was_never_seen_is_not_refused(root, api, policy):
 
 
 async def test_spreading_goes_by_what_was_seen(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, steered(site, env=env_of(site, api), steering={"requests": []}) as served:
         await watching(served)
         await placed(site, "p", {GPU: 1}, cpus=1, gib=1)
@@ -53,7 +53,7 @@ async def test_spreading_goes_by_what_was_seen(root, api):
     [("cpus", {"cpu": 5, "memory": "1Gi"}), ("memory", {"cpu": "1500m", "memory": "9Gi"})],
 )
 async def test_a_pod_without_devices_makes_room_unknown_at_once(root, api, name, limits):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, steered(site, env=env_of(site, api), steering=ONE) as served:
         await watching(served)
         await placed(site, "p", {GPU: 1}, cpus=3, gib=1)
@@ -65,7 +65,7 @@ async def test_a_pod_without_devices_makes_room_unknown_at_once(root, api, name,
 
 
 async def test_a_pod_without_devices_takes_no_room_from_the_next_one(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, steered(site, env=env_of(site, api), steering=ONE) as served:
         await watching(served)
         await placed(site, "p", {GPU: 1}, cpus=3, gib=1)
@@ -78,7 +78,7 @@ async def test_a_pod_without_devices_takes_no_room_from_the_next_one(root, api):
 
 
 async def test_what_takes_nothing_that_devices_need_changes_nothing(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, steered(site, env=env_of(site, api), steering=ONE) as served:
         await watching(served)
         await placed(site, "p", {GPU: 1}, cpus=3, gib=1)
@@ -94,7 +94,7 @@ async def test_what_takes_nothing_that_devices_need_changes_nothing(root, api):
 
 async def test_a_pod_that_is_not_declared_is_tried(root, api):
     """Packing has withheld the emptiest node, the only one that has four free."""
-    site = steering_site(root)
+    site = gpu_site(root)
     changes = {"strategy": "most-allocated", "steering": {"requests": [{GPU: 1, "cpu": 1, "memory": "1Gi"}]}}
     async with site.kubelet, steered(site, env=env_of(site, api), **changes) as served:
         await watching(served)

@@ -15,12 +15,12 @@ from daemon_site import GPU, GPUS_PER_NODE, Served, Site, http_anywhere, until
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.cluster.fake import FakeApiServer
-from steering_site import placed, steered, steering, steering_site
+from steering_site import gpu_site, placed, steered, steering
 
 
 @pytest.fixture
 async def site(root: Path) -> AsyncIterator[Site]:
-    made = steering_site(root)
+    made = gpu_site(root)
     async with made.kubelet:
         yield made
 

@@ -15,6 +15,7 @@ from numaplace.engine.options import PolicyName
 from numaplace.errors import NumaplaceError
 from numaplace.metrics.metrics import Metrics
 from steering_site import (
+    gpu_site,
     hidden,
     home,
     placed,
@@ -23,7 +24,6 @@ from steering_site import (
     reasons,
     steered,
     steering,
-    steering_site,
     write_checkpoint,
 )
 
@@ -33,7 +33,7 @@ NO_DECLARED = {"requests": []}
 
 @pytest.fixture
 async def site(root):
-    made = steering_site(root)
+    made = gpu_site(root)
     async with made.kubelet:
         yield made
 
@@ -58,6 +58,7 @@ async def watching(served):
 
 
 async def test_a_refused_pod_opens_the_circuit_breaker(site, api):
+    site.resources = (VF, GPU)
     refuse(api, "before-our-time", {GPU: 1})
     async with steered(site, env=env_of(site, api), steering={"backoff": "1m"} | GPUS) as served:
         await watching(served)
@@ -154,7 +155,7 @@ async def test_without_an_api_server_seen_requests_are_not_relied_upon(site):
 
 
 async def test_best_effort_refuses_nothing_so_seen_requests_do(root):
-    site = steering_site(root, policy=PolicyName.BEST_EFFORT)
+    site = gpu_site(root, policy=PolicyName.BEST_EFFORT)
     async with site.kubelet, steered(site, steering=NO_DECLARED) as served:
         await placed(site, "p0", {GPU: 1})
         await until(lambda: hidden(site, GPU) == {0})

@@ -19,7 +19,7 @@ from numaplace.kubelet.emulator import ContainerSpec
 from numaplace.managers.admission import Scope
 from numaplace.model.names import MARKER
 from numaplace.steering.turn import MAX_CONTAINERS
-from steering_site import GIB, hidden, quiet, steering, steering_site
+from steering_site import GIB, gpu_site, hidden, quiet, steering, steering_site
 from turn_requests import manifest, post, request, sent, turn
 
 TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02, at_rest_seconds=5)
@@ -84,7 +84,7 @@ async def test_a_burst_of_several_sizes_is_spread_and_nothing_is_withheld_at_res
 
 @pytest.mark.parametrize(("scope", "expected"), [(Scope.CONTAINER, [1, 1, 0]), (Scope.POD, [1, 1, 1])])
 async def test_later_containers_are_steered_after_an_init_container(root, scope, expected):
-    site = steering_site(root, scope=scope)
+    site = gpu_site(root, scope=scope)
     async with gated(site) as served:
         await bind(site, served, spec("first"))
         several = spec("several", box("a", 3, devices={GPU: 2}), box("b"), init=(box("init", 2),))
@@ -92,7 +92,7 @@ async def test_later_containers_are_steered_after_an_init_container(root, scope,
 
 
 async def test_the_marker_steers_a_pod_without_devices_and_counts_nowhere(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site, marker=True, env=env_of(site, api)) as served:
         for name, home in (("a", 0), ("b", 1), ("c", 0)):
             one = spec(name, box(devices={MARKER: 1}))
@@ -124,7 +124,7 @@ async def test_the_marker_steers_the_devices_of_a_directly_registered_plugin(roo
 
 
 async def test_a_reload_switches_the_marker_and_the_endpoint_off(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site, marker=True) as served:
         await steered_turn(site, served)
         assert await served.node.apply(replace_fields(served.node.pages.config(), gate=GateConfig()))
@@ -137,7 +137,7 @@ def bound(pod_object):
 
 
 async def test_the_placement_event_says_that_the_pod_was_steered(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
         await steered_turn(site, served)
         created(api, "second", {GPU: 1, "cpu": 1, "memory": "1Gi"})
@@ -163,7 +163,7 @@ async def test_a_pod_that_cannot_be_aligned_is_rejected_with_the_cause(root, cha
 
 
 async def test_an_untested_or_unknown_kubelet_allows(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     (root / "kubelet.yaml").unlink()
     async with gated(site) as served:
         response = await turn(served, spec("large", box(devices={GPU: 5})))
@@ -171,13 +171,13 @@ async def test_an_untested_or_unknown_kubelet_allows(root):
 
 
 async def test_a_pod_waits_while_its_resource_is_not_registered(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.serving(wait=False, http=http_anywhere(), gate={"serviceAccount": "gate"}) as served:
         assert (await turn(served, spec("p")))["verdict"] == "unavailable"
 
 
 async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_next(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
         drained = asyncio.ensure_future(served.node.steering.turns.drain())
@@ -200,7 +200,7 @@ async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_
     ids=["too many containers", "only the marker"],
 )
 async def test_a_daemon_that_exits_waits_for_a_pod_that_needed_no_turn(root, containers):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site, marker=True) as served:
         assert (await turn(served, spec("p", *containers)))["verdict"] == "allow"
         drained = asyncio.ensure_future(served.node.steering.turns.drain())
@@ -210,7 +210,7 @@ async def test_a_daemon_that_exits_waits_for_a_pod_that_needed_no_turn(root, con
 
 
 async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
         served.clock.skip(TIMES.arrival_seconds)
@@ -220,14 +220,14 @@ async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(
 
 
 async def test_a_pod_whose_binding_failed_gets_a_new_turn_at_once(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
         assert await bind(site, served, spec("second")) == [1]
 
 
 async def test_a_pod_that_is_deleted_in_its_turn_ends_it(root, api):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
         await steered_turn(site, served)
         created(api, "second", {GPU: 1})
@@ -265,7 +265,7 @@ async def test_an_interrupted_turn_publishes_true_topology_and_its_pod_is_admitt
 
 
 async def test_of_200_pods_a_bounded_number_waits_and_denied_ones_do_not_disturb_the_turn(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
         requests = []
@@ -284,7 +284,7 @@ async def test_of_200_pods_a_bounded_number_waits_and_denied_ones_do_not_disturb
 
 
 async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatch):
-    site, queued, enter = steering_site(root), asyncio.Event(), Turns._enter
+    site, queued, enter = gpu_site(root), asyncio.Event(), Turns._enter
 
     async def too_late(*_):
         raise TimeoutError
@@ -301,7 +301,7 @@ async def test_a_pod_whose_time_ran_out_in_the_queue_is_retried(root, monkeypatc
 
 
 async def test_bad_requests_start_no_turn(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with gated(site) as served:
         nameless = json.dumps({"pod": {"metadata": {}, "spec": manifest(spec("p"))["spec"]}}).encode()
         bad_amount = request(spec("p")).replace(b'"cpu": "1"', b'"cpu": "much"')
@@ -320,7 +320,7 @@ async def test_bad_requests_start_no_turn(root):
 
 
 async def test_only_the_gate_may_call_and_only_if_there_is_one(root, api, monkeypatch):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, site.serving(http=http_anywhere()) as served:
         assert (await post(served, request(spec("p"))))[0] == 404
     monkeypatch.setattr("numaplace.daemon.runtime.http.from_here", lambda *_: False)

@@ -9,12 +9,12 @@ import pytest
 from cluster_site import NODE, env_of
 from daemon_site import GPU, Site, until
 from numaplace.cluster.fake import FakeApiServer
-from steering_site import GPU_REQUEST, home, placed, reasons, steered, steering_site
+from steering_site import GPU_REQUEST, gpu_site, home, placed, reasons, steered
 
 
 @pytest.fixture
 async def site(root: Path) -> AsyncIterator[Site]:
-    made = steering_site(root)
+    made = gpu_site(root)
     async with made.kubelet:
         yield made
 

@@ -14,6 +14,7 @@ from numaplace.state.ledger import GRANT_GRACE_SECONDS
 from numaplace.steering.decision import Reason
 from steering_site import (
     GIB,
+    gpu_site,
     hidden,
     home,
     placed,
@@ -35,7 +36,7 @@ def container(name, devices, *, cpus=2, gib=2):
 @pytest.mark.parametrize("sizes", [[2], [1, 2]])
 async def test_an_init_container_with_fewer_devices_than_its_app(root, policy, scope, sizes):
     """The app's container has to take the init container's device, and more beside it."""
-    site = steering_site(root, policy=policy, scope=scope)
+    site = gpu_site(root, policy=policy, scope=scope)
     requests = [{GPU: size, "cpu": 2, "memory": "2Gi"} for size in sizes]
     mode = "auto" if len(sizes) == 1 else "always"
     async with site.kubelet, steered(site, steering={"mode": mode, "requests": requests}):
@@ -83,7 +84,7 @@ ONE_GPU = {"requests": [{GPU: 1, "cpu": 1, "memory": "1Gi"}]}
 
 
 async def test_devices_that_init_containers_keep_are_not_free_after_a_daemon_restart(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet:
         async with steered(site, steering={"mode": "off"}):
             await kept_by_an_init_container(site)
@@ -104,7 +105,7 @@ async def test_devices_that_init_containers_keep_are_not_free_after_a_daemon_res
 
 
 async def test_devices_that_init_containers_keep_are_not_free_when_their_grant_is_forgotten(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     async with site.kubelet, steered(site, steering=ONE_GPU) as served:
         # Without a List it is not known whose the grant is.
         await kept_by_an_init_container(site, faults=Faults(errors={"List": "UNAVAILABLE"}))
@@ -116,7 +117,7 @@ async def test_devices_that_init_containers_keep_are_not_free_when_their_grant_i
 
 async def test_an_init_container_that_takes_cpus_before_its_app_asks_for_devices(root):
     """The app has to be where these CPUs are; with pods of that kind around nothing is withheld."""
-    site = steering_site(root)
+    site = gpu_site(root)
     api = FakeApiServer()
     with api.serving():
         async with site.kubelet, steered(site, env=env_of(site, api), steering=ONE_GPU) as served:
@@ -147,7 +148,7 @@ async def test_an_init_container_that_takes_cpus_before_its_app_asks_for_devices
 
 
 async def test_init_containers_are_known_from_the_kubelet_without_an_api_server(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     site.pods_api = True
     async with site.kubelet, steered(site, steering=ONE_GPU) as served:
         app, init = container("main", {GPU: 1}, cpus=1, gib=1), container("init", {}, cpus=1, gib=1)
@@ -161,7 +162,7 @@ async def test_init_containers_are_known_from_the_kubelet_without_an_api_server(
 
 
 async def test_without_a_live_list_allocate_publishes_all_topology(root):
-    site = steering_site(root)
+    site = gpu_site(root)
     kubelet = {**steering(site)["kubelet"], "liveList": False}
     async with site.kubelet, steered(site, steering=ONE_GPU, kubelet=kubelet) as served:
         await placed(site, "first", {GPU: 1}, cpus=1, gib=1)
