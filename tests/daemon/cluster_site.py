@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
 
-from daemon_site import Served, Site, until
+from daemon_site import POLL_SECONDS, Served, Site, until
 from numaplace.cluster.fake import FakeApiServer
 from numaplace.cluster.node_resource_topology import OBJECTS
 from numaplace.state.placed_pods import SETTLED_SECONDS
@@ -40,7 +40,7 @@ def created(api: FakeApiServer, name: str, limits: Mapping[str, Any], phase: str
 
 @asynccontextmanager
 async def connected(site: Site, api: FakeApiServer, **changes: Any) -> AsyncIterator[Served]:
-    site.poll_seconds = 0.1
+    site.poll_seconds = POLL_SECONDS
     async with site.serving(env=env_of(site, api), **changes) as served:
         await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
         yield served

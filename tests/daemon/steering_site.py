@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, pod, until
+from daemon_site import GPU, LIMIT_SECONDS, MACHINE, POLL_SECONDS, VF, Served, Site, build_site, pod, until
 from numaplace.engine.options import PolicyName
 from numaplace.kubelet.checkpoint import NAME as CHECKPOINT
 from numaplace.kubelet.emulator import Admission, ContainerSpec
@@ -40,7 +40,7 @@ def steering_site(
         scope=scope,
     )
     site = build_site(root, machine=machine)
-    site.poll_seconds = 0.1
+    site.poll_seconds = POLL_SECONDS
     file = root / "kubelet.yaml"
     file.write_text(write_yaml(kubelet_document(policy=policy, scope=scope, managers=managers)))
     return site
@@ -113,9 +113,11 @@ async def quiet(served: Served) -> None:
 
 async def quiet_lists(served: Served) -> None:
     """Have Lists show the pods unchanged for a while."""
-    await served.listed(2)
+    await served.poller.live(timeout_seconds=LIMIT_SECONDS)
     served.clock.skip(QUIET_SECONDS)
-    await served.listed(2)
+    await served.poller.live(timeout_seconds=LIMIT_SECONDS)
+    # Steering looks at a List shortly after it; by the next poll it has done so.
+    await served.listed(1)
 
 
 def published(site: Site, resource: ResourceName) -> Mapping[str, tuple[int, ...]]:
