@@ -69,6 +69,8 @@ def test_a_request_that_fits_needs_nobody_to_leave() -> None:
         ([pod("a", "0a", "0b"), pod("b", "1a")], {GPU: 4}, 0b10, {"b"}),
         ([pod("a", "0a"), pod("b", "0b"), pod("c", "1a", "1b")], {GPU: 4}, 0b10, {"c"}),
         ([pod("a", "0a"), pod("b", "1a", "1b")], {GPU: 4}, 0b01, {"a"}),
+        # An ended pod and its successor are listed under one name.
+        ([pod("a", "0a"), pod("a", "0b"), pod("b", "1a"), pod("c", "1b")], {GPU: 4}, 0b01, {"a"}),
         # The GPUs are free on node 1, the CPUs are not.
         ([pod("a", "0a"), pod("b", cpus=(8, 9))], {GPU: 4, CPU: 7}, 0b01, {"a"}),
         ([pod("a", "0a", "0b"), pod("b", cpus=(8, 9))], {GPU: 3, CPU: 7}, 0b10, {"b"}),

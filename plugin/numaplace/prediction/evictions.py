@@ -55,10 +55,10 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
     weights = {
         pod.key: _weight(now, pod) + (len(members[pod.key]) - 1) * len(now.tallies) for pod in now.pods
     }
-    freed = {
-        pod.key: [held for container in pod.containers for held in now.held(_healthy_part(now, container))]
-        for pod in now.pods
-    }
+    freed: dict[PodKey, list[Held]] = {pod.key: [] for pod in now.pods}
+    for pod in now.pods:
+        for container in pod.containers:
+            freed[pod.key] += now.held(_healthy_part(now, container))
     found = {}
     for places in _places(now, total, spread=spread):
         leaving = _leaving(now, total, places, freed=freed, weights=weights)

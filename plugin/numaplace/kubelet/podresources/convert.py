@@ -88,7 +88,7 @@ class ListDecoder:
             pods = yield from self._new_pods(raw)
         except PeerError:
             # Nothing of a reply that is not used is kept.
-            self._raw, self._pods = b"", ()
+            self._raw, self._pods, self._resources = b"", (), set()
             self._forget_all_but(())
             raise
         self._forget_all_but(pods)
