@@ -94,7 +94,7 @@ async def test_devices_with_several_no_or_odd_nodes(
             device("ill", [0], "x"),
         ]
     )
-    await kubelet.wait_registered(VF, count=4)
+    await kubelet.wait_until(lambda: "both" in kubelet.published(VF))
     allocatable = await api.GetAllocatableResources(pb.AllocatableResourcesRequest())
     assert entries(allocatable) == [
         (VF, ("both",), (0,)),
