@@ -166,11 +166,13 @@ def test_deep_nesting_is_refused_not_a_crash(opening):
         parse_document(opening * 5000, source="f")
 
 
+@pytest.mark.parametrize("large", [False, True])
 @pytest.mark.parametrize("levels", [400, 700])
 @pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ("{a: ", "}")])
-def test_nesting_that_the_parser_still_takes_is_refused_too(opening, closing, levels):
+def test_nesting_that_the_parser_still_takes_is_refused_too(opening, closing, levels, large):
+    text = "a: " + opening * levels + closing * levels + "\n" * SMALL_LENGTH * large
     with pytest.raises(ConfigError, match="nested too deeply"):
-        parse_document("a: " + opening * levels + closing * levels, source="f")
+        parse_document(text, source="f")
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from effort import EFFORT, examples, part
+from effort import EFFORT, examples
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from numaplace.config.load import load_config
@@ -60,8 +60,8 @@ READERS: dict[str, Read] = {
     "CDI": cdi,
 }
 
-MANY = part(20_000)
-"""Entries of a long text."""
+MANY = 20_000 if EFFORT >= 1 else 8000
+"""Entries of a long text: above 64 KiB, a file is not parsed again after an error."""
 
 BOMB = "a0: &a0 [x, x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}, *a{n - 1}]\n" for n in range(1, 60))
 TEXTS = {
