@@ -1,7 +1,8 @@
 from __future__ import annotations
 
 import pytest
-from numaplace.util.pacing import Backoff, TokenBucket
+from numaplace.util.pacing import Backoff, TokenBucket, TokenBuckets
+from numaplace.util.recent import Recent
 
 
 def test_the_bucket_allows_a_burst_and_then_the_rate() -> None:
@@ -11,6 +12,19 @@ def test_the_bucket_allows_a_burst_and_then_the_rate() -> None:
     assert bucket.take(100.05) == pytest.approx(0.05)
     assert bucket.take(100.101) == 0
     assert [bucket.take(1100.0) > 0 for _ in range(4)] == [False, False, False, True]
+
+
+def test_each_key_has_its_own_bucket() -> None:
+    buckets = TokenBuckets(rate_per_second=0.5, burst=2)
+    assert [buckets.take(key, 100.0) for key in "aaabb"] == [0, 0, 2.0, 0, 0]
+    assert [buckets.take("a", 102.0) for _ in range(2)] == [0, 2.0]
+
+
+def test_a_bounded_mapping_drops_the_key_that_was_put_longest_ago() -> None:
+    recent = Recent[str, int](limit=2)
+    for value, key in enumerate("abac"):
+        recent.put(key, value)
+    assert list(recent.items()) == [("a", 2), ("c", 3)]
 
 
 def test_pauses_double_up_to_the_longest_and_begin_anew() -> None:

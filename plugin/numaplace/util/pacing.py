@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
+
+from numaplace.util.recent import Recent
 
 
 class TokenBucket:
@@ -22,6 +24,22 @@ class TokenBucket:
             self._tokens -= 1.0
             return 0.0
         return (1.0 - self._tokens) / self._rate
+
+
+class TokenBuckets:
+    """One ``TokenBucket`` for each recently used key."""
+
+    def __init__(self, *, rate_per_second: float, burst: int) -> None:
+        self._rate = rate_per_second
+        self._burst = burst
+        self._buckets = Recent[Hashable, TokenBucket]()
+
+    def take(self, key: Hashable, now_seconds: float) -> float:
+        """Return the result of ``TokenBucket.take`` for the key's bucket. A new bucket is full."""
+        full = TokenBucket(rate_per_second=self._rate, burst=self._burst, now_seconds=now_seconds)
+        bucket = self._buckets.get(key, full)
+        self._buckets.put(key, bucket)
+        return bucket.take(now_seconds)
 
 
 class Backoff:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from numaplace.adapters.apiserver.events import Note
@@ -17,6 +16,7 @@ from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.pod_overrides import for_pod
+from numaplace.util.recent import Recent
 
 PLACED, SPLIT, IGNORED = "NUMAPlaced", "NUMASplit", "NUMAOverrideIgnored"
 MAX_ANSWERS = 512
@@ -31,15 +31,12 @@ class Answers:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._given: OrderedDict[tuple[ResourceName, frozenset[DeviceId]], tuple[float, Placement]]
-        self._given = OrderedDict()
+        self._given = Recent[tuple[ResourceName, frozenset[DeviceId]], tuple[float, Placement]](
+            limit=MAX_ANSWERS
+        )
 
     def note(self, resource: ResourceName, placement: Placement) -> None:
-        key = (resource, frozenset(placement.ids))
-        self._given[key] = (self._clock(), placement)
-        self._given.move_to_end(key)
-        if len(self._given) > MAX_ANSWERS:
-            self._given.popitem(last=False)
+        self._given.put((resource, frozenset(placement.ids)), (self._clock(), placement))
 
     def take(self, resource: ResourceName, ids: Collection[DeviceId]) -> Placement | None:
         at, placement = self._given.pop((resource, frozenset(ids)), (0.0, None))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -19,7 +18,8 @@ from numaplace.daemon.explainer import NodeAtMoment
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks
 from numaplace.metrics.labels import RejectionResult
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import TokenBucket
+from numaplace.util.pacing import TokenBuckets
+from numaplace.util.recent import Recent
 from numaplace.util.threads import in_thread
 
 REASON = "NUMARejected"
@@ -55,8 +55,8 @@ class RejectionsFeature(Feature):
         self._budget = SpecBudget()
         self._unexplained: list[str] = []
         self._arrived = asyncio.Event()
-        self._owners: OrderedDict[tuple[str, str], TokenBucket] = OrderedDict()
-        self._records: OrderedDict[str, _Record] = OrderedDict()
+        self._owners = TokenBuckets(rate_per_second=1 / OWNER_REFILL_SECONDS, burst=OWNER_BURST)
+        self._records = Recent[str, _Record](limit=MAX_REMEMBERED)
         cluster.on_rejected.add(self._rejected)
 
     def acting_tasks(self) -> Tasks:
@@ -70,21 +70,14 @@ class RejectionsFeature(Feature):
         if not self.services.acts():
             return
         room = len(self._waiting) < MAX_WAITING
-        if room and self._has_token(refused) and self._budget.take(size_bytes(refused.pod)):
+        due = room and not self._owners.take((refused.pod.namespace, refused.owner), self._clock())
+        if due and self._budget.take(size_bytes(refused.pod)):
             self._waiting.append((refused, self._explainer.capture()))
         else:
             self._counted(refused.reason, RejectionResult.SUPPRESSED)
             if len(self._unexplained) < MAX_REMEMBERED:
                 self._unexplained.append(refused.pod.uid)
         self._arrived.set()
-
-    def _has_token(self, refused: Refused) -> bool:
-        owner, now = (refused.pod.namespace, refused.owner), self._clock()
-        full = TokenBucket(rate_per_second=1 / OWNER_REFILL_SECONDS, burst=OWNER_BURST, now_seconds=now)
-        bucket = self._owners[owner] = self._owners.pop(owner, full)
-        if len(self._owners) > MAX_REMEMBERED:
-            self._owners.popitem(last=False)
-        return not bucket.take(now)
 
     async def _run(self) -> None:
         while True:
@@ -100,15 +93,10 @@ class RejectionsFeature(Feature):
                 now = _no_node
             fingerprint = await in_thread(partial(_fingerprint, now), name="explain")
             for uid in unexplained:
-                self._remember(uid, _Record(fingerprint))
+                self._records.put(uid, _Record(fingerprint))
             for refused, before in waiting:
                 await self._report(refused, fingerprint, now=now, before=before)
             await asyncio.sleep(PAUSE_SECONDS)
-
-    def _remember(self, uid: str, record: _Record) -> None:
-        self._records[uid] = record
-        if len(self._records) > MAX_REMEMBERED:
-            self._records.popitem(last=False)
 
     async def _report(
         self, refused: Refused, fingerprint: int | None, *, now: NodeAtMoment, before: NodeAtMoment
@@ -124,7 +112,7 @@ class RejectionsFeature(Feature):
                 shown = " ".join(why_rejected(earlier, private=True))
                 text = f"The node changed at about that time. Before: {shown} Now {_now(cause)}."
                 fingerprint = await in_thread(partial(_fingerprint, before), name="explain")
-        self._remember(pod.uid, _Record(fingerprint, text[:MAX_MESSAGE_LENGTH]))
+        self._records.put(pod.uid, _Record(fingerprint, text[:MAX_MESSAGE_LENGTH]))
         self._counted(refused.reason, result)
         self._log.info("pod rejected", pod="/".join(pod.key), reason=refused.reason, result=result, why=text)
         if self._send is not None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +9,7 @@ from pathlib import Path
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 from numaplace.core.model.device import Device
+from numaplace.util.recent import Recent
 
 MAX_CANDIDATES = 8
 
@@ -40,7 +40,7 @@ class Candidates:
     """The newest ones, by socket."""
 
     def __init__(self) -> None:
-        self._by_socket: OrderedDict[Path, Candidate] = OrderedDict()
+        self._by_socket = Recent[Path, Candidate](limit=MAX_CANDIDATES)
 
     def __iter__(self) -> Iterator[Candidate]:
         """Iterate from the newest to the oldest."""
@@ -54,7 +54,4 @@ class Candidates:
         return self._by_socket.get(socket)
 
     def add(self, candidate: Candidate) -> None:
-        self._by_socket.pop(candidate.socket, None)
-        self._by_socket[candidate.socket] = candidate
-        if len(self._by_socket) > MAX_CANDIDATES:
-            self._by_socket.popitem(last=False)
+        self._by_socket.put(candidate.socket, candidate)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.names import ResourceName
+from numaplace.util.recent import Recent
 
 MAX_PARKED = 256
 STANDBY = "another device plugin supplies the resource; this one is used when the other exits"
@@ -29,7 +29,7 @@ class ParkedRegistrations:
     """The latest ones, bounded."""
 
     def __init__(self) -> None:
-        self._parked: OrderedDict[tuple[ResourceName, Path], Parked] = OrderedDict()
+        self._parked = Recent[tuple[ResourceName, Path], Parked](limit=MAX_PARKED)
 
     def __iter__(self) -> Iterator[Parked]:
         return iter(tuple(self._parked.values()))
@@ -40,10 +40,8 @@ class ParkedRegistrations:
     def add(self, one: Parked) -> bool:
         """Return whether it, or its reason, is new."""
         key = one.resource, one.socket
-        former = self._parked.pop(key, None)
-        self._parked[key] = one
-        if len(self._parked) > MAX_PARKED:
-            self._parked.popitem(last=False)
+        former = self._parked.get(key)
+        self._parked.put(key, one)
         return former is None or former.reason != one.reason
 
     def take_all(self) -> tuple[Parked, ...]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable
+
+from numaplace.util.recent import Recent
 
 MAX_REMEMBERED = 256
 
@@ -13,16 +14,13 @@ class Troubles:
 
     def __init__(self, on_trouble: Callable[[str, str], None]) -> None:
         self._on_trouble = on_trouble
-        self._said: OrderedDict[tuple[str, str], None] = OrderedDict()
+        self._said = Recent[tuple[str, str], None](limit=MAX_REMEMBERED)
 
     def say(self, where: str, reason: str, *, kind: str) -> None:
         key = (where, kind)
         if key not in self._said:
             self._on_trouble(where, reason)
-        self._said[key] = None
-        self._said.move_to_end(key)
-        if len(self._said) > MAX_REMEMBERED:
-            self._said.popitem(last=False)
+        self._said.put(key, None)
 
     def over(self, where: str) -> None:
         """Say it again if it happens there again."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -32,12 +31,11 @@ from numaplace.adapters.kubelet.peers import is_file_name, is_well_formed, make_
 from numaplace.adapters.kubelet.sockets import foreign_listener, remove_leftovers, socket_identity
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import TokenBucket
+from numaplace.util.pacing import TokenBuckets
 
 CALLS_PER_SECOND = 20.0
 """So many registrations of one resource are answered a second; the others wait."""
 CALLS_AT_ONCE = 20
-MAX_PACED_NAMES = 256
 STREAMS_PER_CONNECTION = 16
 POLL_SECONDS = 1.0
 OWN_PREFIX = "numaplace-"
@@ -165,7 +163,7 @@ class _Service(RegistrationServicer):
         self._on_refused = on_refused
         self._on_flood = on_flood
         self._clock = clock
-        self._paces: OrderedDict[str, TokenBucket] = OrderedDict()
+        self._paces = TokenBuckets(rate_per_second=CALLS_PER_SECOND, burst=CALLS_AT_ONCE)
 
     async def Register(  # noqa: N802 - the protocol's name
         self, request: pb.RegisterRequest, context: aio.ServicerContext[Any, Any]
@@ -182,17 +180,7 @@ class _Service(RegistrationServicer):
 
     async def _pace(self, name: str) -> None:
         """Wait for the resource's turn: a plugin in a loop holds up no other one."""
-        bucket = self._paces.setdefault(
-            name,
-            TokenBucket(rate_per_second=CALLS_PER_SECOND, burst=CALLS_AT_ONCE, now_seconds=self._clock()),
-        )
-        self._paces.move_to_end(name)
-        if len(self._paces) > MAX_PACED_NAMES:
-            self._paces.popitem(last=False)
-        while True:
-            pause_seconds = bucket.take(self._clock())
-            if not pause_seconds:
-                return
+        while pause_seconds := self._paces.take(name, self._clock()):
             if name:
                 self._on_flood(name)
             await asyncio.sleep(pause_seconds)

@@ -28,9 +28,10 @@ from numaplace.core.steering.decision import Reason, Refusal, SteeringDecision
 from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 from numaplace.daemon.features.steering.effects import Granted
 from numaplace.daemon.features.steering.mode import Controller
-from numaplace.daemon.features.steering.turns.records import Recent, UnusedTurns
+from numaplace.daemon.features.steering.turns.records import UnusedTurns
 from numaplace.daemon.features.steering.turns.report import TurnReport
 from numaplace.metrics.labels import TurnEnd
+from numaplace.util.recent import Recent
 
 MAX_EXPECTED = 512
 LATE_SECONDS = 60.0

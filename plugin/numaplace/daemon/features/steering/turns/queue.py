@@ -23,9 +23,10 @@ from numaplace.core.steering.turn import Turn, grants_of, same_shape
 from numaplace.daemon.features.steering.mode import Controller
 from numaplace.daemon.features.steering.turns.expected import UNANNOUNCED, ExpectedPods
 from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, Planner, allowed
-from numaplace.daemon.features.steering.turns.records import MAX_UNUSED_TURNS, Recent
+from numaplace.daemon.features.steering.turns.records import MAX_UNUSED_TURNS
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
+from numaplace.util.recent import Recent
 
 MAX_WAITING = 256
 MAX_WAITING_PER_NAMESPACE = 128

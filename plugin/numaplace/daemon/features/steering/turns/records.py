@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod
@@ -12,6 +10,7 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.arrivals import holders, is_admitted, split_pod
+from numaplace.util.recent import Recent
 
 MAX_REMEMBERED = 1024
 MAX_UNUSED_TURNS = 2
@@ -19,19 +18,6 @@ MAX_UNUSED_TURNS = 2
 UNUSED_SECONDS = 300.0
 REJECTION_SECONDS = 10.0
 """A pod that the gate may not deny reaches the kubelet within this time."""
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
-
-
-class Recent(OrderedDict[_K, _V]):
-    """A mapping that drops its oldest entry beyond ``MAX_REMEMBERED``."""
-
-    def put(self, key: _K, value: _V) -> None:
-        self[key] = value
-        self.move_to_end(key)
-        if len(self) > MAX_REMEMBERED:
-            self.popitem(last=False)
 
 
 class UnusedTurns:

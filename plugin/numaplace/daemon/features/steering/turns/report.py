@@ -19,10 +19,10 @@ from numaplace.core.steering.text import steered_text, turn_clause
 from numaplace.core.steering.turn import Step, Turn
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
 from numaplace.daemon.features.steering.report import SteeringReport
-from numaplace.daemon.features.steering.turns.records import Recent
 from numaplace.metrics.labels import TurnEnd, TurnOutcome
 from numaplace.util.logs import EventLog
-from numaplace.util.pacing import TokenBucket
+from numaplace.util.pacing import TokenBuckets
+from numaplace.util.recent import Recent
 
 STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
@@ -51,7 +51,7 @@ class TurnReport:
         self._rejected = Recent[PodUid, tuple[float, str]]()
         self._clock = clock
         self._unmarked = Recent[PodKey, PodUid]()
-        self._reminders = Recent[str, TokenBucket]()
+        self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
     def use(self, pods: Mapping[PodKey, Pod], *, marked: Iterable[PodKey], contradiction: str) -> GateUse:
         """Summarize the turns. Of the node's ``pods``, ``marked`` have the marker in an init container."""
@@ -122,11 +122,7 @@ class TurnReport:
             self._not_steered(pod, refusal, f"The pod may not follow the strategy: {turn_clause(refusal)}")
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
-        now = self._clock()
-        full = TokenBucket(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST, now_seconds=now)
-        bucket = self._reminders.get(pod.namespace, full)
-        self._reminders.put(pod.namespace, bucket)
-        if not bucket.take(now):
+        if not self._reminders.take(pod.namespace, self._clock()):
             self._send(Note(pod.namespace, pod.name, pod.uid, "", NOT_STEERED, text, refusal.reason))
 
 

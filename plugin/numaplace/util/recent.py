@@ -1,0 +1,23 @@
+"""A mapping of bounded size, for records whose keys come from outside."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import TypeVar
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+
+class Recent(OrderedDict[_K, _V]):
+    """Keeps the ``limit`` keys that were last passed to ``put``, oldest first."""
+
+    def __init__(self, *, limit: int = 1024) -> None:
+        super().__init__()
+        self._limit = limit
+
+    def put(self, key: _K, value: _V) -> None:
+        self[key] = value
+        self.move_to_end(key)
+        if len(self) > self._limit:
+            self.popitem(last=False)
