@@ -88,7 +88,25 @@ def test_many_long_ids_are_wrapped(run, sysfs, tmp_path):
     (tmp_path / "allocatable.json").write_text("{}")
     result = run("inspect", "--socket", f"fake:{tmp_path}", "--sysfs", str(sysfs))
     assert all(one in result.out for one in ids)
-    assert max(map(len, result.out.splitlines())) < 140
+    assert max(map(len, result.out.splitlines())) <= 100
+
+
+def test_pods_are_listed_where_their_table_would_exceed_100_columns(run, sysfs, tmp_path):
+    gpu, name = "GPU-00000000-9689-5f8f-a4c5-120586f1eea1", "llama-finetune-worker-7d9f8b6c5d-x2v4q"
+    block = {"resourceName": "nvidia.com/gpu", "deviceIds": [gpu], "topology": {"nodes": [{}]}}
+    containers = [{"name": "pytorch", "devices": [block], "cpuIds": [1, 2]}, {"name": "sidecar"}]
+    pod = {"namespace": "ml-research", "name": name, "containers": containers}
+    (tmp_path / "list.json").write_text(json.dumps({"podResources": [pod]}))
+    (tmp_path / "allocatable.json").write_text(json.dumps({"devices": [block]}))
+    out = run("inspect", "--socket", f"fake:{tmp_path}", "--sysfs", str(sysfs)).out
+    assert out.partition("\n\nPOD\n")[2].splitlines() == [
+        f"ml-research/{name}",
+        "  CONTAINER   pytorch",
+        "  NUMA NODES  0",
+        "  CPUS        1-2",
+        f"  DEVICES     nvidia.com/gpu: {gpu}",
+        "  CONTAINER   sidecar",
+    ]
 
 
 def test_a_node_without_holders(run, sysfs, tmp_path):

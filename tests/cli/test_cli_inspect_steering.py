@@ -30,8 +30,8 @@ KUBELET = {
     "source": "file /var/lib/kubelet/config.yaml",
 }
 HEADING = (
-    "STEERING  mode auto; Topology Manager policy restricted, scope container "
-    "(file /var/lib/kubelet/config.yaml)"
+    "STEERING  mode auto; Topology Manager policy restricted, scope container",
+    "  read from file /var/lib/kubelet/config.yaml",
 )
 PAGE = {
     "mode": "auto",
@@ -126,7 +126,7 @@ def test_the_section_says_what_is_withheld_and_why(run: Runner, sysfs: Path, rep
     with daemon_with(PAGE) as url:
         result = run("inspect", "--socket", f"fake:{replies}", "--sysfs", str(sysfs), "--daemon", f"{url}/")
     assert section(result.out) == [
-        HEADING,
+        *HEADING,
         "  nvidia.com/gpu: topology of 2 free devices withheld on NUMA 0",
         "  intel.com/vf: the kubelet picks it by itself",
         "  declared {nvidia.com/gpu: 1}: NUMA 1 (without steering NUMA 0)",
@@ -151,7 +151,7 @@ def test_the_section_says_what_is_withheld_and_why(run: Runner, sysfs: Path, rep
         ),
         (
             {"mode": "auto", "kubelet": KUBELET, "breaker": {"open": True, "secondsLeft": 41.7, "trips": 1}},
-            [HEADING, "  circuit breaker open for 42 s more: a pod was rejected", "  nothing withheld"],
+            [*HEADING, "  circuit breaker open for 42 s more: a pod was rejected", "  nothing withheld"],
         ),
     ],
 )

@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 
 from numaplace.cli.console import Console, add_output_option, command_parser
-from numaplace.cli.slots import WIDTH
-from numaplace.cli.table import tables_fit
+from numaplace.cli.table import WIDTH, tables_fit
 
 
 def parser() -> ArgumentParser:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -13,9 +12,19 @@ from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.api.topology import PciTopology
-from numaplace.cli.slots import WIDTH, draw, slots_of
+from numaplace.cli.slots import draw, slots_of
 from numaplace.cli.steering import steering_section
-from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, sizes, unit_of
+from numaplace.cli.table import (
+    NOTHING,
+    YELLOW,
+    amount,
+    filled,
+    paint,
+    render_table,
+    sizes,
+    table_or_list,
+    unit_of,
+)
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
@@ -26,7 +35,6 @@ from numaplace.core.state.usage import NO_USAGE, Usage
 from numaplace.doctor.vendors import usual_owner
 
 NOWHERE = "none"
-_DEVICES_WIDTH = 90
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,16 +142,16 @@ def as_tables(snapshot: Snapshot, daemon: DaemonDetails, *, colour: bool = False
     parts = [*_drawing(snapshot, colour=colour), _resource_table(snapshot, colour=colour)]
     if holders:
         headings = ("POD", "CONTAINER", "NUMA NODES", "CPUS", "MEMORY", "DEVICES")
-        parts.append(render_table(headings, holders, colour=colour))
+        parts.append(table_or_list(headings, holders, colour=colour))
     else:
         parts.append("No pod holds devices, exclusive CPUs or NUMA memory.")
     if snapshot.reserved_in_use:
-        parts.append(reserved_text(snapshot.reserved_in_use))
+        parts.append(filled(reserved_text(snapshot.reserved_in_use)))
     if holders and idle:
         parts.append(f"{idle} more {'pod holds' if idle == 1 else 'pods hold'} none of these.")
     if unlocated := sorted(daemon.unlocated.items()):
         lines = (f"Claimed devices of {'/'.join(key)} are not shown: {why}." for key, why in unlocated)
-        parts.append("\n".join(lines))
+        parts.append("\n".join(map(filled, lines)))
     if daemon.topology is not None and daemon.topology.containers:
         parts.append(pairs_section(daemon.topology, colour=colour))
     if daemon.relay is not None and daemon.relay.resources:
@@ -161,7 +169,7 @@ def pairs_section(topology: PciTopology, *, colour: bool = False) -> str:
         for paired in topology.containers
         for pair in paired.pairs
     ]
-    return render_table(
+    return table_or_list(
         ("PAIRED POD", "CONTAINER", "DEVICE", "PAIRED WITH", "PCIE LEVEL"), rows, colour=colour
     )
 
@@ -182,7 +190,7 @@ def relay_section(relay: RelayStatus, *, colour: bool = False) -> str:
 def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
     """Render the pinned containers, and the shared and exclusive CPUs of each NUMA node."""
     if nri.reason:
-        return f"Containers are not pinned: {nri.reason}."
+        return filled(f"Containers are not pinned: {nri.reason}.")
     rows = [
         (
             f"{pinned.namespace}/{pinned.pod}",
@@ -196,7 +204,7 @@ def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
     ]
     headings = ("PINNED POD", "CONTAINER", "CPUS", "USE", "NUMA NODES", "MEMORY FROM")
     empty = f"No container is pinned (nri.mode {nri.mode})."
-    parts = [render_table(headings, rows, colour=colour) if rows else empty]
+    parts = [table_or_list(headings, rows, colour=colour) if rows else empty]
     if nri.numa_nodes:
         pools = [(str(pool.id), pool.shared or NOTHING, pool.exclusive or NOTHING) for pool in nri.numa_nodes]
         parts.append(render_table(("NUMA NODE", "SHARED CPUS", "EXCLUSIVE CPUS"), pools, colour=colour))
@@ -215,7 +223,7 @@ def _drawing(snapshot: Snapshot, *, colour: bool) -> Iterator[str]:
     if slots := slots_of(snapshot):
         split = sorted({"/".join(found.pod.key) for found in misaligned_containers(snapshot)})
         text = draw({"SLOTS": slots}, split={"SLOTS": split}, colour=colour)
-        line = textwrap.fill(f"Split over NUMA nodes: {', '.join(split)}", WIDTH, break_on_hyphens=False)
+        line = filled(f"Split over NUMA nodes: {', '.join(split)}")
         yield f"{text}\n{line}" if split else text
 
 
@@ -262,7 +270,7 @@ def _pod_level(pod: PodUse) -> bool:
 def _container_row(snapshot: Snapshot, container: ContainerUse, *, colour: bool) -> tuple[str, ...]:
     nodes = nodes_of(snapshot.container_mask(container))
     shown = paint(ranges(nodes), YELLOW, colour=colour and len(nodes) > 1)
-    devices = "\n".join(map(_devices, _device_blocks(snapshot, container)))
+    devices = "\n".join(f"{one.resource}: {' '.join(one.ids)}" for one in _device_blocks(snapshot, container))
     return (
         container.name,
         shown or NOTHING,
@@ -280,13 +288,6 @@ def _device_blocks(snapshot: Snapshot, container: ContainerUse) -> list[DeviceBl
             groups.setdefault((resource, snapshot.devices(resource)[id_].mask), []).append(id_)
     blocks = (DeviceBlock(resource, tuple(ids), nodes_of(mask)) for (resource, mask), ids in groups.items())
     return sorted(blocks, key=lambda block: (block.resource, block.ids))
-
-
-def _devices(block: DeviceBlock) -> str:
-    text = f"{block.resource}: {' '.join(block.ids)}"
-    return textwrap.fill(
-        text, _DEVICES_WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
-    )
 
 
 def _sorted_sizes(blocks: Iterable[MemoryBlock]) -> str:

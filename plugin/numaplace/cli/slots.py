@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from string import ascii_lowercase, ascii_uppercase
 
-from numaplace.cli.table import YELLOW, paint, render_table
+from numaplace.cli.table import WIDTH, YELLOW, filled, paint, render_table
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.state.snapshot import Snapshot
 
-WIDTH = 100
 MAX_SLOTS = 256
 """More slots of one resource and NUMA node, such as time slices, are counted instead of drawn."""
 FREE, UNHEALTHY, OTHER = ".", "!", "#"
@@ -98,4 +96,4 @@ def _legend(marks: Mapping[str, str]) -> str:
     names = {mark: holder for holder, mark in sorted(marks.items(), key=lambda one: one[1])}
     pods = [f"{mark}={holder}" for mark, holder in names.items() if mark not in _MEANINGS]
     others = [f"{mark}={meaning}" for mark, meaning in _MEANINGS.items() if mark in names]
-    return textwrap.fill("  ".join((*pods, *others)), WIDTH, break_long_words=False, break_on_hyphens=False)
+    return filled("  ".join((*pods, *others)))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from numaplace.api.steering import Steering
-from numaplace.cli.table import BOLD, YELLOW, paint
+from numaplace.cli.table import BOLD, YELLOW, filled, paint
 from numaplace.core.model.podresources import Allocatable, DeviceBlock
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
@@ -30,9 +30,11 @@ def with_withheld_topology(allocatable: Allocatable, steering: Steering | None) 
 
 
 def steering_section(steering: Steering, *, colour: bool = False) -> str:
-    return "\n".join(
-        (f"{paint('STEERING', BOLD, colour=colour)}  {_summary(steering)}", *_lines(steering, colour=colour))
+    lines = (
+        f"{paint('STEERING', BOLD, colour=colour)}  {_summary(steering)}",
+        *_lines(steering, colour=colour),
     )
+    return "\n".join(filled(line, indent="    ") for line in lines)
 
 
 def _summary(steering: Steering) -> str:
@@ -41,13 +43,12 @@ def _summary(steering: Steering) -> str:
     kubelet = steering.kubelet
     if not kubelet.policy:
         return f"mode {steering.mode}; the kubelet's configuration is not known"
-    return (
-        f"mode {steering.mode}; Topology Manager policy {kubelet.policy}, scope {kubelet.scope} "
-        f"({kubelet.source})"
-    )
+    return f"mode {steering.mode}; Topology Manager policy {kubelet.policy}, scope {kubelet.scope}"
 
 
 def _lines(steering: Steering, *, colour: bool) -> Iterator[str]:
+    if steering.mode != OFF and steering.kubelet.policy:
+        yield f"  read from {steering.kubelet.source}"
     if steering.breaker.open:
         text = f"circuit breaker open for {steering.breaker.seconds_left or 0:.0f} s more: a pod was rejected"
         yield f"  {paint(text, YELLOW, colour=colour)}"

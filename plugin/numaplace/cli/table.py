@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -22,6 +23,8 @@ GREEN = "\x1b[32m"
 Cell = str | int
 
 
+WIDTH = 100
+"""Columns of output that does not go to a terminal."""
 FEWEST_COLUMNS = 16
 """A narrower column would be harder to read than a long line."""
 GAP = "    "
@@ -44,6 +47,14 @@ def paint(text: str, style: str, *, colour: bool) -> str:
     return f"{style}{text}{_RESET}" if colour and text else text
 
 
+def filled(text: str, width: int = WIDTH, *, indent: str = "") -> str:
+    """Wrap the text between words, so that names stay whole. ``indent`` begins each further line."""
+    lines = textwrap.wrap(
+        text, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
+    return "\n".join(lines)
+
+
 def render_table(
     headings: Sequence[str],
     rows: Iterable[Sequence[Cell]],
@@ -61,6 +72,34 @@ def render_table(
     if wrap and width is not None:
         cells = _fitted(headings, cells, width)
     return _laid_out(headings, cells, right=right, colour=colour)
+
+
+def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, colour: bool = False) -> str:
+    """Return a table of containers, or a list if the table is too wide, so that no name is broken.
+
+    A row begins with its pod, which is empty for a pod's further rows.
+    """
+    width = _width.get() or WIDTH
+
+    def fold(cell: str, room: int) -> str:
+        return "\n".join(filled(line, max(room, FEWEST_COLUMNS), indent="  ") for line in cell.splitlines())
+
+    room = width - _columns(_laid_out(headings, [(*row[:-1], "") for row in rows], right=(), colour=False))
+    folded = [(*row[:-1], fold(row[-1], room + len(headings[-1]))) for row in rows]
+    if _columns(table := _laid_out(headings, folded, right=(), colour=colour)) <= width:
+        return table
+    labels = max(map(len, headings[1:]))
+    lines = [paint(headings[0], BOLD, colour=colour)]
+    for pod, *cells in rows:
+        lines += [pod] if pod else []
+        for heading, cell in zip(headings[1:], cells, strict=True):
+            parts = [] if cell == NOTHING else fold(cell, width - labels - 4).splitlines()
+            lines += (f"  {'' if at else heading:{labels}}  {part}" for at, part in enumerate(parts))
+    return "\n".join(lines)
+
+
+def _columns(text: str) -> int:
+    return max(map(len, re.sub("\x1b.*?m", "", text).splitlines()))
 
 
 def _fitted(headings: Sequence[str], cells: Sequence[Sequence[str]], width: int) -> list[list[str]]:
