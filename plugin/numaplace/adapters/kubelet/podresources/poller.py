@@ -19,7 +19,7 @@ from functools import partial
 from numaplace.adapters.kubelet.podresources.client import PodResources
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.core.model.observation import Observation
-from numaplace.core.model.podresources import Allocatable
+from numaplace.core.model.podresources import Allocatable, ids_by_resource
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
 
@@ -35,7 +35,8 @@ class PollerTimes:
     """Intervals and limits of the poller.
 
     The capacity is read every ``allocatable_interval_seconds``; while it is followed, together with each
-    List, but not before ``followed_interval_seconds`` are over.
+    List, but not before ``followed_interval_seconds`` are over. It is also read after each periodic List
+    that shows a device which the capacity lacks.
     """
 
     interval_seconds: float = 5.0
@@ -225,7 +226,9 @@ class Poller:
     def _allocatable_due(self) -> bool:
         asked = self._allocatable_asked_seconds
         interval = self._times.allocatable_interval_seconds
-        return self._allocatable_stale or asked is None or self._clock() - asked >= interval
+        if self._allocatable_stale or asked is None or self._clock() - asked >= interval:
+            return True
+        return self._latest is not None and _lists_unknown_device(self._latest)
 
     def _publish(self, observation: Observation) -> None:
         if self._latest is None or observation.taken_at_seconds >= self._latest.taken_at_seconds:
@@ -248,3 +251,10 @@ class Poller:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
+
+
+def _lists_unknown_device(seen: Observation) -> bool:
+    """Return whether a pod holds a device that is unhealthy, or whose plugin registered only recently."""
+    held = ids_by_resource(block for pod in seen.pods for one in pod.containers for block in one.devices)
+    known = ids_by_resource(block for block in seen.allocatable.devices if block.resource in held)
+    return any(not ids <= known.get(resource, set()) for resource, ids in held.items())
