@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_site import NODE, env_of
-from daemon_site import GPU, NODES, Site
+from cluster_site import NODE, connected, env_of
+from daemon_site import GPU, NODES, Site, until
 from doubles.apiserver import FakeApiServer
 from hypothesis import given
 from hypothesis import strategies as st
@@ -80,6 +80,7 @@ async def test_configz_wins_over_the_file(site: Site, cluster: Cluster, api: Fak
         KubeletSettings("best-effort", "pod"),
         f"configz of node {NODE}",
         differences="topologyManagerPolicy is 'best-effort', not 'single-numa-node'",
+        from_configz=True,
     )
 
 
@@ -402,3 +403,39 @@ async def test_a_failed_lookup_is_retried_soon_and_loses_nothing() -> None:
     assert seen[-1] == replace(running, version="v1.37.2", version_problem="")
     world.probe.kubelet_restarted()
     assert (await world.probe.read()).source == "file", "another kubelet may have other settings"
+
+
+@pytest.mark.parametrize("status", [401, 503])
+@pytest.mark.parametrize(
+    ("written", "predicted"), [("", None), ("single-numa-node", None), ("best-effort", "best-effort")]
+)
+async def test_a_restart_without_configz_keeps_the_settings_for_reports_and_not_for_denials(
+    site: Site, api: FakeApiServer, status: int, written: str, predicted: str | None
+) -> None:
+    """A flag sets the policy, so a file that says otherwise must not make the gate deny pods."""
+    api.kubelets[NODE] = {"topologyManagerPolicy": "best-effort"}
+    file = {"configFile": str(site.kubelet_file(topologyManagerPolicy=written))} if written else {}
+    async with connected(site, api, kubelet=site.document()["kubelet"] | file) as served:
+        services, probe = served.node.services, served.node.services.probe
+        await probe.read()
+        await served.listed(1)
+        api.refuse["configz"] = status
+        for _ in range(2):
+            probe.kubelet_restarted()
+            await probe.read()
+            assert (probe.model.policy, services.view().policy.name) == (predicted, "best-effort")
+        api.refuse.clear()
+        api.kubelets[NODE] = {"topologyManagerPolicy": "restricted"}
+        served.clock.skip(60)
+        await probe.read()
+        assert (probe.model.policy, services.view().policy.name) == ("restricted", "restricted")
+
+
+async def test_a_daemon_without_resources_reads_a_restarted_kubelet(site: Site, api: FakeApiServer) -> None:
+    api.kubelets[NODE] = {"topologyManagerPolicy": "none"}
+    async with connected(site, api, resources=[], wait=False) as served:
+        probe = served.node.services.probe
+        assert (await probe.read()).settings == KubeletSettings("none")
+        api.kubelets[NODE] = {"topologyManagerPolicy": "restricted"}
+        await site.kubelet.restart()
+        await until(lambda: probe.known.settings == KubeletSettings("restricted"))

@@ -72,7 +72,7 @@ class NodeEndpoints:
             await self._server.close()
 
     def _view(self) -> NodeView | None:
-        view = self._services.view(self._services.probe.known)
+        view = self._services.view()
         return view and view.with_claims(self._services.state.now.claims)
 
     def _state(self) -> Callable[[], State]:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
-from numaplace.adapters.kubelet.config.model import KnownKubelet
 from numaplace.adapters.kubelet.podresources.poller import Poller
 from numaplace.api.state import InactiveFeature
 from numaplace.config.schema import Config
@@ -45,7 +44,7 @@ class NodeServices:
 
     config: Callable[[], Config]
     acts: Callable[[], bool]
-    view: Callable[[KnownKubelet], NodeView | None]
+    view: Callable[[], NodeView | None]
     state: NodeStateHolder
     resources: ResourcesInService
     poller: Poller

@@ -75,6 +75,8 @@ class KubeletSource(Protocol):
 class KubeletProbe:
     """Reads the configuration while ``run`` runs, and keeps it until another kubelet has started.
 
+    ``known`` and ``model`` describe the running kubelet only, because steering and denials must be certain.
+    Pinning and reports use ``latest``. ``earlier`` is its value before a reload.
     ``steerable`` returns the resources that numaplace publishes. ``clock`` is monotonic, in seconds.
     """
 
@@ -87,8 +89,10 @@ class KubeletProbe:
         metrics: Metrics,
         log: EventLog,
         clock: Callable[[], float],
+        earlier: KnownKubelet = NOT_ASKED,
     ) -> None:
         self._source = source
+        self._earlier = earlier
         self._node = node
         self._steerable = steerable
         self._metrics = metrics
@@ -105,6 +109,13 @@ class KubeletProbe:
         self._model: tuple[_Basis, KubeletModel] | None = None
         self.known = NOT_ASKED
 
+    @property
+    def latest(self) -> KnownKubelet:
+        """The last known settings, which outlast a restart until an equally good source responds."""
+        known = self.known
+        replaces = known.from_configz if self._earlier.from_configz else known.settings is not None
+        return known if replaces else self._earlier
+
     def notify(self, listener: Callable[[], None]) -> None:
         """Call the listener after each lookup."""
         self._listeners.append(listener)
@@ -112,7 +123,7 @@ class KubeletProbe:
     def kubelet_restarted(self) -> None:
         self._read_at, self._pause_seconds = -math.inf, 0.0
         self._generation += 1
-        self.known = NOT_ASKED
+        self._earlier, self.known = self.latest, NOT_ASKED
         self._backoff.reset()
         self._restarted.set()
 
@@ -152,7 +163,7 @@ class KubeletProbe:
             self._failure.ended()
         if generation != self._generation:
             return False
-        self.known, self._read_at = _updated(self.known, found), started
+        self.known, self._read_at = _updated(self.known, _checked(found, self._earlier)), started
         self._pause_seconds = self._pause_after(self.known)
         if found.differences:
             self._differs.happened(found.differences, differences=found.differences)
@@ -188,6 +199,19 @@ class KubeletProbe:
                 model = self._model[1]
             self._model = (basis, model)
         return self._model[1]
+
+
+def _checked(found: KnownKubelet, earlier: KnownKubelet) -> KnownKubelet:
+    """Wait for a configz that has responded before; meanwhile use the file only if it agrees with it.
+
+    A refusal is then transient too: a kubelet responds with 401 while it cannot reach the API server.
+    """
+    if found.from_configz or not earlier.from_configz or earlier.settings is None:
+        return found
+    if found.settings is not None and (differing := differences(found.settings, earlier.settings)):
+        problem = f"configz does not respond, and last differed from kubelet.configFile: {differing}"
+        return replace(found, settings=None, source="", problem=problem, passing=True)
+    return replace(found, passing=True)
 
 
 def _updated(before: KnownKubelet, found: KnownKubelet) -> KnownKubelet:
@@ -254,7 +278,8 @@ async def find_kubelet(config: Config, cluster: ApiServer | None) -> KnownKubele
             failure, passing = f"; no response from the node's configz within {CONFIGZ_SECONDS:.0f} s", True
         else:
             differing = "" if file.settings is None else differences(file.settings, settings)
-            return KnownKubelet(settings, f"configz of node {cluster.node_name}", differences=differing)
+            source = f"configz of node {cluster.node_name}"
+            return KnownKubelet(settings, source, differences=differing, from_configz=True)
     return replace(file, problem=file.problem and file.problem + failure, passing=passing)
 
 

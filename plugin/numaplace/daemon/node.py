@@ -8,7 +8,6 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
 from numaplace.adapters.host.host import read_topology
-from numaplace.adapters.kubelet.config.model import KnownKubelet
 from numaplace.config.schema import Config
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.observation import Observation
@@ -25,7 +24,7 @@ from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.features.steering.times import Times
 from numaplace.daemon.kubelet_link import KubeletLink
-from numaplace.daemon.kubelet_probe import KubeletOfNode, KubeletProbe
+from numaplace.daemon.kubelet_probe import NOT_ASKED, KubeletOfNode, KubeletProbe
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.pod_specs import PodSpecs
 from numaplace.daemon.preference.decider import Decider
@@ -105,9 +104,11 @@ class Node:
             metrics=metrics,
             log=log,
             clock=clock,
+            earlier=former.services.probe.latest if former and self._cluster else NOT_ASKED,
         )
+        self._probed = self._plugins.watch.kubelet()
         self._relay = self._plugins.relay_for(config)
-        self.services = NodeServices(
+        self.services: NodeServices = NodeServices(
             config=lambda: self._config,
             acts=lambda: self._acts,
             view=self._view,
@@ -273,6 +274,12 @@ class Node:
         asyncio.get_running_loop().call_later(DECISION_SECONDS, self._after_list, self._node_state.now)
 
     def _after_list(self, state: NodeState) -> None:
+        # Without a registration, only its socket shows that another kubelet has started.
+        if not any(self.resources.registered.values()):
+            kubelet = self._plugins.watch.kubelet()
+            if kubelet not in (None, self._probed):
+                self._probed = kubelet
+                self._probe.kubelet_restarted()
         # Each by itself, so that a failure of one does not keep the List from the others.
         soon = asyncio.get_running_loop().call_soon
         if self._acts:
@@ -289,21 +296,22 @@ class Node:
         if restarted := self._kubelet.is_another():
             self._node_state.kubelet_restarted()
             self._pods.kubelet_restarted()
+            self._probed = self._plugins.watch.kubelet()
             self._probe.kubelet_restarted()
         for feature in self.features:
             feature.after_registration(kubelet_restarted=restarted)
         self._poller.refresh_allocatable()
 
-    def _view(self, kubelet: KnownKubelet) -> NodeView | None:
+    def _view(self) -> NodeView | None:
         return node_view(
             self._node_state.now,
-            kubelet,
+            self._probe.latest,
             cpu_policy=self._probe.model.cpu,
             nri=None if self._pinning is None else self._pinning.view,
         )
 
     def _moment(self) -> NodeAtMoment:
-        return node_at_moment(self._view(self._probe.known), self._probe.model, self._pods.specs)
+        return node_at_moment(self._view(), self._probe.model, self._pods.specs)
 
     def _tell_topology(self) -> None:
         topology = self._node_state.now.topology

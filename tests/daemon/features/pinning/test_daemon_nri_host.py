@@ -6,11 +6,13 @@ import asyncio
 from dataclasses import replace
 
 import pytest
+from cluster_site import NODE, env_of
 from daemon_site import GPU, MACHINE, VF, build_site, fetch, pod, until
 from doubles.runtime import FakeRuntime
 from nri_site import Node, page
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Resources, Runtime
+from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.features.pinning import feature as part
 from numaplace.daemon.features.pinning.crio import as_they_run
 
@@ -161,6 +163,37 @@ async def test_the_kubelets_reservation_counts_and_a_pod_takes_a_whole_numa_node
     async with node.serving("exclusive", kubelet=kubelet):
         made = [await whole(node, "a", 8), await whole(node, "b", 6), await node.run("web")]
     assert [node.now(one).cpus for one in made] == ["8-15", "2-7", "0-1"]
+
+
+async def test_a_silent_configz_delays_pinning_and_not_the_registration(node, api, monkeypatch):
+    responds = asyncio.Event()
+
+    async def configz(_self, **_):
+        await responds.wait()
+        return {"reservedSystemCPUs": "0-1"}
+
+    monkeypatch.setattr(Cluster, "configz", configz)
+    monkeypatch.setattr(part, "CONNECT_SECONDS", 3600.0)
+    monkeypatch.setattr("numaplace.daemon.kubelet_probe.CONFIGZ_SECONDS", 3600.0)
+    nri = {"mode": "exclusive", "socket": str(node.runtime.socket)}
+    async with node.site.serving(env=env_of(node.site, api), nri=nri) as served:
+        assert not served.log.events("connected to the container runtime")
+        responds.set()
+        await node.runtime.until_connected()
+        made = [await whole(node, "a", 8), await whole(node, "b", 6)]
+    assert [node.now(one).cpus for one in made] == ["8-15", "2-7"]
+
+
+async def test_a_restart_without_configz_does_not_start_pinning(node, api):
+    api.kubelets[NODE] = {"topologyManagerPolicy": "restricted"}
+    async with node.serving("exclusive", env=env_of(node.site, api)) as served:
+        probe = served.node.services.probe
+        await probe.read()
+        api.refuse["configz"] = 503
+        probe.kubelet_restarted()
+        assert (await probe.read()).settings is None
+        assert (await page(served))["reason"] == "the kubelet's Topology Manager policy is restricted"
+        assert (await whole(node, "a", 2)).resources.cpus == ""
 
 
 def limited(cores):

@@ -47,7 +47,7 @@ class KnownKubelet:
     ``passing``: the problem may be temporary, such as a server that did not answer. ``version`` is empty
     where nobody tells it; with a ``version_problem``, a clause, it may be known later. ``differences``
     says where ``kubelet.configFile`` contradicts the settings. With settings, ``passing`` means that they are
-    the file's until configz responds.
+    the file's until configz responds. ``from_configz`` is false for a file, which lacks the kubelet's flags.
     """
 
     settings: KubeletSettings | None = None
@@ -57,6 +57,7 @@ class KnownKubelet:
     version: str = ""
     version_problem: str = ""
     differences: str = ""
+    from_configz: bool = False
 
     @property
     def may_list_ended_pods(self) -> bool:

@@ -166,7 +166,7 @@ class TopologyPublisher(Feature):
             await services.poller.live(timeout_seconds=self._times.list_timeout)
         state = services.state.now
         self._version = state.version
-        view = services.view(self._kubelet)
+        view = services.view()
         if view is None:
             return False
         settled = not is_unaccounted(state, self._cluster.specs)

@@ -10,7 +10,7 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Protocol
 
-from numaplace.adapters.kubelet.config.model import KnownKubelet
+from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.nri.connection import serve
 from numaplace.adapters.nri.plugin import Identity, Plugin
 from numaplace.api.nri import CpuPool, NriContainer, NriStatus
@@ -40,6 +40,8 @@ FIRST_PAUSE_SECONDS = 0.5
 LONGEST_PAUSE_SECONDS = 30.0
 CONNECT_SECONDS = 3.0
 """How long the first registration of devices waits for the container runtime."""
+LOOKUP_SECONDS = 0.5
+"""The part of that time for the kubelet's configz, which a responsive network needs."""
 KUBELET_SECONDS = 15.0
 """How often to look whether the kubelet has begun or ceased to pin CPUs; twice in a row, to believe it."""
 
@@ -73,6 +75,7 @@ class PinningFeature(Feature):
         )
         self._plugin: Pinner | None = None
         self._unusable = False
+        self._file: KubeletSettings | None = None
 
     def acting_tasks(self) -> Tasks:
         return {"nri": self._run}
@@ -84,19 +87,30 @@ class PinningFeature(Feature):
         if trouble := self.trouble:
             yield InactiveFeature("nri", trouble)
 
-    async def _kubelet_at_start(self) -> KnownKubelet:
-        """Prefer the file until the next rescan: the first registration must not wait for the network."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CONNECT_SECONDS):
-                if (known := await from_file(self._config)).settings is not None:
-                    return known
-        return await self.services.probe.read()
+    async def _read_kubelet(self) -> None:
+        """Wait for the kubelet's settings, without which reserved CPUs could become exclusive.
+
+        The file counts until configz responds. The first registration does not wait for a slow network.
+        """
+        if self._kubelet is None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CONNECT_SECONDS):
+                    self._file = (await from_file(self._config)).settings
+        if self._kubelet is None:
+            late = asyncio.get_running_loop().call_later(LOOKUP_SECONDS, self._report.settled.set)
+            await self.services.probe.read()
+            late.cancel()
+
+    @property
+    def _kubelet(self) -> KubeletSettings | None:
+        """The last known settings: a kubelet's restart alone neither starts pinning nor frees CPUs."""
+        return self.services.probe.latest.settings or self._file
 
     async def _run(self) -> None:
         await self._devices.ready()
-        exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
-        known = await self._kubelet_at_start() if exclusive else None
-        host = await read_host(self._config, known.settings if known else None, None)
+        if self._config.nri.mode is NriMode.EXCLUSIVE:
+            await self._read_kubelet()
+        host = await read_host(self._config, self._kubelet, None)
         self._plugin = None
         while True:
             if await self._use(host):
@@ -118,11 +132,9 @@ class PinningFeature(Feature):
         return self.services.config().rescan_interval_seconds
 
     async def _changed(self, host: HostState) -> HostState:
-        exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         while True:
             await asyncio.sleep(self._rescan_seconds)
-            kubelet = self.services.probe.known.settings if exclusive else None
-            if (now := await read_host(self._config, kubelet, host)) != host:
+            if (now := await read_host(self._config, self._kubelet, host)) != host:
                 self.services.log.info("the CPUs or memory for pods have changed")
                 return now
 
@@ -195,7 +207,7 @@ class PinningFeature(Feature):
             return "the kubelet's CPU manager is static"
         if seen is not None and seen.allocatable.memory:
             return "the kubelet's memory manager is Static"
-        settings = self.services.probe.known.settings
+        settings = self._kubelet
         if settings is not None and settings.policy != PolicyName.NONE:
             return f"the kubelet's Topology Manager policy is {settings.policy}"
         return ""

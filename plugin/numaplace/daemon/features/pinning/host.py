@@ -11,7 +11,7 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.host.machine import Machine, read_machine
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.config.placement import placement_settings
-from numaplace.config.schema import Config
+from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import MEMORY
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.follow import Host
@@ -31,7 +31,7 @@ async def read_host(config: Config, kubelet: KubeletSettings | None, last: HostS
     """Return the present state. Parts that cannot be read now stay as in ``last``."""
     machine, complete = await in_thread(partial(_read, config), name="CPUs and memory")
     state = HostState(machine) if last is None else replace(last, machine=machine) if complete else last
-    if kubelet is None or config.nri.reserved_cpus:
+    if kubelet is None or config.nri.reserved_cpus or config.nri.mode is not NriMode.EXCLUSIVE:
         return state
     return HostState(state.machine, kubelet.reserved_cpus, kubelet.reserved_millicores)
 

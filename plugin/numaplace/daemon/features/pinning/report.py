@@ -80,7 +80,7 @@ class NriReport:
         self.runtime: Runtime | None = None
         self.trouble = "no connection attempt yet"
         self.settled = asyncio.Event()
-        """Set by the first connection, or when the settings rule one out."""
+        """Set by the first connection, or when the settings rule one out or are late."""
 
     def connected(self, runtime: Runtime) -> None:
         self.runtime, self.trouble = runtime, ""
