@@ -57,7 +57,7 @@ async def test_a_client_cannot_extend_the_timeout(tmp_path):
     async with gate_site(tmp_path, timeout_seconds=4) as site:
         site.pod()
         assert await site.bind(seconds=8) == ""
-        assert site.daemons["n1"].turns[0]["waitSeconds"] < 3
+        assert site.daemons["n1"].turns[0]["waitSeconds"] < 4
 
 
 async def test_the_daemons_get_the_current_token(tmp_path):

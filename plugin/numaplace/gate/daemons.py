@@ -28,7 +28,7 @@ REFRESH_SECONDS = 300.0
 MAX_CONNECTIONS = 320
 """One for each review in flight, so that no announcement waits for another pod's turn."""
 
-RESPONSE_SECONDS = 0.5
+RESPONSE_SECONDS = 0.3
 """The part of the time that is kept for a daemon's response to arrive."""
 
 NO_WAIT_SECONDS = 0.001

@@ -30,7 +30,7 @@ MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
 
 TAKEN_AT_ONCE = 16
 READ_SECONDS = 3.0
-MARGIN_SECONDS = 0.6
+MARGIN_SECONDS = 0.4
 """The gate responds this long before the API server would give up."""
 
 MAX_SETUP_SECONDS = 0.8
