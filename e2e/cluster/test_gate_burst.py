@@ -58,19 +58,26 @@ def _admit(cluster: GatedCluster, worker: Worker, shapes: list[Limits]) -> tuple
     return seconds, calls, sum(landed[name] == expected[name] for name in pods)
 
 
+def _admit_alone(cluster: GatedCluster, worker: Worker, shapes: list[Limits]) -> tuple[float, int, int]:
+    bindings = cluster.metric("bindings_total")
+    with cluster.without_webhook():
+        result = _admit(cluster, worker, shapes)
+    assert cluster.metric("bindings_total") == bindings
+    return result
+
+
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("kind", KINDS)
 def test_timing(gated: GatedCluster, kind: str) -> None:
     count, numa_nodes, shape = KINDS[kind]
     worker = gated.workers[0] if numa_nodes == gated.workers[0].numa_count else gated.add_worker(numa_nodes)
     shapes, rows, denials = [shape(number) for number in range(count)], [], 0
-    for _ in range(int(setting("BURSTS", "5"))):
-        bindings = gated.metric("bindings_total")
-        with gated.without_webhook():
-            alone = _admit(gated, worker, shapes)
-        assert gated.metric("bindings_total") == bindings
-        requests = worker.metric("turn_requests_total")
+    for number in range(int(setting("BURSTS", "5"))):
+        bindings, requests = gated.metric("bindings_total"), worker.metric("turn_requests_total")
+        # The kubelet slows down with each burst, so the order alternates.
+        alone = None if number % 2 else _admit_alone(gated, worker, shapes)
         seconds, calls, by_strategy = _admit(gated, worker, shapes)
+        alone = alone or _admit_alone(gated, worker, shapes)
         outcomes = gated.metric("bindings_total") - bindings
         print(f"\n{seconds:.2f} s, alone {alone[0]:.2f} s; {by_strategy} by the strategy; {dict(outcomes)}")
         print(dict(worker.metric("turn_requests_total") - requests))
