@@ -18,8 +18,9 @@ from numaplace.adapters.host.numa_file import load_numa_file
 from numaplace.adapters.host.source import make_source
 from numaplace.adapters.host.spec import GpuSpec
 from numaplace.adapters.host.topology_file import load_topology_file
-from numaplace.adapters.kubelet.checkpoint import NAME, read_checkpoint
+from numaplace.adapters.kubelet.checkpoint import read_checkpoint
 from numaplace.adapters.kubelet.config.read import look_at_kubelet
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.config.load import load_config
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.memory import VendorMemory
@@ -32,7 +33,7 @@ Read = Callable[[Path], Any]
 
 
 def checkpoint(file: Path) -> object:
-    link = file.parent / NAME
+    link = file.parent / CHECKPOINT
     link.unlink(missing_ok=True)
     link.symlink_to(file)
     return read_checkpoint(file.parent)

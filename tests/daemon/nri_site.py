@@ -13,7 +13,7 @@ from unittest import mock
 from daemon_site import Served, Site, fetch, http_anywhere, pod
 from doubles.runtime import FakeRuntime
 from doubles.runtime_connection import Behaviour
-from numaplace.adapters.kubelet.checkpoint import NAME as CHECKPOINT
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.adapters.nri.values import Container, Pod, Resources
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.pinning import feature as part

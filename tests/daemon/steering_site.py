@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from daemon_site import GPU, LIMIT_SECONDS, MACHINE, POLL_SECONDS, VF, Served, Site, build_site, pod, until
-from numaplace.adapters.kubelet.checkpoint import NAME as CHECKPOINT
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import ResourceName
 from numaplace.core.state.stability import QUIET_SECONDS

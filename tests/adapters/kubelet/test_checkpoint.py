@@ -11,7 +11,8 @@ import pytest
 from effort import examples
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from numaplace.adapters.kubelet.checkpoint import NAME, Checkpoint, read_checkpoint
+from numaplace.adapters.kubelet.checkpoint import Checkpoint, read_checkpoint
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.config.yamlfile.files import read_regular
 from numaplace.core.model.podresources import DeviceBlock
 
@@ -35,7 +36,7 @@ FOUND = {"a.com/x": {"d0", "d1", "d2"}, "a.com/y": frozenset()}
 
 
 def test_the_devices_of_each_container(tmp_path):
-    (tmp_path / NAME).write_text(json.dumps(WRITTEN))
+    (tmp_path / CHECKPOINT).write_text(json.dumps(WRITTEN))
     assert read_checkpoint(tmp_path) == {
         ("u1", "c"): (DeviceBlock("a.com/x", ("d0", "d1"), (0,)), DeviceBlock("a.com/x", ("d1",), (1,))),
         ("u2", "c"): (DeviceBlock("a.com/x", ("d2",)),),
@@ -45,7 +46,7 @@ def test_the_devices_of_each_container(tmp_path):
 
 @pytest.mark.parametrize("data", [{"PodDeviceEntries": None}, {}])
 def test_a_kubelet_without_pods(tmp_path, data):
-    (tmp_path / NAME).write_text(json.dumps({"Data": data, "Checksum": 0}))
+    (tmp_path / CHECKPOINT).write_text(json.dumps({"Data": data, "Checksum": 0}))
     assert read_checkpoint(tmp_path) == {}
 
 
@@ -63,20 +64,20 @@ def test_a_kubelet_without_pods(tmp_path, data):
     ],
 )
 def test_what_is_no_checkpoint_is_not_known(tmp_path, text):
-    (tmp_path / NAME).write_text(text)
+    (tmp_path / CHECKPOINT).write_text(text)
     assert read_checkpoint(tmp_path) is None
 
 
 def test_no_file_is_not_known(tmp_path):
     assert read_checkpoint(tmp_path) is None
-    (tmp_path / NAME).mkdir()
+    (tmp_path / CHECKPOINT).mkdir()
     assert read_checkpoint(tmp_path) is None
 
 
 @settings(max_examples=examples(50))
 @given(st.binary(max_size=200))
 def test_garbage_raises_nothing(tmp_path, garbage):
-    (tmp_path / NAME).write_bytes(garbage)
+    (tmp_path / CHECKPOINT).write_bytes(garbage)
     assert read_checkpoint(tmp_path) in (None, {})
 
 
@@ -85,7 +86,7 @@ async def test_a_file_that_hangs_is_read_again_and_holds_up_no_end(
 ) -> None:
     """A disk is slow when the node has just booted; the kubelet may not write again for days."""
     monkeypatch.setattr("numaplace.adapters.kubelet.checkpoint.READ_SECONDS", 0.05)
-    (tmp_path / NAME).write_text("{}")
+    (tmp_path / CHECKPOINT).write_text("{}")
     release = threading.Event()
     monkeypatch.setattr(
         "numaplace.adapters.kubelet.checkpoint.read_regular", lambda *_, **__: release.wait(60)
@@ -105,11 +106,11 @@ async def test_it_is_read_anew_only_when_it_has_changed(tmp_path):
     checkpoint = Checkpoint(tmp_path)
     assert not await checkpoint.refresh()
     for text, found in [(json.dumps(WRITTEN), FOUND), ('{"Data": {}}', {}), ("{", None)]:
-        (tmp_path / NAME).write_text(text)
+        (tmp_path / CHECKPOINT).write_text(text)
         assert await checkpoint.refresh()
         assert checkpoint.devices == found
         assert not await checkpoint.refresh()
-    (tmp_path / NAME).unlink()
+    (tmp_path / CHECKPOINT).unlink()
     assert await checkpoint.refresh()
     assert checkpoint.devices is None
 
@@ -123,7 +124,7 @@ async def test_the_event_loop_is_free_while_it_is_read(tmp_path, monkeypatch):
         return read_regular(path, **limits)
 
     monkeypatch.setattr("numaplace.adapters.kubelet.checkpoint.read_regular", read)
-    (tmp_path / NAME).write_text(json.dumps(WRITTEN))
+    (tmp_path / CHECKPOINT).write_text(json.dumps(WRITTEN))
     assert await Checkpoint(tmp_path).refresh()
     assert threads != [threading.current_thread()]
     assert len(threads) == 1

@@ -203,3 +203,22 @@ async def test_polling_wakes_a_waiter_that_is_not_due_only_for_a_change_of_the_d
             assert len(tries) <= 3
             path.unlink()
             await within(gone)
+
+
+@pytest.mark.parametrize("renamed", [False, True], ids=["during its fsync", "complete"])
+async def test_only_a_checkpoint_that_begins_later_is_the_next_one(short_dir, renamed):
+    checkpoint, earlier, later = (short_dir / name for name in ("kubelet_internal_checkpoint", ".1", ".2"))
+    async with running(short_dir) as watch:
+        earlier.touch()
+        begun = asyncio.ensure_future(watch.next_checkpoint())
+        earlier.rename(checkpoint)
+        # inotify reports in order, so the rename has been seen once the socket is.
+        socket_seen = asyncio.ensure_future(watch.until(watch.kubelet))
+        await asyncio.sleep(0)
+        with listening(watch.kubelet_path):
+            await within(socket_seen)
+        assert not begun.done()
+        later.touch()
+        if renamed:
+            later.rename(checkpoint)
+        await within(begun)

@@ -14,12 +14,12 @@ from pathlib import Path
 
 import msgspec
 
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.config.yamlfile.files import read_regular
 from numaplace.core.model.names import MARKER, DeviceId, IdsByResource, ResourceName
 from numaplace.core.model.podresources import DeviceBlock, ids_by_resource
 from numaplace.util.threads import in_thread
 
-NAME = "kubelet_internal_checkpoint"
 MAX_BYTES = 16 << 20
 READ_SECONDS = 1.0
 
@@ -50,7 +50,7 @@ class Checkpoint:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._file = directory / NAME
+        self._file = directory / CHECKPOINT
         self._version: tuple[int, ...] | None = None
         self.containers: WrittenDevices | None = None
         self.devices: IdsByResource | None = None
@@ -85,7 +85,7 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
     """Return the devices of all containers in the checkpoint; ``None`` if that cannot be told."""
     containers: dict[tuple[str, str], tuple[DeviceBlock, ...]] = {}
     try:
-        found = msgspec.json.decode(read_regular(directory / NAME, max_bytes=MAX_BYTES), type=_File)
+        found = msgspec.json.decode(read_regular(directory / CHECKPOINT, max_bytes=MAX_BYTES), type=_File)
         for entry in found.data.pod_device_entries or ():
             key = (entry.pod_uid, entry.container_name)
             containers[key] = (*containers.get(key, ()), *_blocks(entry))

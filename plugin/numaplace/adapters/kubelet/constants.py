@@ -5,6 +5,7 @@ from __future__ import annotations
 VERSION = "v1beta1"
 HEALTHY = "Healthy"
 UNHEALTHY = "Unhealthy"
+CHECKPOINT = "kubelet_internal_checkpoint"
 KUBELET_SOCKET = "kubelet.sock"
 OWN_FOLDER = "numaplace"
 """Ours in the kubelet's device-plugin directory: a starting kubelet removes sockets there, but no folders."""

@@ -33,7 +33,7 @@ class ResourcesInService:
     """Each runs for the node whose context it was prepared with, or attached to last."""
 
     def __init__(self, watch: SocketWatch) -> None:
-        self._watch = watch
+        self.watch = watch
         self._running: dict[ResourceName, RunningResource] = {}
 
     def __getitem__(self, name: ResourceName) -> RunningResource:
@@ -97,7 +97,7 @@ class ResourcesInService:
             resource = self._running.get(name) or RunningResource(
                 (MarkerService if name == MARKER else ResourceService)(name, supply, context, settings[name]),
                 supply,
-                self._watch,
+                self.watch,
                 context=context,
                 after=order,
             )

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+from dataclasses import replace
+
 import pytest
 from daemon_site import GPU, VF, RecordedLog, until
 from numaplace.core.model.device import Device
@@ -76,11 +79,12 @@ def clock():
     return Clock()
 
 
-def made(clock, kubelet, *names):
+def made(clock, kubelet, *names, next_checkpoint=None):
     resources = {name: kubelet.resource(name) for name in names}
     report = SteeringReport(RecordedLog(), Metrics(version="test", clock=clock).steering)
     state = NodeStateHolder(NumaTopology((0, 1)), clock=clock)
-    return Publisher(SteeringContext(lambda: resources, state, kubelet, None, report, clock, TIMES))
+    context = SteeringContext(lambda: resources, state, kubelet, None, report, clock, TIMES)
+    return Publisher(replace(context, next_checkpoint=next_checkpoint))
 
 
 async def test_one_list_is_not_asked_for(clock):
@@ -129,6 +133,29 @@ async def test_a_kubelet_that_does_not_take_it_in_is_told_of(clock, fails):
     await exposure.change({GPU: ZERO})
     assert not await exposure.change({GPU: ONE})
     assert clock.now - started < TIMES.confirm_seconds * 2
+
+
+@pytest.mark.parametrize(
+    ("following", "earlier", "in_allocate", "writes", "asked"),
+    [
+        pytest.param({GPU: ZERO}, False, True, True, 0, id="one list in Allocate"),
+        pytest.param({GPU: ZERO}, False, True, False, 1, id="no checkpoint"),
+        pytest.param({GPU: ZERO}, False, False, True, 1, id="an admission may have written it"),
+        pytest.param({GPU: ZERO}, True, True, True, 1, id="an earlier list may have"),
+        pytest.param({GPU: ZERO, VF: ZERO}, False, True, True, 1, id="two lists"),
+    ],
+)
+async def test_a_checkpoint_confirms_only_a_single_list_in_allocate(
+    clock, following, earlier, in_allocate, writes, asked
+):
+    kubelet, written = Kubelet(clock), asyncio.Event()
+    publisher = made(clock, kubelet, GPU, VF, next_checkpoint=written.wait)
+    if writes:
+        written.set()
+    if earlier:
+        publisher.devices_changed()
+    assert await publisher.switch(following, 1, in_allocate=in_allocate)
+    assert kubelet.asked == asked
 
 
 def test_what_the_kubelet_reports_is_compared():

@@ -7,10 +7,12 @@ import json
 import random
 from dataclasses import replace
 
+import msgspec
 import pytest
 from cluster_site import env_of
 from daemon_site import GPU, VF, until
 from gated_site import TIMES, bind, bound, box, ended, gated, homes, spec, steered_turn
+from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
@@ -214,6 +216,52 @@ async def test_a_pod_that_its_predecessors_topology_would_harm_waits_for_that_ad
         assert homes(await site.kubelet.admit(large)) == [0]
 
 
+async def test_a_pod_that_cannot_outwait_its_predecessors_keeps_its_plan(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await bind(site, served, spec("first", box(cpus=6)))
+        second, large = gpus("second", 2), gpus("large", 3)
+        await allowed_and_stored(api, served, second)
+        response = await held_back(served, large)
+        (request,) = served.steerer.mode._queue._requests
+        served.clock.skip((request.until_seconds - request.since_seconds) / 2)
+        assert (await response)["numaNodes"] == [0]
+        assert [homes(await site.kubelet.admit(pod)) for pod in (second, large)] == [[1], [0]]
+
+
+async def test_the_next_shape_does_not_wait_for_the_paced_review_of_pods(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        served.steerer.context.pods._server._paced._call = lambda: None
+        first = spec("first", box(cpus=2))
+        await turn(served, first)
+        response = await held_back(served, spec("second"))
+        await store(api, served, first)
+        assert (await response)["numaNodes"] == [1]
+
+
+async def test_a_request_right_after_the_queue_was_closed_gets_its_turn(root):
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await steered_turn(site, served)
+        turns, large = served.steerer.mode, read_pod(msgspec.Raw(json.dumps(manifest(gpus("large", 5)))))
+        await site.kubelet.admit(spec("second"))
+        turns.close()
+        assert (await turns.take(large, wait_seconds=5, check=False)).verdict == "reject"
+
+
+@pytest.mark.parametrize(("cpu_seconds", "threads"), [(60, 0), (-1, 1)], ids=["quick", "slow"])
+async def test_only_a_slow_plan_needs_a_thread(root, monkeypatch, cpu_seconds, threads):
+    started, in_thread = [], planner.in_thread
+    monkeypatch.setattr(planner, "ON_LOOP_CPU_SECONDS", cpu_seconds)
+    monkeypatch.setattr(planner, "in_thread", lambda *a, **k: started.append(k) or in_thread(*a, **k))
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await site.kubelet.admit(spec("first"))
+        assert (await turn(served, spec("second")))["numaNodes"] == [1]
+        assert len(started) == threads
+
+
 async def test_a_pod_that_the_kubelet_skips_shifts_no_later_pod(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
@@ -267,6 +315,7 @@ async def test_a_plan_ends_at_its_deadline_and_the_next_pod_gets_its_verdict(roo
             return plan_turn(model, state, pod, **more)
 
         monkeypatch.setattr(planner, "plan_turn", slow)
+        monkeypatch.setattr(planner, "ON_LOOP_CPU_SECONDS", -1)
         response = await turn(served, spec("costly"))
         assert (response["verdict"], response["reason"]) == ("allow", "out-of-time")
         await site.kubelet.admit(spec("costly"))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TypeVar
@@ -16,12 +16,15 @@ from typing import TypeVar
 from grpc import aio
 
 from numaplace.adapters.kubelet.channel import open_channel
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.constants import CHECKPOINT, KUBELET_SOCKET
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 
 _T = TypeVar("_T")
+
+_DRAFT_PREFIX = "."
+"""The kubelet writes each checkpoint to such a file, and renames it (``writeFile`` in ``util/store``)."""
 
 
 class SocketWatch:
@@ -40,6 +43,7 @@ class SocketWatch:
         self._directories = directories
         self._poll_seconds = poll_seconds
         self._changed = Signal()
+        self._drafted = Signal()
         self._due: list[Callable[[], bool]] = []
         self._channels: dict[SocketIdentity, tuple[int, aio.Channel]] = {}
 
@@ -71,6 +75,11 @@ class SocketWatch:
         finally:
             self._due.remove(due)
 
+    def next_checkpoint(self) -> Awaitable[object]:
+        """Wait until the kubelet begins a checkpoint after this call; forever if inotify reports none."""
+        before = _checkpoint_inodes(self.directory)
+        return self._drafted.until(lambda: _checkpoint_inodes(self.directory) - before or None)
+
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:
         """Yield a channel to the kubelet: one for all resources that register at the moment.
@@ -100,9 +109,24 @@ class SocketWatch:
             await asyncio.sleep(self._poll_seconds)
 
     def _file_changed(self, name: str) -> None:
-        """Wake for sockets only: the kubelet rewrites its checkpoint here at every allocation."""
+        """Wake ``until`` for sockets only: the kubelet rewrites its checkpoint here at every allocation."""
+        if name.startswith(_DRAFT_PREFIX):
+            self._drafted.notify()
         if not name or name.endswith(".sock") or name == self.kubelet_path.name:
             self.notify()
+
+
+def _checkpoint_inodes(directory: Path) -> frozenset[int]:
+    """Return the inodes of the checkpoint and its drafts. Each write adds an inode before its slow fsync."""
+    try:
+        with os.scandir(directory) as entries:
+            return frozenset(
+                entry.inode()
+                for entry in entries
+                if entry.name == CHECKPOINT or entry.name.startswith(_DRAFT_PREFIX)
+            )
+    except OSError:
+        return frozenset()
 
 
 def _stamp(directory: Path) -> tuple[int, ...] | None:

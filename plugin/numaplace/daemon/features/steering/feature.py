@@ -66,6 +66,7 @@ class SteeringFeature(Feature):
                 times,
                 self._strict_rejection,
                 services.send_event,
+                services.resources.watch.next_checkpoint,
             ),
             Settings.of(config),
             probe=services.probe,
@@ -75,6 +76,7 @@ class SteeringFeature(Feature):
         services.probe.notify(self.controller.wake)
         services.pods.on_read.add(self.controller.wake)
         if services.cluster is not None:
+            services.cluster.on_pods.add(self._pods_changed)
             services.cluster.on_pods_paced.add(self.controller.pods_changed)
             services.cluster.on_rejected.add(self._rejected)
 
@@ -132,6 +134,10 @@ class SteeringFeature(Feature):
     def _view(self) -> SteeringView:
         view = steering_view(self.services.config().steering.mode, self.status, self.steerable())
         return view if view.status else replace(view, gate=self.controller.mode.gate_use)
+
+    def _pods_changed(self) -> None:
+        if self.controller.mode.awaited_pods_bound:
+            self.controller.pods_changed()
 
     def _rejected(self, refused: Refused) -> None:
         if refused.reason == TOPOLOGY_AFFINITY_ERROR:

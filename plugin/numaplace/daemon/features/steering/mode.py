@@ -93,6 +93,11 @@ class Mode(ABC):
         """Whether admissions follow a plan, so that the controller need not read the kubelet's files."""
         return False
 
+    @property
+    def awaited_pods_bound(self) -> bool:
+        """Whether ``pods_changed`` would end a wait, so that it must not be paced."""
+        return False
+
     def preference_requested(self, resource: ResourceName) -> bool:
         """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
         return True

@@ -1,9 +1,12 @@
 """Publishes a withheld set on all resources, and confirms that the kubelet has applied it.
 
 A list that ListAndWatch has sent is not yet in use. The kubelet applies a resource's lists in order, and
-writes a checkpoint after each, under the mutex that admission also needs (``genericDeviceUpdateCallback``).
-After several lists in a short time it can be behind, so the publisher then calls GetAllocatableResources,
-which shows the topology that the kubelet has.
+writes a checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short time it can
+be behind, so the publisher then calls GetAllocatableResources, which shows the topology that the kubelet has.
+
+That call would add a third to each admission of a burst. While the kubelet waits in Allocate, only a device
+list makes it write a checkpoint, so a new checkpoint is the receipt for a single list. Another plugin's list
+in the same milliseconds gives an early receipt; a pod that is misplaced by that ends the burst's plans.
 """
 
 from __future__ import annotations
@@ -20,6 +23,8 @@ from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
 
 LISTS_WITHOUT_QUESTION = 1
+
+UNDELIVERED = "the kubelet did not accept a device list in time"
 
 
 class NoSetError(Exception):
@@ -86,14 +91,25 @@ class Publisher:
         self._publish(following)
         return await self._arrived(least_seconds, ask_anyway=False) or mine != self._changes
 
-    async def switch(self, following: Withheld, seconds: float) -> bool:
+    async def switch(self, following: Withheld, seconds: float, *, in_allocate: bool = False) -> bool:
         """Change all resources at once, between two decisions; False if the kubelet does not confirm it."""
         if following == self.withheld and not self._recent():
             return True
         self._changes += 1
-        mine, self._used = self._changes, {}
+        mine, self._used, earlier = self._changes, {}, self._recent()
         self._publish(following)
+        if in_allocate and not earlier and len(self._recent()) == 1:
+            await self._receipt()
         return await self._arrived(seconds, ask_anyway=True) or mine != self._changes
+
+    async def _receipt(self) -> None:
+        """Wait briefly for the checkpoint that confirms the only list in flight."""
+        if (next_checkpoint := self._context.next_checkpoint) is not None:
+            sent_at = self._sent_at[-1]
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._times.receipt_seconds):
+                    await next_checkpoint()
+                self._sent_at = tuple(one for one in self._sent_at if one != sent_at)
 
     async def settled(self, seconds: float) -> None:
         """If nothing is withheld, wait at most so long until the kubelet has true topology."""

@@ -18,7 +18,8 @@ class Times:
 
     Lists: ``delivery_seconds`` is the limit for writing a device list (some hundred devices take one or two
     milliseconds), ``confirm_seconds`` that for the kubelet to show it. Both are ``at_rest_seconds``
-    while no admission waits: a busy machine may take that long. Lists of the last ``recent_seconds`` count as
+    while no admission waits: a busy machine may take that long. The kubelet is asked for a list that its
+    checkpoint has not confirmed within ``receipt_seconds``. Lists of the last ``recent_seconds`` count as
     recent: much longer than the kubelet needs for one. A set that was not delivered is tried again after
     ``set_retry_seconds``. ``blame_seconds`` after its end, a withheld set may still be the reason of a
     refusal that the API server reports.
@@ -41,6 +42,7 @@ class Times:
     least_pause_seconds: float = 0.01
     delivery_seconds: float = 0.05
     confirm_seconds: float = 0.1
+    receipt_seconds: float = 0.05
     at_rest_seconds: float = 1.0
     recent_seconds: float = 0.25
     set_retry_seconds: float = 5.0
@@ -49,6 +51,6 @@ class Times:
     arrival_seconds: float = 1.5
     admission_seconds: float = 5.0
     poll_seconds: float = 0.004
-    slow_poll_seconds: float = 0.2
+    slow_poll_seconds: float = 0.5
     fresh_seconds: float = 0.05
     plan_seconds: float = 0.5

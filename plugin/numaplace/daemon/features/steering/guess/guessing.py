@@ -20,7 +20,7 @@ from numaplace.daemon.features.steering.guess.at_rest import AtRest
 from numaplace.daemon.features.steering.guess.on_allocate import InForce, NextAdmission
 from numaplace.daemon.features.steering.guess.requests import PossibleRequests
 from numaplace.daemon.features.steering.mode import Controller, Mode
-from numaplace.daemon.features.steering.publisher import NoSetError
+from numaplace.daemon.features.steering.publisher import UNDELIVERED, NoSetError
 from numaplace.daemon.features.steering.settings import Settings
 from numaplace.metrics.labels import SteeringFailure
 
@@ -145,7 +145,7 @@ class Guessing(Mode):
         if self._decided is not decided:
             return  # Another decision has come meanwhile, a failure perhaps.
         if not taken:
-            raise NoSetError(SteeringFailure.UNDELIVERED, "the kubelet did not accept a device list in time")
+            raise NoSetError(SteeringFailure.UNDELIVERED, UNDELIVERED)
         self._retry_at = self._context.clock()
         self._context.report.worked()
 

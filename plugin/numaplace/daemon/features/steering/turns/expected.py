@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import is_device
@@ -108,6 +108,13 @@ class ExpectedPods:
     def unbound(self) -> Pod | None:
         """A pod whose binding may not be stored yet. While ``state`` is known, all of them have one shape."""
         return next((expected.pod for expected in self._pods.values() if not expected.bound), None)
+
+    @property
+    def all_just_bound(self) -> bool:
+        """Whether ``pods_changed`` would find the bindings of all pods that are ``unbound``."""
+        announced = self._context.announced.pods
+        unbound = [expected.pod for expected in self._pods.values() if not expected.bound]
+        return bool(unbound) and all(_is_among(pod, announced) for pod in unbound)
 
     @property
     def step(self) -> Step | None:
@@ -253,7 +260,7 @@ class ExpectedPods:
         if not self._holders.isdisjoint(before.keys() - self._announced.keys()):
             self.state = None
         for expected in list(self._pods.values()):
-            if self._is_announced(expected.pod):
+            if _is_among(expected.pod, self._announced):
                 expected.bound = True
             elif (known := before.get(expected.pod.key)) is not None and known.uid == expected.pod.uid:
                 self._lost(expected, TurnEnd.GONE)
@@ -282,10 +289,6 @@ class ExpectedPods:
     def _is_aligned(self, pod: Pod) -> bool:
         snapshot = self._context.snapshot
         return snapshot is not None and is_aligned(pod, self._probe.model, snapshot)
-
-    def _is_announced(self, pod: Pod) -> bool:
-        known = self._announced.get(pod.key)
-        return known is not None and known.uid == pod.uid
 
     def review(self) -> None:
         """End the turns of pods that the latest List shows admitted, and of overdue pods."""
@@ -347,6 +350,10 @@ class ExpectedPods:
                 plan.interrupted = plan.interrupted or _OFF_PLAN
         self._plans.remove(plan)
         self._end(expected, TurnEnd.ADMITTED, plan.turn, plan.interrupted)
+
+
+def _is_among(pod: Pod, pods: Mapping[PodKey, Pod]) -> bool:
+    return (known := pods.get(pod.key)) is not None and known.uid == pod.uid
 
 
 def _is_as_planned(turn: Turn, masks: Collection[int]) -> bool:

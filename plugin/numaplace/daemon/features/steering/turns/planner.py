@@ -1,8 +1,9 @@
-"""Runs ``plan_turn`` in a thread with a deadline, and turns its result into a verdict."""
+"""Runs ``plan_turn`` with a deadline, and turns its result into a verdict."""
 
 from __future__ import annotations
 
 import asyncio
+import time
 from dataclasses import replace
 from functools import partial
 
@@ -18,11 +19,15 @@ from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.mode import Controller
 from numaplace.daemon.features.steering.turns.records import Contradiction
 from numaplace.util.threads import in_thread
 
 NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
+_OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
+ON_LOOP_CPU_SECONDS = 0.005
+"""Most plans take 2 ms, and starting a thread on a busy node takes longer. A slower plan restarts in one."""
 
 
 class Planner:
@@ -69,22 +74,22 @@ class Planner:
         stale: Withheld = NOTHING_WITHHELD,
     ) -> Turn:
         """Return the plan. It ends after ``plan_seconds`` or at ``until_seconds``, whichever comes first."""
-        clock = self._context.clock
-        await self._planning.acquire()
-        until_seconds = min(until_seconds, clock() + self._context.times.plan_seconds)
-        plan = partial(
-            plan_turn,
-            self.model,
-            state,
-            pod,
-            settings=self._controller.settings.choice,
-            off=self.off(),
-            stale=stale,
-            should_stop=lambda: clock() > until_seconds,
-        )
-        planned = in_thread(plan, name="turn")
-        planned.add_done_callback(lambda _: self._planning.release())
-        turn = await asyncio.shield(planned)
+        model, choice = self.model, self._controller.settings.choice
+        plan = partial(plan_turn, model, state, pod, settings=choice, off=self.off(), stale=stale)
+        turn = Turn(refusal=_OUT_OF_TIME)
+        if _merges_quickly(model):
+            async with self._planning:
+                limit = time.thread_time() + ON_LOOP_CPU_SECONDS
+                turn = plan(should_stop=lambda: time.thread_time() > limit)
+                # At most one plan for each iteration of the loop.
+                await asyncio.sleep(0)
+        if turn.refusal == _OUT_OF_TIME:
+            clock = self._context.clock
+            await self._planning.acquire()
+            until_seconds = min(until_seconds, clock() + self._context.times.plan_seconds)
+            planned = in_thread(partial(plan, should_stop=lambda: clock() > until_seconds), name="turn")
+            planned.add_done_callback(lambda _: self._planning.release())
+            turn = await asyncio.shield(planned)
         if turn.rejected and self.contradicted():
             return Turn(refusal=Refusal(Reason.CONTRADICTED))
         return turn
@@ -103,6 +108,11 @@ class Planner:
         if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
             return TurnResponse(Verdict.REJECT, reason=UNEXPECTED_ADMISSION_ERROR, cause=cause)
         return None
+
+
+def _merges_quickly(model: KubeletModel) -> bool:
+    """Return whether no merge of hints, which cannot be interrupted, takes more than a few milliseconds."""
+    return len(model.topology.nodes) <= (8 if model.policy is PolicyName.SINGLE_NUMA_NODE else 4)
 
 
 def allowed(refusal: Refusal | None, mask: int = 0) -> TurnResponse:

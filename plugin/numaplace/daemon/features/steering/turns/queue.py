@@ -21,6 +21,7 @@ from numaplace.core.prediction.state import StateUnknown
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.turn import Turn, grants_of, same_shape
 from numaplace.daemon.features.steering.mode import Controller
+from numaplace.daemon.features.steering.publisher import UNDELIVERED
 from numaplace.daemon.features.steering.turns.expected import UNANNOUNCED, ExpectedPods
 from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, Planner, allowed
 from numaplace.daemon.features.steering.turns.records import MAX_UNUSED_TURNS
@@ -33,7 +34,6 @@ MAX_WAITING_PER_NAMESPACE = 128
 QUEUE_SHARE = 0.9
 """The part of a request's time in which its turn has to start. The rest is for publishing true topology."""
 
-UNDELIVERED = "the kubelet did not accept a device list in time"
 _NO_TURN = allowed(Refusal(Reason.UNUSED_TURNS))
 _BUSY = TurnResponse(Verdict.BUSY, reason=Verdict.BUSY, cause="other pods are being admitted on the node")
 
@@ -115,6 +115,7 @@ class TurnQueue:
             request.response.set_result(allowed(NO_PREDICTION))
         if self.task is not None:
             self.task.cancel()
+            self.task = None
 
     def _wake(self) -> None:
         self._expected.changed.set()
@@ -206,8 +207,8 @@ class TurnQueue:
             expected.blameless.put(pod.key, None)
             self._rejected_at.put(pod.namespace, self._clock())
             request.response.set_result(response)
-        elif turn.fragile and expected.step is not None:
-            request.blocked = lambda: expected.step is not None
+        elif turn.fragile and self._may_outwait_steps(request):
+            request.blocked = lambda: self._may_outwait_steps(request)
         elif pod.key in self._context.state.listed.entries:
             # A List cannot tell the pod from its predecessor of the same name.
             if expected:
@@ -246,6 +247,14 @@ class TurnQueue:
         seen = self._context.state.observation
         stale = seen is not None and seen.taken_at_seconds < request.since_seconds
         return bool(self._expected) and (stale or self._expected.unbound is not None)
+
+    def _may_outwait_steps(self, request: _Request) -> bool:
+        """Return whether a fragile pod still waits for the earlier admissions: for half of its time.
+
+        A pod that runs out of time is bound behind the same steps, so a longer wait only costs it its plan.
+        """
+        halfway = (request.since_seconds + request.until_seconds) / 2
+        return self._expected.step is not None and self._clock() < halfway
 
     async def _allow(self, request: _Request, turn: Turn) -> None:
         expected, pod = self._expected, request.pod

@@ -19,10 +19,10 @@ from numaplace.core.steering.decision import Decided, Reason, Refusal, WithoutSt
 from numaplace.core.steering.preconditions import node_refusal
 from numaplace.daemon.features.steering.effects import Granted
 from numaplace.daemon.features.steering.mode import Controller, Mode
-from numaplace.daemon.features.steering.publisher import NoSetError
+from numaplace.daemon.features.steering.publisher import UNDELIVERED, NoSetError
 from numaplace.daemon.features.steering.turns.expected import ExpectedPods
 from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, Planner, allowed
-from numaplace.daemon.features.steering.turns.queue import UNDELIVERED, TurnQueue
+from numaplace.daemon.features.steering.turns.queue import TurnQueue
 from numaplace.daemon.features.steering.turns.report import TurnReport
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
@@ -87,6 +87,10 @@ class Turns(Mode):
         return self._expected.step is not None
 
     @property
+    def awaited_pods_bound(self) -> bool:
+        return self._expected.all_just_bound
+
+    @property
     def gate_use(self) -> GateUse:
         pods = self._context.specs.pods
         marked = (
@@ -127,7 +131,8 @@ class Turns(Mode):
         publisher, expected = self._controller.publisher, self._expected
         if expected.step is None and self._queue.continues:
             return
-        if not await publisher.switch(expected.withheld, self._controller.settings.deadline_seconds):
+        seconds = self._controller.settings.deadline_seconds
+        if not await publisher.switch(expected.withheld, seconds, in_allocate=True):
             raise NoSetError(SteeringFailure.UNDELIVERED, UNDELIVERED)
 
     def interrupt(self, decided: Decided) -> None:
