@@ -9,6 +9,9 @@ ARG BASE=python:3.11-slim
 
 FROM ${BASE} AS build
 WORKDIR /src
+# For strip. A build without a Debian mirror, or on another base, still works.
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends binutils \
+    || echo 'Without binutils, the image is 13 MB larger.'
 # A virtual environment without pip: only what runs is copied into the image.
 RUN python3 -m venv --without-pip /opt/numaplace && python3 -m venv /opt/build
 COPY requirements/run.lock requirements/build.lock requirements/
@@ -16,8 +19,12 @@ RUN /opt/build/bin/pip --python /opt/numaplace/bin/python install \
         --no-cache-dir --no-compile --require-hashes -r requirements/run.lock \
     && /opt/build/bin/pip install --no-cache-dir --require-hashes -r requirements/build.lock
 # The kubernetes package imports its generated API classes and models on first use, and numaplace uses none: 120 MB.
-RUN cd /opt/numaplace/lib/python3*/site-packages/kubernetes \
-    && find client/api client/models aio/client/api aio/client/models -name '*.py' ! -name __init__.py -delete
+# Nothing reads pydantic's old API, type stubs, C sources, or the compiled modules' symbols for debuggers: 17 MB.
+RUN cd /opt/numaplace/lib/python3*/site-packages \
+    && find kubernetes -regex '.*/client/\(api\|models\)/.*\.py' ! -name __init__.py -delete \
+    && rm -r pydantic/v1 \
+    && find . -regex '.*\.\(pyi\|pyx\|pxd\|h\|cc\)' -delete \
+    && if command -v strip; then find . -name '*.so' -exec strip --strip-unneeded {} +; fi
 COPY pyproject.toml README.md LICENSE ./
 COPY docs docs
 COPY plugin plugin
@@ -27,7 +34,7 @@ RUN /opt/build/bin/pip wheel --no-cache-dir --no-deps --no-build-isolation --whe
     && /opt/build/bin/pip --python /opt/numaplace/bin/python install \
         --no-cache-dir --no-compile --no-deps /wheels/*.whl \
     && /opt/numaplace/bin/python -m compileall -q --invalidation-mode unchecked-hash /opt/numaplace/lib \
-    && /opt/numaplace/bin/python -c 'import numaplace.adapters.apiserver.library, numaplace.gate.app'
+    && /opt/numaplace/bin/python -c 'import grpc, xxhash, numaplace.adapters.apiserver.library, numaplace.gate.app'
 
 # What is in the image: the packages of Python as they are installed, and those of the base.
 COPY requirements/sbom.lock requirements/
