@@ -11,13 +11,8 @@ source=$2
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$here/../pyproject.toml")
 archive=$folder/kubectl-numaplace.tar.gz
 mkdir -p "$folder"
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
-# Its messages name pages of the manual, which the archive does not have.
-sed "s| docs/| $source/blob/v$version/docs/|g" "$here/kubectl-numaplace" >"$scratch/kubectl-numaplace"
-chmod +x "$scratch/kubectl-numaplace"
 tar --create --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime=@0 \
-    --directory "$scratch" kubectl-numaplace --directory "$here" kubectl_complete-numaplace \
+    --directory "$here" kubectl-numaplace kubectl_complete-numaplace \
     --directory "$here/.." LICENSE | gzip --no-name >"$archive"
 cat >"$folder/numaplace.yaml" <<END
 apiVersion: krew.googlecontainertools.github.com/v1alpha2

@@ -46,3 +46,17 @@ def test_help_and_usage_errors_name_installed_files(installed, capsys):
     text = "".join(capsys.readouterr())
     assert f"numaplace simulate '{installed}/docs/examples/scenario.yaml'" in text
     assert re.findall(rf"(?<!share/numaplace/){MENTION}", text) == []
+
+
+def test_warnings_of_config_check_name_installed_files(installed, tmp_path, capsys):
+    kubelet, file = tmp_path / "kubelet.yaml", tmp_path / "config.yaml"
+    kubelet.write_text(
+        "{apiVersion: kubelet.config.k8s.io/v1beta1, kind: KubeletConfiguration, "
+        "topologyManagerPolicy: single-numa-node}"
+    )
+    file.write_text(
+        f"{{strategy: most-allocated, kubelet: {{configFile: {kubelet}}}, "
+        "resources: [{name: example.com/vf, sriov: {drivers: [iavf]}}]}"
+    )
+    assert main(["config", "check", str(file)]) == 0
+    assert f"see '{installed}/docs/steering.md'" in capsys.readouterr().err

@@ -602,7 +602,12 @@ def test_package_for_krew(tmp_path: Path) -> None:
     assert platform["uri"] == f"{source}/releases/download/v{__version__}/{archive.name}"
     for command in ("assess", "explain", "doctor", "version"):
         assert f"\n  {command} " in manifest["spec"]["description"]
-    assert " docs/" not in (tmp_path / platform["bin"]).read_text()
+
+
+def test_the_plugin_names_no_file_of_a_checkout() -> None:
+    """Users install a copy of this one file."""
+    text = (FOLDER / "kubectl-numaplace").read_text()
+    assert [one for one in ("docs/", "charts/", "e2e/", ".md") if one in text] == []
 
 
 @pytest.mark.parametrize(

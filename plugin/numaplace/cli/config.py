@@ -23,6 +23,7 @@ from numaplace.core.topology_manager.options import NUMA_ALLOCATION_STRATEGY, Po
 from numaplace.doctor.checks.cpus import cpus_beside_devices
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.findings import Level
+from numaplace.util.manual import with_installed_paths
 
 _VENDORS = "listed by the vendor plugin"
 
@@ -72,7 +73,7 @@ def check(arguments: Namespace, console: Console) -> int:
     found = load_each_config(arguments.file, on_node=arguments.on_node)
     warnings = (text for loaded in found.values() for text in (*loaded.warnings, *hints(loaded.config)))
     for warning in dict.fromkeys(warnings):
-        console.warn(f"warning: {warning}")
+        console.warn(f"warning: {with_installed_paths(warning)}")
     if arguments.output != "table":
         console.say_file(as_document(next(iter(found.values())).config), arguments.output)
     else:
