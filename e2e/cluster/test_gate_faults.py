@@ -10,9 +10,9 @@ from collections import Counter
 from collections.abc import Iterator
 
 import pytest
-from cluster.gated import MARKER, REPLICAS, GatedCluster, setting
+from cluster.gated import MARKER, PODS, REPLICAS, GatedCluster, setting
 from harness.hardware import VF
-from harness.pods import unique
+from harness.pods import Pod, unique
 
 ROUNDS, SEED = int(setting("CHAOS", "1")), int(setting("SEED", "1"))
 BURST = 8
@@ -57,6 +57,23 @@ def test_dropped_packets(gated: GatedCluster, target: str) -> None:
         gated.wait_running(BURST)
         gated.wait(gated.workers[0].has_true_topology, "true topology")
         gated.wait(lambda: finding in gated.doctor(), "doctor to report it", detail=gated.doctor)
+    _assert_recovered(gated)
+
+
+def test_pods_that_the_kubelet_skips_fail_no_other_pod(gated: GatedCluster) -> None:
+    """The kubelet rejects a forbidden sysctl before it asks for devices, which shifts the later plans."""
+    shapes, forbidden = ({VF: 1}, {VF: 2}, {MARKER: 1}), set()
+    with gated.plane.scheduler_paused():
+        for number in range(3 * BURST):
+            pod = Pod.of(unique("pod"), {"cpu": 1, "memory": "128Mi"} | shapes[number % 3]).manifest()
+            pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": "n1"}
+            if number % 5 == 1:
+                pod["spec"]["securityContext"] = {"sysctls": [{"name": "kernel.msgmax", "value": "65536"}]}
+                forbidden.add(pod["metadata"]["name"])
+            gated.api.create(PODS, pod)
+    gated.wait(lambda: not gated.phases()["Pending"], "each pod to run or fail", detail=gated.phases)
+    failed = {name: one["status"].get("reason") for name, one in gated.pods().items()}
+    assert {name: why for name, why in failed.items() if why} == dict.fromkeys(forbidden, "SysctlForbidden")
     _assert_recovered(gated)
 
 
