@@ -16,9 +16,9 @@ async def test_it_counts_the_devices_of_a_plugin_that_starts_later_and_sends_no_
             await site.kubelet.remove(("default", "a"))
             await known(observer, "split")
             await settled(observer)
-            await observer.shows(0.5, "numaplace_imbalance_ratio", resource=GPU)
             await observer.listed(3)
             found = await observer.scrape()
     assert not api.events
+    assert total(found, "numaplace_imbalance_ratio", resource=GPU) == 0.5
     assert total(found, "numaplace_misaligned_containers") == 1
     assert total(found, "numaplace_aligned_containers") == 1
