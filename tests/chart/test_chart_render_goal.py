@@ -201,7 +201,11 @@ UPGRADE = "--is-upgrade"
         ({"goal": "observe", "nodeLabel": ""}, OPENSHIFT, {"assess"}),
         (DECLARED, (UPGRADE,), set()),
         ({"goal": "pack", **ALL_VENDORS}, (UPGRADE,), {"restart", "marker", "inject"}),
-        ({"goal": "pack", **ALL_VENDORS}, (UPGRADE, "--kube-version=1.32.0"), {"file", "redirect", "marker"}),
+        (
+            {"goal": "pack", **ALL_VENDORS},
+            (UPGRADE, "--kube-version=1.32.0"),
+            {"warning", "file", "redirect", "marker"},
+        ),
         ({"config": {"relay": {"accept": ["a.io/*"]}}, **ALL_VENDORS}, (UPGRADE,), {"restart", "redirect"}),
     ],
 )
@@ -216,9 +220,17 @@ def test_the_notes_tell_only_what_applies(values, arguments, topics, tmp_path):
         ({"config": {"strategy": "most-allocated"}}, "the strategy places nothing"),
         ({"goal": "pack", "config": {"strategy": "least-allocated"}}, "config.strategy is least-allocated"),
         ({"goal": "pack", "gate": {"enabled": False}}, "gate.enabled is false"),
+        ({"goal": "observe", **ALL_VENDORS}, "observe turns nothing off"),
         ({"gate": {"replicas": 3}}, "gate.replicas: has no effect"),
         ({"networkPolicy": {"betweenDaemons": True}}, "networkPolicy.betweenDaemons: has no effect"),
     ],
 )
 def test_the_notes_warn_of_values_without_effect(values, said, tmp_path):
     assert said in notes(values, tmp_path)
+
+
+@pytest.mark.parametrize(("version", "warned"), [("1.35.0", True), ("1.36.0", False)])
+def test_the_manifests_carry_the_warnings_for_tools_that_show_no_notes(version, warned, tmp_path):
+    chart = render(IMAGE | {"goal": "pack", **ALL_VENDORS}, tmp_path, f"--kube-version={version}")
+    text = chart.one("ConfigMap")["metadata"].get("annotations", {}).get("numaplace.io/warnings", "")
+    assert text.partition(",")[0] == ("- relay.vendors: redirects no plugin" if warned else "")

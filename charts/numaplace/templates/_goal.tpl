@@ -68,6 +68,19 @@ type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $c
 {{- else if and $goal (not $gate.marker) }}
 - goal: gate.marker is false, so only containers with served or relayed devices follow it.
 {{- end }}
+{{- if eq (toString .Values.goal) "observe" }}
+{{- $acts := $gate.enabled }}
+{{- range include "numaplace.daemonSets" . | fromJsonArray }}
+{{- $acts = or $acts (include "numaplace.serves" .config) (include "numaplace.nri" .config) }}
+{{- end }}
+{{- if $acts }}
+- goal: observe turns nothing off. Remove relay.vendors, gate.enabled, and resources, relay and nri in config.
+{{- end }}
+{{- end }}
+{{- if and (.Values.relay).vendors (ne (toString .Values.relay.redirect) "false") (not (include "numaplace.policyApi" .)) }}
+- relay.vendors: redirects no plugin, since Kubernetes {{ .Capabilities.KubeVersion.Version }} lacks MutatingAdmissionPolicy.
+  Redirect the plugins yourself (docs/relay.md), and set relay.redirect to false.
+{{- end }}
 {{- if not $gate.enabled }}
 {{- $defaults := include "numaplace.gate.defaults" . | fromYaml }}
 {{- range $key, $value := omit $gate "podSecurityContext" }}

@@ -8,6 +8,12 @@ metadata:
   labels:
     {{- include "numaplace.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ .component | quote }}
+  {{- /* Argo CD and helm template show no notes. Without a goal, installations render as before. */}}
+  {{- with and $.Values.goal (include "numaplace.warnings" $ | trim) }}
+  annotations:
+    numaplace.io/warnings: |-
+      {{- . | nindent 6 }}
+  {{- end }}
 data:
   {{- include "numaplace.files" (dict "root" $ "config" .config) | nindent 2 }}
 {{- end }}

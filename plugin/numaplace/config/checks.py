@@ -181,16 +181,22 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
     """Yield the settings that differ from their default although another setting disables them."""
     exclusive, steering = config.nri.mode is NriMode.EXCLUSIVE, config.steering
     guessing = ["steering.requests", "steering.trustRequests"]
+    tuning = ["steering.kubeletVersions", "steering.headroom", "steering.backoff"]
     rules = (
         (
             not config.serves and not exclusive,
             "without resources, relay.accept, gate.marker or nri.mode: exclusive",
-            ["strategy", "weights", "preferClosestNUMANodes", "followCPUs"],
+            ["strategy", "weights", "preferClosestNUMANodes", "followCPUs", "placement.podOverrides"],
+        ),
+        (
+            steering.mode is not SteeringMode.OFF and not config.serves and not config.gate.service_account,
+            "without resources, relay.accept or the gate",
+            [*tuning, "steering.mode", "steering.trustRequests"],
         ),
         (
             steering.mode is SteeringMode.OFF,
             "with steering.mode: off",
-            [*guessing, "steering.kubeletVersions", "steering.headroom", "steering.backoff"],
+            [*guessing, *tuning],
         ),
         (
             steering.mode is not SteeringMode.OFF and config.gate.service_account,
