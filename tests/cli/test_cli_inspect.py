@@ -80,9 +80,10 @@ def test_devices_that_are_listed_one_by_one_are_shown_together(run, sysfs, tmp_p
     assert result.out == EXPECTED_TABLE
 
 
-def test_many_long_ids_are_wrapped(run, sysfs, tmp_path):
+@pytest.mark.parametrize("resource", ["nvidia.com/gpu", "openshift.io/mellanox_rdma_dpdk_left"])
+def test_many_long_ids_are_wrapped(run, sysfs, tmp_path, resource):
     ids = [f"GPU-{number:08}-9689-5f8f-a4c5-120586f1eea1" for number in range(4)]
-    block = {"resourceName": "nvidia.com/gpu", "deviceIds": ids, "topology": {"nodes": [{}]}}
+    block = {"resourceName": resource, "deviceIds": ids, "topology": {"nodes": [{}]}}
     pod = {"namespace": "default", "name": "p", "containers": [{"name": "main", "devices": [block]}]}
     (tmp_path / "list.json").write_text(json.dumps({"podResources": [pod]}))
     (tmp_path / "allocatable.json").write_text("{}")

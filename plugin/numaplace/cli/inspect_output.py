@@ -35,6 +35,7 @@ from numaplace.core.state.usage import NO_USAGE, Usage
 from numaplace.doctor.vendors import usual_owner
 
 NOWHERE = "none"
+_NAME_WIDTH = 26
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +185,7 @@ def relay_section(relay: RelayStatus, *, colour: bool = False) -> str:
         )
         for plugin in relay.resources
     ]
-    return render_table(("RESOURCE", "DEVICE PLUGIN", "SOCKET", "STATE"), rows, colour=colour)
+    return table_or_list(("RESOURCE", "DEVICE PLUGIN", "SOCKET", "STATE"), rows, colour=colour)
 
 
 def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
@@ -234,11 +235,12 @@ def _resource_table(snapshot: Snapshot, *, colour: bool) -> str:
     rows: list[tuple[str, ...]] = []
     for resource in snapshot.resources:
         largest = snapshot.largest_single_node_fit(resource)
+        name = resource.replace("/", "/\n") if len(resource) > _NAME_WIDTH else resource
         for number, (node, usage) in enumerate(_places(snapshot, resource)):
             amounts = [amount(resource, one) for one in (usage.allocatable, usage.allocated, usage.free)]
             score = str(usage.score) if usage.score and node != NOWHERE else NOTHING
             fit = amount(resource, largest) if node.isdecimal() and usage.free == largest else NOTHING
-            rows.append(("" if number else resource, node, *amounts, score, fit))
+            rows.append(("" if number else name, node, *amounts, score, fit))
     return render_table(headings, rows, right=headings[1:], colour=colour)
 
 

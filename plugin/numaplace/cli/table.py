@@ -75,10 +75,7 @@ def render_table(
 
 
 def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, colour: bool = False) -> str:
-    """Return a table of containers, or a list if the table is too wide, so that no name is broken.
-
-    A row begins with its pod, which is empty for a pod's further rows.
-    """
+    """Return a table, or a list if it is too wide, so that no name is broken. First cells head the list."""
     width = _width.get() or WIDTH
 
     def fold(cell: str, room: int) -> str:
@@ -90,8 +87,8 @@ def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, col
         return table
     labels = max(map(len, headings[1:]))
     lines = [paint(headings[0], BOLD, colour=colour)]
-    for pod, *cells in rows:
-        lines += [pod] if pod else []
+    for first, *cells in rows:
+        lines += [first] if first else []
         for heading, cell in zip(headings[1:], cells, strict=True):
             parts = [] if cell == NOTHING else fold(cell, width - labels - 4).splitlines()
             lines += (f"  {'' if at else heading:{labels}}  {part}" for at, part in enumerate(parts))
