@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Any
 
-from numaplace.cli.table import BOLD, GREEN, YELLOW, paint
+from numaplace.cli.table import BOLD, GREEN, YELLOW, filled, paint
 from numaplace.core.model.text import counted
 from numaplace.doctor.findings import Finding, Level, is_ok
 
@@ -68,10 +67,7 @@ def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
 
 
 def _wrapped(text: str) -> list[str]:
-    width = WIDTH - _MARGIN - 2
-    return textwrap.wrap(
-        text, width, break_long_words=False, break_on_hyphens=False, subsequent_indent="  "
-    ) or [""]
+    return filled(text, WIDTH - _MARGIN - 2, indent="  ").split("\n")
 
 
 def _sum(findings: Sequence[Finding]) -> str:

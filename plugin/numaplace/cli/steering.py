@@ -30,11 +30,8 @@ def with_withheld_topology(allocatable: Allocatable, steering: Steering | None) 
 
 
 def steering_section(steering: Steering, *, colour: bool = False) -> str:
-    lines = (
-        f"{paint('STEERING', BOLD, colour=colour)}  {_summary(steering)}",
-        *_lines(steering, colour=colour),
-    )
-    return "\n".join(filled(line, indent="    ") for line in lines)
+    heading = f"{paint('STEERING', BOLD, colour=colour)}  {_summary(steering)}"
+    return "\n".join(filled(line, indent="    ") for line in (heading, *_lines(steering, colour=colour)))
 
 
 def _summary(steering: Steering) -> str:

@@ -193,11 +193,7 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
             "without resources, relay.accept or the gate",
             [*tuning, "steering.mode", "steering.trustRequests"],
         ),
-        (
-            steering.mode is SteeringMode.OFF,
-            "with steering.mode: off",
-            [*guessing, *tuning],
-        ),
+        (steering.mode is SteeringMode.OFF, "with steering.mode: off", [*guessing, *tuning]),
         (
             steering.mode is not SteeringMode.OFF and config.gate.service_account,
             "with the gate, which announces each pod",
