@@ -297,6 +297,7 @@ RELAY = "relay: {accept: [a.io/*]}\n"
         ("steering: {backoff: 1m}", "steering.backoff", "", RELAY),
         ("steering: {mode: always}", "steering.mode", "nri: {mode: exclusive}", RELAY),
         ("placement: {podOverrides: [strategy]}", "placement.podOverrides", "nri: {mode: follow}", RELAY),
+        ("deadline: 1s", "deadline", "", RELAY),
         ("gate: {marker: true}", "gate.marker", "", None),
         ("nri: {memory: true}", "nri.memory", "", None),
         ("nri: {mode: follow, requireExclusiveCPUs: true}", "nri.requireExclusiveCPUs", RELAY, None),

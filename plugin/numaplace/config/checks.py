@@ -193,6 +193,11 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
             "without resources, relay.accept or the gate",
             [*tuning, "steering.mode", "steering.trustRequests"],
         ),
+        (
+            not config.serves and config.nri.mode is NriMode.OFF,
+            "without resources, relay.accept, gate.marker or nri.mode",
+            ["deadline"],
+        ),
         (steering.mode is SteeringMode.OFF, "with steering.mode: off", [*guessing, *tuning]),
         (
             steering.mode is not SteeringMode.OFF and config.gate.service_account,
