@@ -72,10 +72,10 @@ class Guessing(Mode):
                 self._controller.publish_true_topology(refused(Reason.UNDER_ADMISSION))
 
     def granted(self, granted: Granted) -> None:
-        self._next.steered.granted_anew(granted)
+        self._next.steered.pop(granted, None)
 
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
-        return self._next.steered.without_steering(granted)
+        return self._next.steered.get(granted)
 
     def interrupt(self, decided: Decided) -> None:
         self._decided, self._basis, self._seen = decided, None, None

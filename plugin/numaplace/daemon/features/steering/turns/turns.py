@@ -123,7 +123,7 @@ class Turns(Mode):
         return not self._expected.is_only_resource(resource)
 
     def granted(self, granted: Granted) -> None:
-        self.report.grants.granted_anew(granted)
+        self.report.grants.pop(granted, None)
         if self._expected or self._takes_turns:
             self._expected.granted(granted)
 
@@ -141,7 +141,7 @@ class Turns(Mode):
             self._expected.interrupt(refusal)
 
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
-        return self.report.grants.without_steering(granted)
+        return self.report.grants.get(granted)
 
     def is_blameless(self, pod: PodKey) -> bool:
         return pod in self._expected.blameless
