@@ -197,7 +197,7 @@ def running() -> Iterator[DraCluster]:
     scratch = Path(os.environ["NUMAPLACE_CLUSTER_SCRATCH"])
     with contextlib.ExitStack() as stack:
         plane = control_plane(built("controlplane"), built("etcd"), scratch / "plane", nodes=["n1"])
-        cluster = DraCluster(stack.enter_context(plane))
+        cluster = DraCluster(stack.enter_context(plane), stack)
         cluster.start(stack, stack.enter_context(space(NodeSpec("n1", 1, 2, 16, built("kubelet")), scratch)))
         yield cluster
 
