@@ -152,9 +152,9 @@ def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
 
 def _weight(now: Snapshot, pod: PodUse) -> float:
     """Return the share of the node that a pod has, summed over the resources."""
-    everywhere = now.topology.mask
+    capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
     return sum(
-        amount / max(1, now.usage(name, everywhere).allocatable)
+        amount / (capacity.get(name) or 1)
         for container in pod.containers
         for name, _, amount in now.held(container)
     )

@@ -48,15 +48,9 @@ def pick_devices(
     freed longest ago. ``partners`` are what the devices are to be near, inside each NUMA node.
     """
     groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at)
-    by_node = _pools(offered, index, nodes)
-    parts: Iterable[tuple[frozenset[DeviceId], ...]] = ((pool,) for pool in by_node)
-    if partners is not None:
-        # Near partners or not, nothing outside the mask is taken before all that is inside.
-        *inside, rest = by_node
-        parts = [tuple(inside), (rest,)]
     chosen: list[DeviceId] = []
     near: Near | None = None
-    for pools in parts:
+    for pools in _parts(frozenset(offered), index, nodes, together=partners is not None):
         need = min(count - len(chosen), sum(map(len, pools)))
         if not need:
             continue
@@ -72,17 +66,19 @@ def pick_devices(
     return Picked(chosen, near=near)
 
 
-def _pools(
-    offered: Iterable[DeviceId], index: DeviceIndex, nodes: Sequence[int]
-) -> Iterator[frozenset[DeviceId]]:
-    """Split the offered ids by the first of ``nodes`` that they are on; the last pool is the rest, if any."""
-    rest = frozenset(offered)
+def _parts(
+    offered: frozenset[DeviceId], index: DeviceIndex, nodes: Sequence[int], *, together: bool
+) -> Iterator[Sequence[frozenset[DeviceId]]]:
+    """Yield a pool for each of ``nodes``, one by one or ``together``, and then the ids outside the mask.
+
+    An id is in the pool of the first node that it is on.
+    """
+    inside: list[frozenset[DeviceId]] = []
     for node in nodes:
-        here = rest & index.on_node.get(node, frozenset())
-        if here:
-            yield here
-            rest -= here
-    yield rest
+        here = offered & index.on_node.get(node, frozenset())
+        inside.append(here.difference(*inside) if inside else here)
+    yield from [inside] if together else ([pool] for pool in inside)
+    yield [offered.difference(*inside)]
 
 
 _Rank = tuple[bool, bool, int, float, float]

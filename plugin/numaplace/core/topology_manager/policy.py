@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cached_property, partial
 
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.compare import Rule, best_of, criteria_for
@@ -22,7 +22,7 @@ from numaplace.core.topology_manager.select import Selection
 from numaplace.util.errors import InputError
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class PolicyResult:
     """Whether the pod or container is admitted, and the hint that the resource managers follow.
 
@@ -33,16 +33,20 @@ class PolicyResult:
     admit: bool
     preferred: Sequence[Hint]
     _best: Hint | None
-    _full: Callable[[], Merged] = field(compare=False, repr=False)
+    _merge_all: Callable[[], Merged] = field(compare=False, repr=False)
+
+    @cached_property
+    def _full(self) -> Merged:
+        return self._merge_all()
 
     @property
     def hint(self) -> Hint:
-        return self._best or self._full().hint
+        return self._best or self._full.hint
 
     @property
     def selection(self) -> Selection | None:
         """All candidates and the deciding rule, for explanations; ``None`` without a candidate."""
-        return self._full().selection
+        return self._full.selection
 
     @property
     def rule(self) -> Rule:
@@ -64,7 +68,7 @@ def merge(
     and ``single-numa-node`` only with a preferred hint of one NUMA node.
     """
     if policy == PolicyName.NONE:
-        return PolicyResult(admit=True, preferred=(), _best=NO_NODE, _full=lambda: Merged(NO_NODE, None))
+        return PolicyResult(admit=True, preferred=(), _best=NO_NODE, _merge_all=lambda: Merged(NO_NODE, None))
     single = policy == PolicyName.SINGLE_NUMA_NODE
     filtered = single_node_hints(filter_providers_hints(hints)) if single else filter_providers_hints(hints)
     preferred = merge_preferred(filtered, topology.mask, options.weights)
@@ -72,9 +76,7 @@ def merge(
     best = best_of(preferred, criteria) if preferred else None
     if single and (best is None or best.mask == topology.mask):
         best = Hint(None, preferred=bool(preferred))
-    full = cache(
-        lambda: fast_merge(filtered, topology=topology, policy=policy, options=options, limits=limits)
-    )
+    full = partial(fast_merge, filtered, topology=topology, policy=policy, options=options, limits=limits)
     return PolicyResult(bool(preferred) or policy == PolicyName.BEST_EFFORT, preferred, best, full)
 
 
