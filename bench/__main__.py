@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from bench.admission import measure_admission
 from bench.bounds import measure_bounds
 from bench.closeness import measure_closeness
 from bench.clustered import measure_clustered
@@ -47,10 +48,11 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "steps": lambda *_: measure_steps(),
     "closeness": lambda *_: measure_closeness(),
     "steering": lambda folder, calls: measure_steering(folder, calls=calls),
-    "relay": lambda folder, calls: measure_relay(folder, calls=calls),
-    "nri": lambda folder, calls: measure_nri(folder, calls=calls),
+    "relay": lambda folder, calls: measure_relay(folder, calls=8 * calls),
+    "nri": lambda folder, calls: measure_nri(folder, calls=3 * calls),
     "exclusive": lambda folder, calls: measure_exclusive(folder, calls=calls // 4),
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),
+    "admission": lambda *_: measure_admission(),
     "fleet": lambda folder, _: measure_fleet(folder),
     "demo": lambda folder, _: measure_demo(folder),
 }

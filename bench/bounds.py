@@ -6,11 +6,13 @@ The load arrives through the watches, and is then replaced by new objects in lis
 from __future__ import annotations
 
 import contextlib
+import json
 import time
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
+from statistics import median
 
 from bench.clustered import NODE_NAME, kubeconfig, usual_pod
 from bench.machine import Machine
@@ -19,7 +21,7 @@ from bench.size import LISTED, RESOURCES, SETTLE_SECONDS, host_of
 from bench.stats import Row
 from tests.doubles.apiserver import FakeApiServer, Object
 
-MAX_PEAK_MIB, MAX_STALL_MS = 160.0, 100.0
+MAX_PEAK_MIB, MAX_STALL_RATIO = 160.0, 7.5
 WAIT_SECONDS = 300.0
 PODS, REJECTED, SLICES, SLICE_DEVICES = 10 * LISTED.pods, 1200, 124, 128
 DRIVER = "gpu.example.com"
@@ -58,13 +60,14 @@ def _devices() -> Iterator[Object]:
 
 
 def measure_bounds(folder: Path) -> list[Row]:
-    """Return the rows. The reference for memory is the same daemon before the load."""
+    """Return the rows, beside the same daemon before the load, and beside decoding the largest pod."""
     folder.mkdir()
     api, stalls = FakeApiServer(), folder / "stalls"
     with _daemon(folder, api, stalls) as daemon:
         _await_watches(api, daemon, since=0)
         idle_mib = rss_mib(daemon.pid, "VmHWM")
         stalls.write_text("")
+        decoding_ms = list(_decoding_ms())
         for uid, end_watches in (("watched", api.hang_up), ("listed", api.forget_history)):
             with api.changed:
                 for item in chain(_devices(), _rejections(), _annotations()):
@@ -73,14 +76,24 @@ def measure_bounds(folder: Path) -> list[Row]:
                 end_watches()
                 since = len(api.requests)
             _await_watches(api, daemon, since=since, after_list=uid == "listed")
+            decoding_ms += _decoding_ms()
         peak_mib = rss_mib(daemon.pid, "VmHWM")
         stall_ms = 1000 * max(map(float, stalls.read_text().split()), default=0.0)
     if not api.events or not any("/resourceclaims/" in path for _, path, _ in api.requests):
         raise RuntimeError(f"the daemon has ignored the load\n{daemon.log.read_text()[-2000:]}")
+    stall = "ten times the objects: longest stall, beside json.loads of the largest pod"
     return [
         Row("ten times the objects: peak memory", "MiB", peak_mib, idle_mib, max_value=MAX_PEAK_MIB),
-        Row("ten times the objects: longest stall", "ms", stall_ms, 0, max_value=MAX_STALL_MS),
+        Row(stall, "ms", stall_ms, median(decoding_ms), max_ratio=MAX_STALL_RATIO),
     ]
+
+
+def _decoding_ms() -> Iterator[float]:
+    text = json.dumps(next(_annotations()))
+    for _ in range(15):
+        began = time.thread_time()
+        json.loads(text)
+        yield 1000 * (time.thread_time() - began)
 
 
 @contextlib.contextmanager

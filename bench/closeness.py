@@ -8,6 +8,7 @@ import time
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from statistics import fmean
 from typing import cast
 
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
@@ -36,7 +37,7 @@ from bench.stats import Row, middle_round
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("nvidia.com/rdma_vf")
 SWITCHES, VFS_PER_NIC, RUNNING = 16, 32, 12
-ROUNDS, PODS = 3, 300
+ROUNDS, PODS = 9, 900
 MAX_RATIO = 1.2
 
 
@@ -48,7 +49,8 @@ def measure_closeness() -> Iterator[Row]:
     """
     nodes = [_Node(CLOSENESS_AUTO), _Node(CLOSENESS_OFF)]
     asyncio.run(_admit(nodes))
-    near, far = (node.times for node in nodes)
+    # The two orders take different times: the median of single pods would jump between them.
+    near, far = ([fmean(node.times[at : at + 2]) for at in range(0, PODS, 2)] for node in nodes)
     value, reference = middle_round(near, far, 50, rounds=ROUNDS)
     name = f"a pod's two decisions with closeness, {SWITCHES} GPUs, {SWITCHES * VFS_PER_NIC} VFs: p50"
     yield Row(name, "ms", value, reference, max_ratio=MAX_RATIO)

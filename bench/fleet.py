@@ -12,15 +12,16 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
-from bench.stats import Row
+from bench.stats import Row, middle_round
 
 NODES = 200
 CPUS_PER_NUMA_NODE = 64
 GPUS_PER_NUMA_NODE = 4
 REQUEST = "nvidia.com/gpu=4,cpu=32"
-REPEATS = 5
+REPEATS = 9
 MAX_RATIO = 6.0
 GIB = 1 << 30
 
@@ -96,11 +97,13 @@ def measure_fleet(folder: Path) -> Iterator[Row]:
     listed = folder / "daemons"
     with daemons(NODES) as urls:
         listed.write_text("".join(f"{name} {url}\n" for name, url in urls.items()))
-        pairs = [
-            (_cpu_seconds("fit", REQUEST, "--daemons", str(listed)), _cpu_seconds("version"))
-            for _ in range(REPEATS)
-        ]
-    value, reference = (sorted(one)[REPEATS // 2] for one in zip(*pairs, strict=True))
+        fits, starts = [], [_cpu_seconds("version") for _ in range(2)]
+        for _ in range(REPEATS):
+            fits.append(_cpu_seconds("fit", REQUEST, "--daemons", str(listed)))
+            starts += [_cpu_seconds("version") for _ in range(2)]
+    # A virtual machine's speed changes within seconds: each run is compared with the starts around it.
+    around = [fmean(starts[2 * at : 2 * at + 4]) for at in range(REPEATS)]
+    value, reference = middle_round(fits, around, 50, rounds=REPEATS)
     name = f"numaplace fit over {NODES} nodes: CPU time, beside numaplace version"
     yield Row(name, "s", value, reference, max_ratio=MAX_RATIO)
 

@@ -28,9 +28,10 @@ from bench.stats import Row, middle_round, percentile
 from tests.doubles.apiserver import FakeApiServer
 
 NODES = 2000
-BINDINGS_PER_SECOND, LOAD_SECONDS = 200, 15
+BINDINGS_PER_SECOND, LOAD_SECONDS, REFERENCE_SECONDS = 200, 15, 4
 MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
+MAX_CPU_RATIO = 7.5
 BURSTS = {
     "few_shapes": ("40 pods of three shapes", 1.2),
     "different_shapes": ("40 pods of different shapes", 1.5),
@@ -120,27 +121,29 @@ async def _measure_replica(directory: Path, calls: int) -> list[Row]:
         reference = _Webhook(session, int(str(allowing.fact()["port"])), trust)
         pairs = [[await one.bind_ms("pod-0", "other") for one in (gate, reference)] for _ in range(calls)]
         own, bare = middle_round([one for one, _ in pairs], [one for _, one in pairs], 50, rounds=5)
-        before = cpu_seconds(pid)
-        times_ms = await _load(gate)
-        cpu_ms = (cpu_seconds(pid) - before) * 1000 / len(times_ms)
+        _, bare_before = await _load(reference, allowing.pid, seconds=REFERENCE_SECONDS)
+        times_ms, cpu_ms = await _load(gate, pid, seconds=LOAD_SECONDS)
+        _, bare_after = await _load(reference, allowing.pid, seconds=REFERENCE_SECONDS)
+        bare_cpu_ms = (bare_before + bare_after) / 2
         load = f"gate: {BINDINGS_PER_SECOND} bindings a second, {NODES} nodes"
         name = "gate: binding for a node without a daemon, beside a webhook that allows (p50)"
         return [
             Row(name, "ms", own, bare, max_ratio=MAX_NO_DAEMON_RATIO),
-            Row(f"{load}: CPU time of one", "ms", cpu_ms, 0, max_value=1000 / BINDINGS_PER_SECOND),
+            Row(f"{load}: CPU time of one", "ms", cpu_ms, bare_cpu_ms, max_ratio=MAX_CPU_RATIO),
             Row(f"{load}: without a turn", "bindings", len(times_ms) - requests["turns"], 0, max_value=0),
             Row(f"{load}: p99", "ms", percentile(times_ms, 99), 0),
             Row(f"{load}: peak resident memory", "MiB", rss_mib(pid, "VmHWM"), 0, max_value=MAX_RSS_MIB),
         ]
 
 
-async def _load(gate: _Webhook) -> list[float]:
-    """Send at a fixed rate, however slowly the gate responds."""
-    began, sent = time.monotonic(), []
-    for number in range(BINDINGS_PER_SECOND * LOAD_SECONDS):
+async def _load(webhook: _Webhook, pid: int, *, seconds: int) -> tuple[list[float], float]:
+    """Send at a fixed rate, however slow the responses; return their times, and the CPU time of one."""
+    began, before, sent = time.monotonic(), cpu_seconds(pid), []
+    for number in range(BINDINGS_PER_SECOND * seconds):
         await asyncio.sleep(began + number / BINDINGS_PER_SECOND - time.monotonic())
-        sent.append(asyncio.create_task(gate.bind_ms(f"pod-{number % NODES}", f"node-{number % NODES}")))
-    return await asyncio.gather(*sent)
+        sent.append(asyncio.create_task(webhook.bind_ms(f"pod-{number % NODES}", f"node-{number % NODES}")))
+    times_ms = await asyncio.gather(*sent)
+    return times_ms, 1000 * (cpu_seconds(pid) - before) / len(times_ms)
 
 
 @asynccontextmanager

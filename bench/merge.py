@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from random import Random
+from statistics import median
 
 from numaplace.core.model.mask import masks_by_width, nodes_of
 from numaplace.core.model.names import ResourceName, Strategy
@@ -27,7 +28,9 @@ from bench.parts import ROOT
 from bench.stats import Row
 
 BUILD = ROOT / "bench" / "gomerge" / "build.sh"
-TURNS = 3
+TURNS, SLOW_TURNS = 51, 3
+SLOW_SECONDS = 0.001
+"""A merge that takes the kubelet longer gets only ``SLOW_TURNS``."""
 COMPARED, SEED = 3000, 1
 POLICY_NAMES = (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE)
 
@@ -78,33 +81,28 @@ STRATEGIES = (Strategy.NONE, Strategy.LEAST_ALLOCATED)
 
 
 def measure_merge() -> list[Row]:
-    """Return the best time of each machine and strategy, and how many answers differ.
+    """Return the median time of each machine and strategy, and how many answers differ.
 
     Builds the Go program if need be; ``subprocess.CalledProcessError`` without Go.
     """
     program = subprocess.run([str(BUILD)], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
     merges = {machine: _all_sets(machine) for machine in MAX_RATIOS}
-    theirs: dict[Machine, list[float]] = {}
-    ours: dict[tuple[Machine, Strategy], list[float]] = {}
-    for _ in range(TURNS):
-        for machine, merge in merges.items():
-            for strategy in STRATEGIES:
-                ours.setdefault((machine, strategy), []).append(_timed(merge, strategy))
-            (answer,) = _in_go(program, [merge])
-            theirs.setdefault(machine, []).append(answer.seconds)
-    rows = [
-        Row(
-            f"merge, {machine}, strategy {strategy}",
-            "ms",
-            1000 * min(seconds),
-            1000 * min(theirs[machine]),
-            max_ratio=MAX_RATIOS[machine],
-        )
-        for (machine, strategy), seconds in ours.items()
-    ]
+    rows = [row for machine, merge in merges.items() for row in _rows(program, machine, merge)]
     compared = [*_random_merges(), *merges.values()]
     differing = _differing(program, compared)
     return [*rows, Row(f"merges unlike the kubelet's, of {len(compared)}", "", differing, 0.0, max_value=0)]
+
+
+def _rows(program: str, machine: Machine, merge: Merge) -> Iterator[Row]:
+    theirs: list[float] = []
+    ours: dict[Strategy, list[float]] = {strategy: [] for strategy in STRATEGIES}
+    while len(theirs) < (SLOW_TURNS if min(theirs, default=0) > SLOW_SECONDS else TURNS):
+        theirs.append(_in_go(program, [merge])[0].seconds)
+        for strategy, seconds in ours.items():
+            seconds.append(_timed(merge, strategy))
+    for strategy, seconds in ours.items():
+        name = f"merge, {machine}, strategy {strategy}"
+        yield Row(name, "ms", 1000 * median(seconds), 1000 * median(theirs), max_ratio=MAX_RATIOS[machine])
 
 
 def _all_sets(machine: Machine) -> Merge:

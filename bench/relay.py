@@ -11,6 +11,7 @@ import gc
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -26,9 +27,12 @@ RESOURCE = "example.com/gpu"
 MAX_RATIO = 1.3
 MAX_LIST_RATIOS = {50: 3.0, 99: 3.0}
 """By percentile."""
-ROUNDS = 3
+ROUNDS = 5
 WARM_UP = 100
-LIST_CHANGES = 150
+ORDERS = tuple(permutations(("direct", "hop", "relay")))
+SETTLE_SECONDS = 0.001
+"""Before each call: the relay notes a grant after its response, which would delay the next peer's call."""
+LIST_CHANGES, LIST_ROUNDS = 150, 3
 PAUSE_SECONDS = 0.06
 """Between two changes of the list: the relay reads 20 a second of one vendor in the long run."""
 
@@ -60,7 +64,7 @@ def measure_relay(folder: Path, *, calls: int) -> Iterator[Row]:
             changes = _list_changes(peers)
         for percent, max_ratio in MAX_LIST_RATIOS.items():
             what = f"A changed list of 512 devices through the relay, beside a bare hop: p{percent}"
-            yield Row(what, "ms", *middle_round(*changes, percent, rounds=ROUNDS), max_ratio=max_ratio)
+            yield Row(what, "ms", *middle_round(*changes, percent, rounds=LIST_ROUNDS), max_ratio=max_ratio)
         yield Row("The first of them: no device is as in an earlier list", "ms", changes[0][0], changes[1][0])
 
 
@@ -71,11 +75,12 @@ def _added(peers: _Peers, *, turn: int) -> tuple[float, float]:
             pb.ContainerAllocateRequest(devices_ids=[f"GPU-{turn % 512:08x}-0000-0000-0000-000000000000"])
         ]
     )
-    stubs = [("direct", peers.direct), ("hop", peers.hop), ("relay", peers.relay)]
+    stubs = {"direct": peers.direct, "hop": peers.hop, "relay": peers.relay}
     took = {}
-    for name, stub in stubs[turn % 3 :] + stubs[: turn % 3]:
+    for name in ORDERS[turn % len(ORDERS)]:
+        time.sleep(SETTLE_SECONDS)
         started = time.perf_counter()
-        stub.Allocate(request)
+        stubs[name].Allocate(request)
         took[name] = (time.perf_counter() - started) * 1000
     return took["relay"] - took["direct"], took["hop"] - took["direct"]
 

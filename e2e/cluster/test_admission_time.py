@@ -1,0 +1,115 @@
+"""Times single pods from creation to admission: with the gate, with the relay, and without numaplace.
+
+Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+from itertools import cycle, islice, permutations
+from pathlib import Path
+from statistics import median
+
+import pytest
+import yaml
+from cluster.gated import NAMESPACE, NUMA_NODES, PODS, REPLICAS, VFS_EACH, GatedCluster, Worker, setting
+from harness.hardware import VF
+from harness.pages import get_page, samples_of
+from harness.plugin import SmallPlugin
+from harness.pods import Pod, unique
+from harness.waiters import until
+
+FILLS, PODS_EACH = int(setting("ADMISSIONS", "2")), 24
+PAUSE_SECONDS = 0.1
+"""After an admission, its kubelet reports the pod's status. That would compete with the next pod."""
+EXEMPT_PODS = "/api/v1/namespaces/kube-system/pods"
+"""The chart's webhook is not called for this namespace."""
+DEVICES = {f"vf-{number}": (number % NUMA_NODES,) for number in range(NUMA_NODES * VFS_EACH)}
+
+
+def _plugins_directory(worker: Worker) -> Path:
+    return Path(worker.kubelet.paths["devicePluginDirectory"])
+
+
+@contextlib.contextmanager
+def _vendor_plugin(cluster: GatedCluster, worker: Worker, *, relay: Path | None) -> Iterator[None]:
+    """Replace the node's daemon by a device plugin, alone or behind a relay in the directory ``relay``."""
+    cluster.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/daemon-{worker.name}", grace_seconds=0)
+    daemon = worker.daemon
+    daemon.terminate()
+    cluster.wait(lambda: not _vfs(cluster, worker), "the daemon's devices to be gone")
+    if relay:
+        relay.mkdir(parents=True)
+        config = yaml.safe_load(daemon.config_file.read_text())
+        del config["gate"]
+        config |= {"resources": [{"name": VF, "relay": {}}], "relay": {"directory": str(relay)}}
+        config["steering"] = {"mode": "off"}
+        daemon.configure(config)
+        daemon.start()
+        cluster.wait((relay / "kubelet.sock").exists, "the relay's socket", detail=daemon.tail)
+    plugin = SmallPlugin(relay or _plugins_directory(worker), VF, DEVICES)
+    try:
+        plugin.register()
+        cluster.wait(lambda: _vfs(cluster, worker) == len(DEVICES), "the devices", detail=daemon.tail)
+        yield
+    finally:
+        plugin.stop()
+
+
+def _vfs(cluster: GatedCluster, worker: Worker) -> int:
+    return int(cluster.api.get(f"/api/v1/nodes/{worker.name}")["status"]["allocatable"].get(VF, 0))
+
+
+def _admit_ms(cluster: GatedCluster, worker: Worker, pods: str) -> float:
+    """Return the time until the three managers' checkpoints have a new pod. Reading them needs no call."""
+    directory = _plugins_directory(worker)
+    checkpoints = [directory.with_name(f"{manager}_manager_state") for manager in ("memory", "cpu")]
+    checkpoints.append(directory / "kubelet_internal_checkpoint")
+    pod = Pod.of(unique("timed"), {"cpu": 1, "memory": "128Mi", VF: 1}).manifest()
+    del pod["metadata"]["namespace"]
+    pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": worker.name}
+    began = time.monotonic()
+    uid = cluster.api.create(pods, pod)["metadata"]["uid"]
+    until(lambda: all(uid in one.read_text() for one in checkpoints), "the admission", every_seconds=0.001)
+    return 1000 * (time.monotonic() - began)
+
+
+def _wait_running(cluster: GatedCluster) -> None:
+    waiting = "/api/v1/pods?fieldSelector=status.phase!=Running"
+    until(lambda: not cluster.api.items(waiting), "the pods to run", detail=cluster.phases)
+
+
+def _webhook_seconds() -> float:
+    pages = (get_page(f"http://{address}:9402/metrics", limit_seconds=5)[1] for address in REPLICAS)
+    name = "numaplace_gate_binding_duration_seconds_sum"
+    return sum(float(value) for page in pages for _, value in samples_of(page, name))
+
+
+@pytest.mark.timeout(900)
+def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
+    while len(gated.workers) < 3:
+        gated.add_worker()
+    gate, relay, alone = gated.workers[:3]
+    times: dict[Worker, list[float]] = {gate: [], relay: [], alone: []}
+    bindings, webhook_seconds = gated.metric("bindings_total"), _webhook_seconds()
+    with (
+        _vendor_plugin(gated, relay, relay=tmp_path / "device-plugins"),
+        _vendor_plugin(gated, alone, relay=None),
+    ):
+        for _ in range(FILLS):
+            for order in islice(cycle(permutations(times)), PODS_EACH):
+                for worker in order:
+                    times[worker].append(_admit_ms(gated, worker, PODS if worker is gate else EXEMPT_PODS))
+                    time.sleep(PAUSE_SECONDS)
+                _wait_running(gated)
+            gated.api.delete(EXEMPT_PODS, grace_seconds=0)
+            gated.clear()
+    bindings = gated.metric("bindings_total") - bindings
+    print(f"\nbindings {dict(bindings)}, turns {dict(gate.metric('turn_requests_total'))}")
+    assert bindings.total() == len(times[gate]), "the gate must see the pods of its node, and no others"
+    assert gate.metric("turn_requests_total"), "the gate did not ask the daemon"
+    print(f"in the webhook: {1000 * (_webhook_seconds() - webhook_seconds) / len(times[gate]):.1f} ms")
+    for name, worker in (("relay", relay), ("gate", gate)):
+        print(f"admission {name}: {median(times[worker]):.1f} ms (alone {median(times[alone]):.1f})")
