@@ -10,6 +10,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass
+from importlib import import_module
 from pathlib import Path
 
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
@@ -20,6 +21,7 @@ from numaplace.cli.console import Console, add_config_option, add_output_option
 from numaplace.config.load import load_config
 from numaplace.core.state.view import NodeView
 from numaplace.util.errors import NO_PEER_ANSWERS, InputError, PeerError
+from numaplace.util.heap import importing
 
 FORBIDDEN = "403"
 MAX_CONCURRENT_REQUESTS = 256
@@ -83,6 +85,9 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
         for name, text in lines.items()
         if isinstance(text, str) and text.startswith("http://")
     }
+    if clients:
+        with importing():
+            import_module("numaplace.adapters.apiserver.connection")
     bodies = asyncio.run(_fetch_states(clients))
     failures = [f"{name}: {body}" for name, body in bodies.items() if isinstance(body, PeerError)]
     if len(clients) > 1 and len(failures) >= len(clients) - 1:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import ctypes
 import gc
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
 KEPT_BYTES = 4 << 20
 
@@ -25,6 +26,17 @@ def keep_freed() -> None:
         libc.mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
         # Otherwise each thread keeps freed memory in a heap of its own.
         libc.mallopt(_M_ARENA_MAX, 1)
+
+
+@contextmanager
+def importing() -> Iterator[None]:
+    """Keep the garbage collector from searching the block's modules, now and later: they stay to the end."""
+    gc.disable()
+    try:
+        yield
+        gc.freeze()
+    finally:
+        gc.enable()
 
 
 def give_back() -> None:

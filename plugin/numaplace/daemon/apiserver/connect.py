@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
@@ -14,6 +13,7 @@ from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credent
 from numaplace.config.schema import ClusterConfig, ClusterMode
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import InputError
+from numaplace.util.heap import importing
 from numaplace.util.logs import EventLog
 
 if TYPE_CHECKING:
@@ -70,12 +70,8 @@ async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
     while not registered() and clock() < deadline:  # noqa: ASYNC110 - once in the life of a process
         await asyncio.sleep(0.01)
     # As in ``cli.run``: each garbage collection that searches the modules would hold up a decision.
-    gc.disable()
-    try:
+    with importing():
         yield
-        gc.freeze()
-    finally:
-        gc.enable()
 
 
 def _node_name(env: Mapping[str, str]) -> str:
