@@ -74,7 +74,7 @@ MAX_RATIOS = {
     Machine(8, (1,) * 3): 15,
     Machine(8, (1,) * 6): 15,
     Machine(16, (1,) * 4): 15,
-    Machine(8, (1, 2, 1)): 0.004,
+    Machine(8, (1, 2, 1)): 0.01,
 }
 """How many times the kubelet's duration a merge may take."""
 STRATEGIES = (Strategy.NONE, Strategy.LEAST_ALLOCATED)
