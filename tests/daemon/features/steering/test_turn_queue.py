@@ -147,6 +147,55 @@ async def test_a_pod_without_a_turn_costs_only_the_pods_that_it_may_overtake_the
         await until(lambda: events(api, "NUMANotSteered").keys() == {"late", "p3"})
 
 
+async def busy_behind_steps(served, api):
+    """Leave two bound pods, a planned pod and a busy pod on their way. The last two are not bound."""
+    pods = spec("a", box(cpus=2)), spec("b"), spec("planned", box(cpus=3)), spec("busy")
+    for pod in pods[:2]:
+        await allowed_and_stored(api, served, pod)
+    assert (await turn(served, pods[2]))["numaNodes"] == [1]
+    assert (await turn(served, pods[3], waitSeconds=0.01))["verdict"] == "busy"
+    return pods
+
+
+@pytest.mark.parametrize("order", [(2, 3), (3, 2)], ids=["as allowed", "overtaken"])
+async def test_a_busy_pod_and_the_pod_that_it_may_overtake_are_planned_in_the_order_of_their_bindings(
+    root, api, order
+):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        pods = await busy_behind_steps(served, api)
+        for number in order:
+            await store(api, served, pods[number])
+        assert (await turn(served, spec("next")))["numaNodes"] == ([0] if order[0] == 2 else [1])
+        found = [homes(await site.kubelet.admit(pods[number])) for number in (0, 1, *order)]
+        assert found == [[0], [1], [1], [0]]
+        await ended(served, "admitted", 4)
+        assert not events(api, "NUMANotSteered")
+        assert served.count("numaplace_turns_total", interrupted="true") == 0
+
+
+@pytest.mark.parametrize("cause", ["the kubelet caught up", "a pod without a turn", "a deletion"])
+async def test_a_busy_pod_keeps_true_topology_if_its_state_or_moment_is_uncertain(root, api, cause):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        *ahead, _, busy = await busy_behind_steps(served, api)
+        if cause == "the kubelet caught up":
+            while ahead:
+                await site.kubelet.admit(ahead.pop(0))
+        elif cause == "a deletion":
+            api.delete("default", ahead.pop().name)
+        else:
+            ahead.append(spec("direct", ContainerSpec("main", {GPU: 1})))
+            await store(api, served, ahead[-1])
+        await store(api, served, busy)
+        await served.listed(2)
+        for pod in ahead:
+            await site.kubelet.admit(pod)
+        assert not served.exposure.withheld
+        assert homes(await site.kubelet.admit(busy)) == [0]
+        await until(lambda: "busy" in events(api, "NUMANotSteered"))
+
+
 async def test_a_pod_is_denied_only_for_pods_that_are_bound(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:

@@ -4,8 +4,9 @@ The kubelet admits pods in the order in which their bindings were stored. So the
 last Allocate call of each step publishes the topology for the next step. Pods of one shape are
 interchangeable: they take their plans in whichever order they arrive.
 
-A pod without a plan may overtake only the pods that are not bound yet, so only those lose their steering. Any
-other surprise publishes true topology for all pods of the queue.
+A pod without a plan may overtake only the pods that are not bound yet, so only those lose their plans. Once
+such pods are bound, their order is known, and they are planned if the kubelet is still busy with earlier
+steps. Any other surprise publishes true topology for all pods of the queue.
 """
 
 from __future__ import annotations
@@ -47,6 +48,7 @@ class Plan:
 
     pod: Pod
     turn: Turn
+    before: ManagersState | None
     allowed: bool = False
     interrupted: Refusal | None = None
 
@@ -94,8 +96,7 @@ class ExpectedPods:
         self.unused = UnusedTurns(self._clock)
         self.blameless = Recent[PodKey, None]()
         """Pods that had true topology, or that the model would reject anyway."""
-        self.state: ManagersState | None = None
-        """The managers' state after all expected pods; ``None`` if the model does not know it."""
+        self._after_plans: ManagersState | None = None
         self.changed = asyncio.Event()
 
     def __bool__(self) -> bool:
@@ -103,6 +104,23 @@ class ExpectedPods:
 
     def __contains__(self, pod: Pod) -> bool:
         return pod.uid in self._pods
+
+    @property
+    def state(self) -> ManagersState | None:
+        """The managers' state after all expected pods; ``None`` if the model does not know it."""
+        return None if any(expected.unplanned for expected in self._pods.values()) else self._after_plans
+
+    @property
+    def late(self) -> tuple[Pod, ManagersState] | None:
+        """The first bound pod without a plan and the state that it will meet, while a step is ahead of it."""
+        if self._after_plans is None or not self._steps:
+            return None
+        unplanned = {one.pod.key: one.pod for one in self._pods.values() if one.unplanned and one.bound}
+        # The watch has added the pods in the order of their bindings.
+        key = next((key for key in self._announced if key in unplanned), None)
+        if key is None or key in self._context.state.listed.entries:
+            return None
+        return unplanned[key], self._after_plans
 
     @property
     def unbound(self) -> Pod | None:
@@ -143,13 +161,14 @@ class ExpectedPods:
 
     def start(self, state: ManagersState) -> None:
         """Begin a queue on the state of a fresh List."""
-        self.state, self._plans = state, []
+        self._after_plans, self._plans = state, []
         self._listed_holders = holders(self._context.snapshot)
         self._holders = set(self._listed_holders)
 
     def add(self, pod: Pod, turn: Turn, grants: tuple[Grant, ...]) -> Plan:
-        """Queue a plan that was made on ``state``. ``grants`` are the pod's Allocate calls."""
-        plan = Plan(pod, turn)
+        """Queue a plan that was made on ``state``, or for ``late``. ``grants`` are its Allocate calls."""
+        is_late = pod in self
+        plan = Plan(pod, turn, self._after_plans, allowed=is_late)
         withheld = self._steps[-1].withheld if self._steps else self._publisher.withheld
         for step in turn.steps or ([Step("", SteeringDecision(), grants, Strategy.NONE)] if grants else ()):
             requested = {resource for resource, _ in step.grants}
@@ -157,9 +176,9 @@ class ExpectedPods:
             withheld |= step.decision.withheld
             self._steps.append(_PendingStep(plan, step, withheld, list(step.grants)))
         self._plans.append(plan)
-        self._pods[pod.uid] = _Expected(pod, self._clock())
+        self._pods[pod.uid] = _Expected(pod, self._clock(), bound=is_late)
         self._holders.add(pod.key)
-        self.state = turn.after
+        self._after_plans = turn.after
         if turn.steers:
             self.blameless.pop(pod.key, None)
         else:
@@ -170,13 +189,26 @@ class ExpectedPods:
         """Expect a pod without a plan, and give it true topology."""
         if pod.uid in self._pods:
             self._remove(self._pods[pod.uid])
-        unbound = [one.pod for one in self._pods.values() if not one.bound and one.unplanned is None]
-        self._unsteer(self._plans[len(self._plans) - len(unbound) :], UNANNOUNCED)
-        for unsteered in [*unbound, pod] if by_gate else unbound:
-            self.blameless.put(unsteered.key, None)
+        unbound = [one for one in self._pods.values() if not one.bound and one.unplanned is None]
+        overtaken, known = self._plans[len(self._plans) - len(unbound) :], self._after_plans
+        self._unsteer(overtaken, UNANNOUNCED)
+        if known is not None and self._steps and by_gate and len(self._pods) < MAX_EXPECTED:
+            # A step is ahead of all these pods, so they can be planned anew.
+            self._after_plans = overtaken[0].before if overtaken else known
+            self._plans = [plan for plan in self._plans if plan not in overtaken]
+            for one in unbound:
+                one.unplanned = UNANNOUNCED
+        for one in unbound:
+            self.blameless.put(one.pod.key, None)
+        if by_gate:
+            self.blameless.put(pod.key, None)
         self._holders.add(pod.key)
         if len(self._pods) < MAX_EXPECTED:
             self._pods[pod.uid] = _Expected(pod, self._clock(), why, by_gate, bound=not by_gate)
+
+    def plan_no_more(self) -> None:
+        """Forget the state after the plans, until the next queue starts."""
+        self._after_plans = None
 
     def binding_failed(self, pod: Pod) -> None:
         """End the earlier turn of a pod that the gate announces again."""
@@ -193,7 +225,7 @@ class ExpectedPods:
             if pending.plan in plans and pending.plan.turn.steers:
                 pending.plan.interrupted = why
         self._steps = deque(pending for pending in self._steps if pending.plan not in plans)
-        self.state = None
+        self.plan_no_more()
         if not self._steps:
             self._publisher.expose_all()
         self.changed.set()
@@ -201,6 +233,7 @@ class ExpectedPods:
     def _remove(self, expected: _Expected) -> None:
         """Forget a pod that will not be admitted as planned, with the last plan of its shape."""
         del self._pods[expected.pod.uid]
+        self.plan_no_more()
         if expected.unplanned is None:
             plan = next(plan for plan in reversed(self._plans) if same_shape(plan.pod, expected.pod))
             # Other shapes follow only a bound pod. Each of them would get its predecessor's topology.
@@ -258,7 +291,7 @@ class ExpectedPods:
             if self.unused.count(key[0]) and self._is_aligned(self._announced[key]):
                 self.unused.forget(key[0])
         if not self._holders.isdisjoint(before.keys() - self._announced.keys()):
-            self.state = None
+            self.plan_no_more()
         for expected in list(self._pods.values()):
             if _is_among(expected.pod, self._announced):
                 expected.bound = True
@@ -318,7 +351,7 @@ class ExpectedPods:
         entries, model = self._context.state.listed.entries, self._probe.model
         before, self._listed_holders = self._listed_holders, holders(snapshot)
         if not before <= self._listed_holders:
-            self.state = None
+            self.plan_no_more()
         if not self._listed_holders <= self._holders:
             self._holders |= self._listed_holders
             self.interrupt(UNANNOUNCED)
@@ -337,6 +370,7 @@ class ExpectedPods:
         del self._pods[pod.uid]
         self.unused.forget(pod.namespace)
         if expected.unplanned is not None:
+            self.plan_no_more()
             self._end(expected, TurnEnd.ADMITTED, Turn(refusal=expected.unplanned))
             return
         listed = (container for use in snapshot.pods if use.key == pod.key for container in use.containers)

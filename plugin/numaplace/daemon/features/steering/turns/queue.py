@@ -3,7 +3,7 @@
 A pod is allowed without waiting for earlier admissions, so the kubelet's own queue never runs empty. Only the
 order has to be certain: pods of one shape are allowed together, and another shape waits until the API server
 shows those bound. If the state after the expected pods is unknown, the next plan waits for them and for a
-List.
+List. A pod that runs out of time passes as busy, and may still be planned after its binding.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.pod import Pod
-from numaplace.core.prediction.state import StateUnknown
+from numaplace.core.prediction.state import ManagersState, StateUnknown
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.turn import Turn, grants_of, same_shape
 from numaplace.daemon.features.steering.mode import Controller
@@ -130,6 +130,8 @@ class TurnQueue:
                 expected.review()
                 if (request := self._next()) is not None:
                     await self._serve(request)
+                elif (late := expected.late) is not None:
+                    await self._plan_late(*late)
                 elif expected:
                     await self._wait()
                 else:
@@ -217,6 +219,16 @@ class TurnQueue:
                 request.response.set_result(self._passes(pod, UNANNOUNCED))
         else:
             await self._allow(request, turn)
+
+    async def _plan_late(self, pod: Pod, state: ManagersState) -> None:
+        expected = self._expected
+        turn = await self._planner.plan(pod, state, until_seconds=math.inf)
+        if (late := expected.late) is None or late[0] is not pod or late[1] is not state:
+            return
+        if turn.after is None:
+            expected.plan_no_more()
+        else:
+            expected.add(pod, turn, grants_of(pod.in_order, self._planner.model))
 
     async def _start(self, request: _Request) -> bool:
         """Begin a queue on a fresh List. With an unknown state, respond to all requests and return False."""
