@@ -63,10 +63,12 @@ class _Seen:
         pod = before.pods.get(key) if same else None
         if mark is not None and pod is None:
             pod = known.read()
-        self.drop(key)
+        # A changed pod keeps its place in the order of the bindings.
+        self.drop(key, keep_spec=pod is not None and self.uid_of(key) == known.uid)
         size = _ENTRY_BYTES + sum(map(len, (*key, known.uid)))
         size += sum(_RESOURCE_BYTES + len(name) for name in bound.exclusive.extended) if bound else 0
         if not self.entries.take(key, Share.ACTIVE_PODS if mark else Share.ENDED_PODS, size):
+            self.pods.pop(key, None)
             return
         if bound is not None:
             self.bound[key] = bound
@@ -79,6 +81,8 @@ class _Seen:
         elif self.specs.take(key, Share.of_spec(size := size_bytes(pod)), size):
             self.pods[key] = pod
             self._note_started(known)
+        else:
+            self.pods.pop(key, None)
 
     def _note_started(self, known: KnownPod) -> None:
         """Note a pod with init containers whose app containers have started."""
@@ -88,8 +92,10 @@ class _Seen:
     def version_of(self, key: PodKey) -> object:
         return self.marks.get(key), key in self.initialized
 
-    def drop(self, key: PodKey) -> None:
-        for kept in (self.marks, self.pods, self.ended, self.bound):
+    def drop(self, key: PodKey, *, keep_spec: bool = False) -> None:
+        if not keep_spec:
+            self.pods.pop(key, None)
+        for kept in (self.marks, self.ended, self.bound):
             kept.pop(key, None)
         self.initialized.discard(key)
         self.entries.release(key)
@@ -130,14 +136,14 @@ class PodStore:
         self._on_change = on_change
         self._on_bound = on_bound
         self._on_refused = on_refused
-        self._listed = False
+        self._lists = 0
         self._seen = _Seen(counted=on_bound is not None)
         self._changed = asyncio.Event()
 
     @property
     def specs(self) -> Specs:
         """All of them, as they are now."""
-        return Specs(self._seen.pods, self._seen.initialized)
+        return Specs(self._seen.pods, self._seen.initialized, self._lists)
 
     @property
     def phases(self) -> Phases:
@@ -172,14 +178,14 @@ class PodStore:
 
         def put(known: KnownPod) -> None:
             # Reported at once: otherwise the specs of all rejected pods would be kept until the list ends.
-            if self._listed and known.terminal and known.rejected:
+            if self._lists and known.terminal and known.rejected:
                 if self._seen.uid_of(known.key) != known.uid:
                     self._seen.drop(known.key)
                 self.apply(Change(item=known))
             seen.put(known, self._seen)
 
         def complete() -> None:
-            self._seen, self._listed = seen, True
+            self._seen, self._lists = seen, self._lists + 1
             if self._on_bound is not None:
                 self._on_bound()
             self._tell()

@@ -196,6 +196,74 @@ async def test_a_busy_pod_keeps_true_topology_if_its_state_or_moment_is_uncertai
         await until(lambda: "busy" in events(api, "NUMANotSteered"))
 
 
+@pytest.mark.parametrize("cause", ["a changed spec", "a new list"])
+async def test_busy_pods_are_planned_in_no_other_order_than_that_of_their_bindings(root, api, cause):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await running(site, served, gpus("first", 1, cpus=6))
+        ahead, early, later = gpus("ahead", 2), gpus("z", 3), gpus("later", 1)
+        # A list is not in the order of the bindings.
+        api.put(manifest(later))
+        await allowed_and_stored(api, served, ahead)
+        assert (await turn(served, spec("unbound", box(cpus=2))))["verdict"] == "allow"
+        for pod in (early, later):
+            assert (await turn(served, pod, waitSeconds=0.01))["verdict"] == "busy"
+        served.steerer.context.pods._server._paced._call = lambda: None
+        for pod in (early, later):
+            api.put(manifest(pod) | bound(manifest(pod)))
+        pods = served.steerer.context.pods
+        await until(lambda: ("default", "later") in pods.announced.pods)
+        before = pods.announced.pods
+        if cause == "a new list":
+            api.forget_history()
+            await until(lambda: pods.announced.pods is not before)
+        else:
+            changed, old = manifest(early) | bound(manifest(early)), before["default", "z"]
+            changed["spec"]["containers"][0]["resources"]["limits"]["ephemeral-storage"] = "1Gi"
+            api.put(changed)
+            await until(lambda: before["default", "z"] is not old)
+        served.steerer.pods_changed()
+        await served.listed(2)
+        assert [homes(await site.kubelet.admit(pod)) for pod in (ahead, early, later)] == [[1], [0], [1]]
+
+
+async def test_a_busy_pod_that_a_strict_policy_rejects_leaves_no_topology_to_the_next_pod(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        object.__setattr__(served.steerer.context, "rejection", lambda pod: "no" * (pod.name == "busy"))
+        *ahead, planned, busy = await busy_behind_steps(served, api)
+        for pod in (busy, planned):
+            await store(api, served, pod)
+        await served.listed(2)
+        for pod in ahead:
+            await site.kubelet.admit(pod)
+        assert not served.exposure.withheld
+
+
+async def test_a_pod_off_its_plan_does_not_take_the_plan_of_a_pod_behind_another_shape(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        plain, last = (spec(name, box(cpus=4, devices={})) for name in ("plain", "last"))
+        between = gpus("a", 1), gpus("b", 1, cpus=2)
+        for pod in (plain, *between):
+            await allowed_and_stored(api, served, pod)
+        assert (await turn(served, last))["numaNodes"] == [1]
+        # A pod that no List shows pushes the first pod to the NUMA node of the last.
+        expected, short = served.steerer.mode._expected, spec("short", box(cpus=4, devices={}))
+        review, expected.review = expected.review, lambda: None
+        await site.kubelet.admit(short)
+        assert homes(await site.kubelet.admit(plain)) == [1]
+        await site.kubelet.remove(short)
+        await served.listed(2)
+        expected.review = review
+        await ended(served, "admitted")
+        assert (await turn(served, spec("busy"), waitSeconds=0.01))["verdict"] == "busy"
+        for pod in between:
+            await site.kubelet.admit(pod)
+        await until(lambda: served.log.troubles or served.count("numaplace_turns_total", end="admitted") == 3)
+        assert not served.log.troubles
+
+
 async def test_a_pod_is_denied_only_for_pods_that_are_bound(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
@@ -276,6 +344,20 @@ async def test_a_pod_that_cannot_outwait_its_predecessors_keeps_its_plan(root, a
         served.clock.skip((request.until_seconds - request.since_seconds) / 2)
         assert (await response)["numaNodes"] == [0]
         assert [homes(await site.kubelet.admit(pod)) for pod in (second, large)] == [[1], [0]]
+
+
+async def test_a_pod_that_its_predecessors_topology_rejects_opens_the_circuit_breaker(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await bind(site, served, spec("first", box(cpus=6)))
+        await allowed_and_stored(api, served, gpus("second", 2))
+        response = await held_back(served, gpus("large", 3))
+        (request,) = served.steerer.mode._queue._requests
+        served.clock.skip((request.until_seconds - request.since_seconds) / 2)
+        assert (await response)["numaNodes"] == [0]
+        assert hidden(site, GPU) == {0}
+        served.steerer.pod_refused(("default", "large"), {GPU})
+        assert served.steerer.suspension.trips == 1
 
 
 async def test_the_next_shape_does_not_wait_for_the_paced_review_of_pods(root, api):

@@ -15,6 +15,7 @@ import asyncio
 from collections import deque
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from itertools import groupby
 
 from numaplace.core.managers.amounts import is_device
 from numaplace.core.model.mask import union_of
@@ -90,6 +91,7 @@ class ExpectedPods:
         self._holders: set[PodKey] = set()
         self._listed_holders: frozenset[PodKey] = frozenset()
         self._announced = dict(self._context.announced.pods)
+        self._api_lists = self._context.announced.lists
         self._reviewed: Observation | None = None
         self._progress_at = self._clock()
         self._ended_at = Recent[PodUid, float]()
@@ -167,7 +169,7 @@ class ExpectedPods:
 
     def add(self, pod: Pod, turn: Turn, grants: tuple[Grant, ...]) -> Plan:
         """Queue a plan that was made on ``state``, or for ``late``. ``grants`` are its Allocate calls."""
-        is_late = pod in self
+        is_late = self._pods.pop(pod.uid, None) is not None
         plan = Plan(pod, turn, self._after_plans, allowed=is_late)
         withheld = self._steps[-1].withheld if self._steps else self._publisher.withheld
         for step in turn.steps or ([Step("", SteeringDecision(), grants, Strategy.NONE)] if grants else ()):
@@ -179,7 +181,7 @@ class ExpectedPods:
         self._pods[pod.uid] = _Expected(pod, self._clock(), bound=is_late)
         self._holders.add(pod.key)
         self._after_plans = turn.after
-        if turn.steers:
+        if turn.steers or turn.fragile:
             self.blameless.pop(pod.key, None)
         else:
             self.blameless.put(pod.key, None)
@@ -284,6 +286,10 @@ class ExpectedPods:
 
     def pods_changed(self) -> None:
         before, self._announced = self._announced, dict(self._context.announced.pods)
+        lists, self._api_lists = self._api_lists, self._context.announced.lists
+        if lists != self._api_lists and self.state is None:
+            # Only the watch shows the order of the pods without a plan.
+            self.plan_no_more()
         if self._pods or self.state is not None:
             # First, because a pod without a turn may be ahead of the pods that were bound at the same time.
             self.notice_other_pods()
@@ -375,7 +381,9 @@ class ExpectedPods:
             return
         listed = (container for use in snapshot.pods if use.key == pod.key for container in use.containers)
         masks = [mask for container in listed if (mask := snapshot.container_mask(container))]
-        plans = [plan for plan in self._plans if same_shape(plan.pod, pod)]
+        # Plans behind another shape are for pods that were bound later.
+        runs = groupby(self._plans, lambda plan: same_shape(plan.pod, pod))
+        plans = next(list(run) for same, run in runs if same)
         plan = next((plan for plan in plans if _is_as_planned(plan.turn, masks)), None)
         if plan is None:
             self.interrupt(_OFF_PLAN)

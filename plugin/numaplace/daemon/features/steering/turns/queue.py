@@ -225,7 +225,7 @@ class TurnQueue:
         turn = await self._planner.plan(pod, state, until_seconds=math.inf)
         if (late := expected.late) is None or late[0] is not pod or late[1] is not state:
             return
-        if turn.after is None:
+        if turn.after is None or self._planner.rejection(pod, turn, listed=False):
             expected.plan_no_more()
         else:
             expected.add(pod, turn, grants_of(pod.in_order, self._planner.model))
