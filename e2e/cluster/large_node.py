@@ -145,10 +145,13 @@ class LargeNode:
             "nri": {"socket": str(self.space.socket(_NRI_SOCKET)), **nri},
         }
 
-    def cpu_trouble(self, whole_cpus: Mapping[str, int]) -> list[str]:
+    def cpu_trouble(
+        self, whole_cpus: Mapping[str, int], beside: Mapping[str, int] | None = None
+    ) -> list[str]:
         """Say what is wrong: a CPU given away twice or lost, a container with too few.
 
         ``whole_cpus`` has what each running container is to have alone, by its id; 0 for one that shares.
+        ``beside`` has the NUMA node of a container's devices, where it is to share CPUs.
         """
         has = {one: self.cpus(one) for one in whole_cpus}
         alone = {one: has[one] for one, count in whole_cpus.items() if count}
@@ -160,10 +163,12 @@ class LargeNode:
         ]
         if len(taken) != sum(map(len, alone.values())):
             found.append(f"CPUs are given away twice: {alone}")
+        local = {one: TOPOLOGY.nodes[numa].cpus for one, numa in (beside or {}).items()}
+        pools = {one: frozenset(local.get(one, ALL)) - taken for one in has if one not in alone}
         return found + [
-            f"{one} shares CPUs {sorted(cpus)} instead of {sorted(ALL - taken)}"
-            for one, cpus in has.items()
-            if one not in alone and cpus != ALL - taken
+            f"{one} shares CPUs {sorted(has[one])} instead of {sorted(pool)}"
+            for one, pool in pools.items()
+            if has[one] != pool
         ]
 
 

@@ -49,12 +49,13 @@ MOST_CONTAINERS = 10
 
 @dataclass
 class Running:
-    """A container, with its whole CPUs; 0 for one that shares."""
+    """A container, with its whole CPUs; 0 for one that shares. ``numa`` is its VF's NUMA node."""
 
     id: str
     pod: PodSpec
     sandbox: Sandbox
     cpus: int
+    numa: int | None
 
 
 @dataclass
@@ -74,10 +75,11 @@ class Node:
             name,
             (ContainerSpec("main", devices, cpus=cpus, memory_bytes=64 << 20 if cpus else 0),),
         )
-        uid = self.kubelet.admit_spec(pod).uid
-        sandbox = self.cri.run_pod(name, uid, guaranteed=cpus > 0)
+        admission = self.kubelet.admit_spec(pod)
+        numa = self.large.hardware.node_of[admission.containers["main"][ResourceName(VF)][0]] if vfs else None
+        sandbox = self.cri.run_pod(name, admission.uid, guaranteed=cpus > 0)
         made = self.cri.run_container(sandbox, "main", cpus=cpus)
-        self.containers.append(Running(made, pod, sandbox, cpus))
+        self.containers.append(Running(made, pod, sandbox, cpus, numa))
 
     def end(self, one: Running) -> None:
         self.containers.remove(one)
@@ -118,7 +120,8 @@ class Node:
         return sum(one.cpus for one in self.containers)
 
     def trouble(self) -> list[str]:
-        return self.large.cpu_trouble({one.id: one.cpus for one in self.containers})
+        beside = {one.id: one.numa for one in self.containers if one.numa is not None}
+        return self.large.cpu_trouble({one.id: one.cpus for one in self.containers}, beside)
 
     def settle(self, what: str) -> None:
         """Wait until nothing is wrong: a runtime tells of a container's end a moment later."""
