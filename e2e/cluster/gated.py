@@ -32,7 +32,7 @@ from harness.daemon import COMMAND, Daemon
 from harness.hardware import NVIDIA, SOURCES, VF
 from harness.kubelet import KubeletOptions, kubelet_minor
 from harness.pages import get_page, samples_of
-from harness.pods import Pod
+from harness.pods import Pod, unique
 from harness.process import Process
 from harness.waiters import until
 
@@ -322,8 +322,9 @@ class GatedCluster:
             "/apis/apps/v1/namespaces/default/deployments", {"metadata": {"name": name}, "spec": body}
         )
 
-    def stateful_set(self, name: str, spec: Json, *, replicas: int, labels: Mapping[str, str]) -> None:
-        """Its pods share one bound claim. No container mounts it, since the runtime is a stub."""
+    def bound_claim(self) -> str:
+        """Create a claim with its volume; return the name. No container mounts it in a stub runtime."""
+        name = unique("data")
         size, metadata = {"storage": "1Gi"}, {"name": name}
         shared = {"accessModes": ["ReadWriteMany"], "storageClassName": ""}
         volume = shared | {"capacity": size, "hostPath": {"path": "/nonexistent"}}
@@ -336,12 +337,17 @@ class GatedCluster:
             self.wait(
                 lambda at=f"{path}/{name}", is_=phase: self.api.get(at)["status"]["phase"] == is_, phase
             )
-        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+        return name
+
+    def stateful_set(
+        self, name: str, spec: Json, *, replicas: int, labels: Mapping[str, str], claim: str
+    ) -> None:
+        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
         template = {"metadata": {"labels": labels}, "spec": spec | {"volumes": volumes}}
         body = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
         self.api.create(
             "/apis/apps/v1/namespaces/default/statefulsets",
-            {"metadata": metadata, "spec": body | {"podManagementPolicy": "Parallel"}},
+            {"metadata": {"name": name}, "spec": body | {"podManagementPolicy": "Parallel"}},
         )
 
     def pods(self) -> dict[str, Json]:

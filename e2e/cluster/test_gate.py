@@ -85,7 +85,7 @@ def test_a_stateful_set_with_a_claim_waits_instead_of_failing(gated: GatedCluste
     worker, denials = gated.workers[0], gated.metric("denials_total")["reject"]
     rejections = worker.rejections()
     spec = Pod.of("database", {VF: 9}).manifest()["spec"] | {"nodeSelector": {"kubernetes.io/hostname": "n1"}}
-    gated.stateful_set("database", spec, replicas=1, labels={"app": "database"})
+    gated.stateful_set("database", spec, replicas=1, labels={"app": "database"}, claim=gated.bound_claim())
     gated.wait(lambda: gated.metric("denials_total")["reject"] > denials, "a denial")
     assert (gated.phases(), worker.rejections()) == ({"Pending": 1}, rejections)
 

@@ -36,11 +36,18 @@ def _assert_recovered(cluster: GatedCluster) -> None:
     cluster.wait(worker.has_true_topology, "true topology")
     cluster.wait_for_gate()
     cluster.clear()
-    cluster.wait(lambda: not worker.daemon.page("/state").get("off"), "steering", detail=worker.daemon.tail)
+    # A restarted kubelet's checkpoint keeps deleted pods, and so suspends steering, until its next admission.
+    cluster.create(unique("pod"), {VF: 1}, node="n1")
+    cluster.wait_running(1)
+
+    def resumed() -> bool:
+        reasons = {one["reason"] for one in worker.daemon.page("/steering")["refusals"]}
+        return not worker.daemon.page("/state").get("off") and "kubelet-just-started" not in reasons
+
+    cluster.wait(resumed, "steering", detail=worker.daemon.tail)
     before = cluster.metric("bindings_total")["steered"]
-    for count in (1, 2):
-        cluster.create(unique("pod"), {VF: 1}, node="n1")
-        cluster.wait_running(count)
+    cluster.create(unique("pod"), {VF: 1}, node="n1")
+    cluster.wait_running(2)
     assert cluster.metric("bindings_total")["steered"] > before, worker.daemon.tail()
     cluster.clear()
 

@@ -99,13 +99,13 @@ def generate(chance: random.Random, contest: str) -> Burst:
     )
 
 
-def _create(cluster: GatedCluster, workload: Workload) -> None:
+def _create(cluster: GatedCluster, workload: Workload, claim: str) -> None:
     name = unique(workload.name)
     labels = {"workload": workload.name}
     spec = Pod.of(name, workload.limits).manifest()["spec"]
     spec |= {"priorityClassName": workload.priority, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
     if workload.kind == "statefulset":
-        cluster.stateful_set(name, spec, replicas=workload.count, labels=labels)
+        cluster.stateful_set(name, spec, replicas=workload.count, labels=labels, claim=claim)
     elif workload.kind == "job":
         template = {"metadata": {"labels": labels}, "spec": spec | {"restartPolicy": "Never"}}
         job = {"parallelism": workload.count, "completions": workload.count, "template": template}
@@ -147,13 +147,15 @@ def _play(cluster: GatedCluster, burst: Burst) -> tuple[Counter[str], list[str]]
         none_waits = all(one["status"]["phase"] != "Pending" for one in pods)
         return all(map(_is_settled, pods)) and (none_waits or vfs == VFS)
 
+    # A paused scheduler might see a pod before its claim, and pass over the pod.
+    claim = cluster.bound_claim()
     for one in (burst.staying, burst.leaving):
-        _create(cluster, one)
+        _create(cluster, one, claim)
     cluster.wait_running(burst.staying.count + burst.leaving.count)
     leaving = [name for name in cluster.pods() if name.startswith(burst.leaving.name)]
     with cluster.plane.scheduler_paused():
         for one in burst.workloads:
-            _create(cluster, one)
+            _create(cluster, one, claim)
     for name in leaving:
         cluster.api.delete(f"{PODS}/{name}")
     cluster.wait(settled, "each pod to run, or to wait for a VF", detail=running)
