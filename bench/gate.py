@@ -31,7 +31,7 @@ NODES = 2000
 BINDINGS_PER_SECOND, LOAD_SECONDS, REFERENCE_SECONDS = 200, 15, 4
 MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
-MAX_CPU_RATIO = 7.5
+MAX_CPU_RATIO = 5.8
 BURSTS = {
     "few_shapes": ("40 pods of three shapes", 1.2),
     "different_shapes": ("40 pods of different shapes", 1.5),
