@@ -174,6 +174,41 @@ async def test_a_busy_pod_and_the_pod_that_it_may_overtake_are_planned_in_the_or
         assert served.count("numaplace_turns_total", interrupted="true") == 0
 
 
+async def test_an_overtaken_pod_is_planned_anew_after_another_pod_took_its_plan(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        early, late, busy = spec("early", box(cpus=2)), spec("late", box(cpus=2)), spec("busy")
+        assert [(await turn(served, pod))["numaNodes"] for pod in (early, late)] == [[0], [1]]
+        await store(api, served, late)
+        assert (await turn(served, busy, waitSeconds=0.01))["verdict"] == "busy"
+        for pod in (early, busy):
+            await store(api, served, pod)
+        await until(lambda: served.steerer.mode._expected.state is not None)
+        assert [homes(await site.kubelet.admit(pod)) for pod in (late, early)] == [[0], [1]]
+
+
+async def test_an_overtaken_pod_without_a_new_plan_counts_as_interrupted(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        pods = await busy_behind_steps(served, api)
+        for pod in pods:
+            await site.kubelet.admit(pod)
+        await ended(served, "admitted", 4)
+        assert served.count("numaplace_turns_total", interrupted="true") == 1
+
+
+async def test_a_busy_pod_that_its_predecessors_topology_rejects_opens_the_circuit_breaker(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await bind(site, served, spec("first", box(cpus=6)))
+        await allowed_and_stored(api, served, gpus("second", 2))
+        assert (await turn(served, gpus("large", 3), waitSeconds=0.01))["verdict"] == "busy"
+        await store(api, served, gpus("large", 3))
+        await until(lambda: served.steerer.mode._expected.state is not None)
+        served.steerer.pod_refused(("default", "large"), {GPU})
+        assert served.steerer.suspension.trips == 1
+
+
 @pytest.mark.parametrize("cause", ["the kubelet caught up", "a pod without a turn", "a deletion"])
 async def test_a_busy_pod_keeps_true_topology_if_its_state_or_moment_is_uncertain(root, api, cause):
     site = gpu_site(root)

@@ -66,7 +66,10 @@ class _PendingStep:
 
 @dataclass(slots=True)
 class _Expected:
-    """``unplanned`` says why the pod has no plan. Without ``by_gate``, the gate has not announced it."""
+    """``unplanned`` says why the pod has no plan. Without ``by_gate``, the gate has not announced it.
+
+    ``interrupted`` says why it lost a plan that steered it.
+    """
 
     pod: Pod
     since_seconds: float
@@ -74,6 +77,7 @@ class _Expected:
     by_gate: bool = True
     bound: bool = False
     listed: bool = False
+    interrupted: Refusal | None = None
 
 
 class ExpectedPods:
@@ -198,8 +202,8 @@ class ExpectedPods:
             # A step is ahead of all these pods, so they can be planned anew.
             self._after_plans = overtaken[0].before if overtaken else known
             self._plans = [plan for plan in self._plans if plan not in overtaken]
-            for one in unbound:
-                one.unplanned = UNANNOUNCED
+            for one, plan in zip(unbound, overtaken, strict=False):
+                one.unplanned, one.interrupted = plan.turn.refusal or UNANNOUNCED, plan.interrupted
         for one in unbound:
             self.blameless.put(one.pod.key, None)
         if by_gate:
@@ -377,7 +381,7 @@ class ExpectedPods:
         self.unused.forget(pod.namespace)
         if expected.unplanned is not None:
             self.plan_no_more()
-            self._end(expected, TurnEnd.ADMITTED, Turn(refusal=expected.unplanned))
+            self._end(expected, TurnEnd.ADMITTED, Turn(refusal=expected.unplanned), expected.interrupted)
             return
         listed = (container for use in snapshot.pods if use.key == pod.key for container in use.containers)
         masks = [mask for container in listed if (mask := snapshot.container_mask(container))]

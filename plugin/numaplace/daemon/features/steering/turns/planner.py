@@ -6,12 +6,13 @@ import asyncio
 import time
 from dataclasses import replace
 from functools import partial
+from itertools import count
 
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import MARKER, NO_IDS
-from numaplace.core.model.pod import Pod
+from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.prediction.state import NOT_KNOWN, ManagersState, StateUnknown
@@ -37,6 +38,7 @@ class Planner:
         self._controller = controller
         self._context = controller.context
         self._planning = asyncio.Lock()
+        self._numbers = count()
         self.contradiction = Contradiction(controller.context.clock)
 
     @property
@@ -75,6 +77,8 @@ class Planner:
     ) -> Turn:
         """Return the plan. It ends after ``plan_seconds`` or at ``until_seconds``, whichever comes first."""
         model, choice = self.model, self._controller.settings.choice
+        # The state may hold an earlier plan for this UID, which another pod of the same shape has taken.
+        pod = replace(pod, uid=PodUid(f"plan-{next(self._numbers)}"))
         plan = partial(plan_turn, model, state, pod, settings=choice, off=self.off(), stale=stale)
         turn = Turn(refusal=_OUT_OF_TIME)
         if _merges_quickly(model):

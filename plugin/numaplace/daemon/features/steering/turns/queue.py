@@ -222,7 +222,7 @@ class TurnQueue:
 
     async def _plan_late(self, pod: Pod, state: ManagersState) -> None:
         expected = self._expected
-        turn = await self._planner.plan(pod, state, until_seconds=math.inf)
+        turn = await self._planner.plan(pod, state, until_seconds=math.inf, stale=expected.stale_for(pod))
         if (late := expected.late) is None or late[0] is not pod or late[1] is not state:
             return
         if turn.after is None or self._planner.rejection(pod, turn, listed=False):
