@@ -48,6 +48,9 @@ class Steering:
     def preference_requested(self, resource):
         return True
 
+    def preferred(self, resource, ids):
+        pass
+
     def reset(self):
         pass
 

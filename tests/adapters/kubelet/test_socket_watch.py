@@ -210,7 +210,7 @@ async def test_only_a_checkpoint_that_begins_later_is_the_next_one(short_dir, re
     checkpoint, earlier, later = (short_dir / name for name in ("kubelet_internal_checkpoint", ".1", ".2"))
     async with running(short_dir) as watch:
         earlier.touch()
-        begun = asyncio.ensure_future(watch.next_checkpoint())
+        begun = asyncio.ensure_future(watch.next_checkpoint()())
         earlier.rename(checkpoint)
         # inotify reports in order, so the rename has been seen once the socket is.
         socket_seen = asyncio.ensure_future(watch.until(watch.kubelet))

@@ -27,6 +27,8 @@ class ResourceSteering(Protocol):
     def preference_requested(self, resource: ResourceName) -> bool:
         """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
 
+    def preferred(self, resource: ResourceName, ids: Collection[DeviceId]) -> None: ...
+
     def granted(self, resource: ResourceName, ids: Collection[DeviceId]) -> None: ...
 
     async def deliver_next(

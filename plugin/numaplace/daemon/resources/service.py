@@ -128,9 +128,10 @@ class ResourceService:
             # The pod that held it has ended, and the kubelet does not know yet that it goes as well.
             usable = available - unusable
             available = usable if len(usable) >= size else available
-        return await self._decider.decide(
-            PreferredRequest(self.resource, available, must_include, size, self, call)
-        )
+        request = PreferredRequest(self.resource, available, must_include, size, self, call)
+        ids = await self._decider.decide(request)
+        self._steering.preferred(self.resource, ids)
+        return ids
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
         """Answer Allocate with what the supply gives; note the grant.

@@ -149,12 +149,22 @@ async def test_a_checkpoint_confirms_only_a_single_list_in_allocate(
     clock, following, earlier, in_allocate, writes, asked
 ):
     kubelet, written = Kubelet(clock), asyncio.Event()
-    publisher = made(clock, kubelet, GPU, VF, next_checkpoint=written.wait)
+    publisher = made(clock, kubelet, GPU, VF, next_checkpoint=lambda: written.wait)
     if writes:
         written.set()
     if earlier:
         publisher.devices_changed()
     assert await publisher.switch(following, 1, in_allocate=in_allocate)
+    assert kubelet.asked == asked
+
+
+@pytest.mark.parametrize(("following", "asked"), [({GPU: ZERO}, 0), ({GPU: ONE}, 1)], ids=["same", "changed"])
+async def test_a_checkpoint_confirms_a_list_that_was_sent_before_allocate(clock, following, asked):
+    kubelet, written = Kubelet(clock), asyncio.Event()
+    publisher = made(clock, kubelet, GPU, next_checkpoint=lambda: written.wait)
+    publisher.send({GPU: ZERO}, chosen={}, in_call=True)
+    written.set()
+    assert await publisher.switch(following, 1, in_allocate=True)
     assert kubelet.asked == asked
 
 

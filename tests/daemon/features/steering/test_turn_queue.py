@@ -92,6 +92,27 @@ async def test_pods_of_one_shape_are_allowed_together_and_spread_in_any_order(ro
         assert not served.log.troubles
 
 
+@pytest.mark.parametrize("devices", [{GPU: 1}, {GPU: 1, VF: 1}], ids=["one resource", "two"])
+async def test_the_next_topology_leaves_with_the_last_preference_and_spares_the_chosen_devices(root, devices):
+    site = steering_site(root)
+    async with gated(site) as served:
+        pods = [spec(f"p{number}", box(cpus=2, devices=devices)) for number in range(2)]
+        assert [(await turn(served, pod))["numaNodes"] for pod in pods] == [[0], [1]]
+        mode, seen = served.steerer.mode, []
+
+        def granted(grant, note=mode.granted):
+            published = served.steerer.context.resources()[grant[0]].devices().devices
+            seen.append(
+                (bool(served.exposure.withheld), [one.nodes for one in published if one.id in grant[1]])
+            )
+            note(grant)
+
+        mode.granted = granted
+        assert homes(await site.kubelet.admit(pods[0])) == [0]
+        assert seen == [(False, [(0,)])] * (len(devices) - 1) + [(True, [(0,)])]
+        assert homes(await site.kubelet.admit(pods[1])) == [1]
+
+
 async def test_another_shape_waits_until_the_earlier_pod_is_bound_but_not_for_its_admission(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:

@@ -10,6 +10,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -75,10 +76,10 @@ class SocketWatch:
         finally:
             self._due.remove(due)
 
-    def next_checkpoint(self) -> Awaitable[object]:
-        """Wait until the kubelet begins a checkpoint after this call; forever if inotify reports none."""
+    def next_checkpoint(self) -> Callable[[], Awaitable[object]]:
+        """Return a wait for a checkpoint that begins after this call. Without inotify, it may never end."""
         before = _checkpoint_inodes(self.directory)
-        return self._drafted.until(lambda: _checkpoint_inodes(self.directory) - before or None)
+        return partial(self._drafted.until, lambda: _checkpoint_inodes(self.directory) - before or None)
 
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:

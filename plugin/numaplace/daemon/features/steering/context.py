@@ -59,7 +59,7 @@ class SteeringContext:
     """``resources`` returns the served resources. ``pods`` is ``None`` if no source of pod specs exists.
 
     ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
-    ``next_checkpoint`` waits for the kubelet's next checkpoint (``adapters.kubelet.plugin.watch``).
+    ``next_checkpoint`` returns a wait for the kubelet's next checkpoint (``adapters.kubelet.plugin.watch``).
     """
 
     resources: Callable[[], Mapping[ResourceName, PublishedResource]]
@@ -71,7 +71,7 @@ class SteeringContext:
     times: Times
     rejection: Callable[[Pod], str] = lambda _: ""
     send_event: Callable[[Note], None] | None = None
-    next_checkpoint: Callable[[], Awaitable[object]] | None = None
+    next_checkpoint: Callable[[], Callable[[], Awaitable[object]]] | None = None
 
     @property
     def state(self) -> NodeState:

@@ -84,6 +84,9 @@ class SteeringController:
         self.quiescence.active()
         return self.mode.preference_requested(resource)
 
+    def preferred(self, resource: ResourceName, ids: Collection[DeviceId]) -> None:
+        self.mode.preferred((resource, frozenset(ids)))
+
     def lost_alignment(self, resource: ResourceName) -> bool:
         """Return whether topology was withheld after the kubelet had chosen a container's NUMA nodes.
 

@@ -102,6 +102,9 @@ class Mode(ABC):
         """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
         return True
 
+    def preferred(self, granted: Granted) -> None:  # noqa: B027 - optional
+        """Note the response to GetPreferredAllocation, before it leaves."""
+
     def listed(self) -> None:  # noqa: B027 - optional
         """Note a PodResources List."""
 

@@ -4,15 +4,16 @@ A list that ListAndWatch has sent is not yet in use. The kubelet applies a resou
 writes a checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short time it can
 be behind, so the publisher then calls GetAllocatableResources, which shows the topology that the kubelet has.
 
-That call would add a third to each admission of a burst. While the kubelet waits in Allocate, only a device
-list makes it write a checkpoint, so a new checkpoint is the receipt for a single list. Another plugin's list
-in the same milliseconds gives an early receipt; a pod that is misplaced by that ends the burst's plans.
+That call would add a third to each admission of a burst. From GetPreferredAllocation until the response to
+Allocate, only a device list makes the kubelet write a checkpoint, so a new checkpoint is the receipt for a
+single list. Another plugin's list in the same milliseconds gives an early receipt; a pod that is misplaced by
+that ends the burst's plans.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 
 from numaplace.core.model.names import DeviceId, ResourceName
@@ -47,6 +48,7 @@ class Publisher:
         self._ended: dict[ResourceName, float] = {}
         self._used: dict[ResourceName, frozenset[DeviceId]] = {}
         self._sent_at: tuple[float, ...] = ()
+        self._receipts: dict[float, Callable[[], Awaitable[object]]] = {}
         self.withheld: Withheld = NOTHING_WITHHELD
 
     def expose_all(self) -> None:
@@ -95,21 +97,25 @@ class Publisher:
         """Change all resources at once, between two decisions; False if the kubelet does not confirm it."""
         if following == self.withheld and not self._recent():
             return True
-        self._changes += 1
-        mine, self._used, earlier = self._changes, {}, self._recent()
-        self._publish(following)
-        if in_allocate and not earlier and len(self._recent()) == 1:
-            await self._receipt()
-        return await self._arrived(seconds, ask_anyway=True) or mine != self._changes
-
-    async def _receipt(self) -> None:
-        """Wait briefly for the checkpoint that confirms the only list in flight."""
-        if (next_checkpoint := self._context.next_checkpoint) is not None:
-            sent_at = self._sent_at[-1]
+        self.send(following, chosen={}, in_call=in_allocate)
+        mine, recent = self._changes, self._recent()
+        if in_allocate and len(recent) == 1 and (receipt := self._receipts.get(recent[0])):
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._times.receipt_seconds):
-                    await next_checkpoint()
-                self._sent_at = tuple(one for one in self._sent_at if one != sent_at)
+                    await receipt()
+                self._sent_at = tuple(one for one in self._sent_at if one not in recent)
+        return await self._arrived(seconds, ask_anyway=True) or mine != self._changes
+
+    def send(
+        self, following: Withheld, *, chosen: Mapping[ResourceName, frozenset[DeviceId]], in_call: bool
+    ) -> None:
+        """Begin a ``switch``. The ``chosen`` devices keep their topology. ``in_call``: the kubelet waits."""
+        self._changes += 1
+        self._used, earlier = dict(chosen), self._recent()
+        self._publish(following)
+        sent, next_checkpoint = self._recent(), self._context.next_checkpoint
+        if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
+            self._receipts = {sent[0]: next_checkpoint()}
 
     async def settled(self, seconds: float) -> None:
         """If nothing is withheld, wait at most so long until the kubelet has true topology."""

@@ -150,6 +150,12 @@ class ExpectedPods:
         """The set for the kubelet's next decision."""
         return self._steps[0].withheld if self._steps else NOTHING_WITHHELD
 
+    def withheld_after(self, granted: Granted) -> Withheld | None:
+        """Return the set of the following step, if there is one and this grant completes the current step."""
+        resource, ids = granted
+        completes = len(self._steps) > 1 and self._steps[0].grants == [(resource, len(ids))]
+        return self._steps[1].withheld if completes else None
+
     def stale_for(self, pod: Pod) -> Withheld:
         """Return the topology that a new pod may find withheld if the kubelet skips pods before it."""
         if not self._steps or same_shape(pod, self._steps[-1].plan.pod):

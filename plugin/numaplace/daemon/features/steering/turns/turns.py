@@ -122,6 +122,11 @@ class Turns(Mode):
         self._expected.preference_requested()
         return not self._expected.is_only_resource(resource)
 
+    def preferred(self, granted: Granted) -> None:
+        # The kubelet has made its decision, so it can apply the next list on its way to Allocate.
+        if (following := self._expected.withheld_after(granted)) is not None:
+            self._controller.publisher.send(following, chosen=dict([granted]), in_call=True)
+
     def granted(self, granted: Granted) -> None:
         self.report.grants.pop(granted, None)
         if self._expected or self._takes_turns:
