@@ -218,6 +218,7 @@ async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(
     site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
+        await ended(served, "admitted")
         served.clock.skip(TIMES.arrival_seconds)
         await ended(served, "overdue")
         await until(lambda: not hidden(site, GPU))

@@ -195,6 +195,29 @@ async def test_a_busy_pod_and_the_pod_that_it_may_overtake_are_planned_in_the_or
         assert served.count("numaplace_turns_total", interrupted="true") == 0
 
 
+async def test_hurried_requests_pass_behind_the_last_step_and_its_allocate_waits_for_their_bindings(
+    root, api, monkeypatch
+):
+    monkeypatch.setattr("gated_site.TIMES", replace(TIMES, hold_seconds=30))
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api), deadline="10s") as served:
+        first, *others = spec("first", box(cpus=2)), spec("a", box(cpus=3)), spec("b")
+        await turn(served, first)
+        responses = [await waiting(served, pod) for pod in others]
+        for request in served.steerer.mode._queue._requests:
+            request.since_seconds -= 1000
+        await store(api, served, first)
+        assert [(await response)["verdict"] for response in responses] == ["busy", "busy"]
+        admission = asyncio.ensure_future(site.kubelet.admit(first))
+        await until(lambda: served.steerer.context.in_use(GPU))
+        await served.listed(2)
+        assert not admission.done()
+        for pod in reversed(others):
+            await store(api, served, pod)
+        assert homes(await admission) == [0]
+        assert [homes(await site.kubelet.admit(pod)) for pod in reversed(others)] == [[1], [1]]
+
+
 async def test_an_overtaken_pod_is_planned_anew_after_another_pod_took_its_plan(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
@@ -223,8 +246,11 @@ async def test_a_busy_pod_that_its_predecessors_topology_rejects_opens_the_circu
     async with gated(site, env=env_of(site, api)) as served:
         await bind(site, served, spec("first", box(cpus=6)))
         await allowed_and_stored(api, served, gpus("second", 2))
-        assert (await turn(served, gpus("large", 3), waitSeconds=0.01))["verdict"] == "busy"
-        await store(api, served, gpus("large", 3))
+        unbound, large = spec("unbound", box(devices={})), gpus("large", 3)
+        assert (await turn(served, unbound))["verdict"] == "allow"
+        assert (await turn(served, large, waitSeconds=0.01))["verdict"] == "busy"
+        for pod in (large, unbound):
+            await store(api, served, pod)
         await until(lambda: served.steerer.mode._expected.state is not None)
         served.steerer.pod_refused(("default", "large"), {GPU})
         assert served.steerer.suspension.trips == 1

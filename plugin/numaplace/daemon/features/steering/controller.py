@@ -143,14 +143,16 @@ class SteeringController:
 
         The grant is in the node's state. A List sent after ``since_seconds`` shows the pod under admission.
         """
+        settings, granted = self.settings, (resource, frozenset(ids))
+        deadline = asyncio.get_running_loop().time() + settings.deadline_seconds
+        await self.mode.before_grant(granted)
         self.granted(resource, ids)
-        if not self.acts or (resource == MARKER and not self.settings.gate):
+        if not self.acts or (resource == MARKER and not settings.gate):
             return
-        settings = self.settings
         try:
             if self._running and self.suspension.why(settings) is None:
-                async with asyncio.timeout(settings.deadline_seconds):
-                    await self.mode.in_allocate((resource, frozenset(ids)), since_seconds=since_seconds)
+                async with asyncio.timeout_at(deadline):
+                    await self.mode.in_allocate(granted, since_seconds=since_seconds)
         except NoSetError as error:
             self.failed(error.reason, str(error))
         except asyncio.CancelledError:

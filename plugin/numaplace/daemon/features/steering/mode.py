@@ -105,6 +105,9 @@ class Mode(ABC):
     def preferred(self, granted: Granted) -> None:  # noqa: B027 - optional
         """Note the response to GetPreferredAllocation, before it leaves."""
 
+    async def before_grant(self, granted: Granted) -> None:  # noqa: B027 - optional
+        """Delay an Allocate call, for a part of its deadline, if that gains the next pod a plan."""
+
     def listed(self) -> None:  # noqa: B027 - optional
         """Note a PodResources List."""
 

@@ -152,9 +152,14 @@ class ExpectedPods:
 
     def withheld_after(self, granted: Granted) -> Withheld | None:
         """Return the set of the following step, if there is one and this grant completes the current step."""
-        resource, ids = granted
-        completes = len(self._steps) > 1 and self._steps[0].grants == [(resource, len(ids))]
-        return self._steps[1].withheld if completes else None
+        return self._steps[1].withheld if len(self._steps) > 1 and self._completes(granted) else None
+
+    def is_last(self, granted: Granted) -> bool:
+        """Return whether this grant completes the only step, and more plans can follow."""
+        return len(self._steps) == 1 and self._completes(granted) and self._after_plans is not None
+
+    def _completes(self, granted: Granted) -> bool:
+        return self._steps[0].grants == [(granted[0], len(granted[1]))]
 
     def stale_for(self, pod: Pod) -> Withheld:
         """Return the topology that a new pod may find withheld if the kubelet skips pods before it."""

@@ -26,7 +26,7 @@ from numaplace.daemon.features.steering.turns.records import Contradiction
 from numaplace.util.threads import in_thread
 
 NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
-_OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
+OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
 ON_LOOP_CPU_SECONDS = 0.005
 """Most plans take 2 ms, and starting a thread on a busy node takes longer. A slower plan restarts in one."""
 
@@ -80,14 +80,14 @@ class Planner:
         # The state may hold an earlier plan for this UID, which another pod of the same shape has taken.
         pod = replace(pod, uid=PodUid(f"plan-{next(self._numbers)}"))
         plan = partial(plan_turn, model, state, pod, settings=choice, off=self.off(), stale=stale)
-        turn = Turn(refusal=_OUT_OF_TIME)
+        turn = Turn(refusal=OUT_OF_TIME)
         if _merges_quickly(model):
             async with self._planning:
                 limit = time.thread_time() + ON_LOOP_CPU_SECONDS
                 turn = plan(should_stop=lambda: time.thread_time() > limit)
                 # At most one plan for each iteration of the loop.
                 await asyncio.sleep(0)
-        if turn.refusal == _OUT_OF_TIME:
+        if turn.refusal == OUT_OF_TIME:
             clock = self._context.clock
             await self._planning.acquire()
             until_seconds = min(until_seconds, clock() + self._context.times.plan_seconds)

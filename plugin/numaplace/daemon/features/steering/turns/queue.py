@@ -23,7 +23,7 @@ from numaplace.core.steering.turn import Turn, grants_of, same_shape
 from numaplace.daemon.features.steering.mode import Controller
 from numaplace.daemon.features.steering.publisher import UNDELIVERED
 from numaplace.daemon.features.steering.turns.expected import UNANNOUNCED, ExpectedPods
-from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, Planner, allowed
+from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, OUT_OF_TIME, Planner, allowed
 from numaplace.daemon.features.steering.turns.records import MAX_UNUSED_TURNS
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
@@ -33,6 +33,8 @@ MAX_WAITING = 256
 MAX_WAITING_PER_NAMESPACE = 128
 QUEUE_SHARE = 0.9
 """The part of a request's time in which its turn has to start. The rest is for publishing true topology."""
+HURRY_SHARE = 0.8
+"""After this part of their time, requests of different shapes no longer wait for each other's bindings."""
 
 _NO_TURN = allowed(Refusal(Reason.UNUSED_TURNS))
 _BUSY = TurnResponse(Verdict.BUSY, reason=Verdict.BUSY, cause="other pods are being admitted on the node")
@@ -47,6 +49,9 @@ class _Request:
     until_seconds: float
     response: asyncio.Future[TurnResponse] = field(default_factory=asyncio.Future)
     blocked: Callable[[], bool] = lambda: False
+
+    def after(self, share: float) -> float:
+        return self.since_seconds + share * (self.until_seconds - self.since_seconds)
 
 
 class TurnQueue:
@@ -70,6 +75,14 @@ class TurnQueue:
         """Whether another plan is about to follow, which makes true topology in between needless."""
         return self._expected.state is not None and bool(self._waiting())
 
+    @property
+    def hurried(self) -> list[_Request]:
+        """The requests that are about to run out of time, unless they can be allowed together."""
+        now = self._clock()
+        found = [one for one in self._waiting() if now >= one.after(HURRY_SHARE) and not one.blocked()]
+        found = [one for one in found if not self._gets_no_turn(one.pod)]
+        return [] if all(same_shape(one.pod, found[0].pod) for one in found) else found
+
     def _gets_no_turn(self, pod: Pod) -> bool:
         """Return whether the pod's namespace has left too many turns unused. Such a pod changes no plan."""
         return self._expected.unused.count(pod.namespace) >= MAX_UNUSED_TURNS
@@ -79,7 +92,7 @@ class TurnQueue:
         response = await self._queued(pod, wait_seconds * QUEUE_SHARE)
         if response is None:
             response = _NO_TURN if self._gets_no_turn(pod) else _BUSY
-            self._passes(pod, Refusal(Reason.OUT_OF_TIME))
+            self._passes(pod, OUT_OF_TIME)
         if response in (_NO_TURN, _BUSY):
             await self._publisher.settled(wait_seconds * (1 - QUEUE_SHARE))
         return response
@@ -128,6 +141,11 @@ class TurnQueue:
             while True:
                 expected.changed.clear()
                 expected.review()
+                if expected.step is not None and expected.unbound is None and expected.state is not None:
+                    # Behind a bound pod's step they can be planned late. At their deadline it may be gone.
+                    for busy in self.hurried:
+                        self._passes(busy.pod, OUT_OF_TIME)
+                        busy.response.set_result(_BUSY)
                 if (request := self._next()) is not None:
                     await self._serve(request)
                 elif (late := expected.late) is not None:
@@ -265,8 +283,7 @@ class TurnQueue:
 
         A pod that runs out of time is bound behind the same steps, so a longer wait only costs it its plan.
         """
-        halfway = (request.since_seconds + request.until_seconds) / 2
-        return self._expected.step is not None and self._clock() < halfway
+        return self._expected.step is not None and self._clock() < request.after(0.5)
 
     async def _allow(self, request: _Request, turn: Turn) -> None:
         expected, pod = self._expected, request.pod

@@ -127,6 +127,13 @@ class Turns(Mode):
         if (following := self._expected.withheld_after(granted)) is not None:
             self._controller.publisher.send(following, chosen=dict([granted]), in_call=True)
 
+    async def before_grant(self, granted: Granted) -> None:
+        times, expected, clock = self._context.times, self._expected, asyncio.get_running_loop().time
+        end = clock() + min(times.hold_seconds, 0.75 * self._controller.settings.deadline_seconds)
+        # A pod can be planned after its binding only while the kubelet is still in an earlier step.
+        while expected.is_last(granted) and (expected.state is None or self._queue.hurried) and clock() < end:  # noqa: ASYNC110
+            await asyncio.sleep(times.poll_seconds)
+
     def granted(self, granted: Granted) -> None:
         self.report.grants.pop(granted, None)
         if self._expected or self._takes_turns:
