@@ -143,7 +143,7 @@ class PodStore:
     @property
     def specs(self) -> Specs:
         """All of them, as they are now."""
-        return Specs(self._seen.pods, self._seen.initialized, self._lists)
+        return Specs(self._seen.pods, self._seen.initialized, self._lists, self.dropped)
 
     @property
     def phases(self) -> Phases:

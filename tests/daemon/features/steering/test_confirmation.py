@@ -161,7 +161,11 @@ async def test_a_checkpoint_confirms_only_a_single_list_in_allocate(
 @pytest.mark.parametrize(("following", "asked"), [({GPU: ZERO}, 0), ({GPU: ONE}, 1)], ids=["same", "changed"])
 async def test_a_checkpoint_confirms_a_list_that_was_sent_before_allocate(clock, following, asked):
     kubelet, written = Kubelet(clock), asyncio.Event()
-    publisher = made(clock, kubelet, GPU, next_checkpoint=lambda: written.wait)
+
+    def next_checkpoint():
+        return asyncio.Event().wait if written.is_set() else written.wait
+
+    publisher = made(clock, kubelet, GPU, next_checkpoint=next_checkpoint)
     publisher.send({GPU: ZERO}, chosen={}, in_call=True)
     written.set()
     assert await publisher.switch(following, 1, in_allocate=True)

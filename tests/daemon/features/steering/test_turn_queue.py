@@ -218,6 +218,16 @@ async def test_hurried_requests_pass_behind_the_last_step_and_its_allocate_waits
         assert [homes(await site.kubelet.admit(pod)) for pod in reversed(others)] == [[1], [1]]
 
 
+async def test_an_allocate_that_waits_for_a_binding_in_vain_leaves_time_for_its_list(root, api, monkeypatch):
+    monkeypatch.setattr("gated_site.TIMES", replace(TIMES, hold_seconds=30))
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api), deadline="3s") as served:
+        pods = await busy_behind_steps(served, api)
+        assert [homes(await site.kubelet.admit(pod)) for pod in pods[:2]] == [[0], [1]]
+        assert not served.exposure.withheld
+        assert not served.count("numaplace_steering_failures_total")
+
+
 async def test_an_overtaken_pod_is_planned_anew_after_another_pod_took_its_plan(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
@@ -307,6 +317,19 @@ async def test_busy_pods_are_planned_in_no_other_order_than_that_of_their_bindin
         served.steerer.pods_changed()
         await served.listed(2)
         assert [homes(await site.kubelet.admit(pod)) for pod in (ahead, early, later)] == [[1], [0], [1]]
+
+
+async def test_a_busy_pod_whose_spec_is_dropped_does_not_meet_a_later_plan(root, api, monkeypatch):
+    monkeypatch.setattr(
+        "numaplace.adapters.apiserver.pods.size_bytes", lambda pod: (pod.name == "busy") << 40
+    )
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        *ahead, planned, busy = await busy_behind_steps(served, api)
+        api.put(manifest(busy) | bound(manifest(busy)))
+        await store(api, served, planned)
+        await served.listed(2)
+        assert [homes(await site.kubelet.admit(pod)) for pod in (*ahead, busy)] == [[0], [1], [0]]
 
 
 async def test_a_busy_pod_that_a_strict_policy_rejects_leaves_no_topology_to_the_next_pod(root, api):

@@ -145,11 +145,13 @@ class SteeringController:
         """
         settings, granted = self.settings, (resource, frozenset(ids))
         deadline = asyncio.get_running_loop().time() + settings.deadline_seconds
-        await self.mode.before_grant(granted)
-        self.granted(resource, ids)
-        if not self.acts or (resource == MARKER and not settings.gate):
-            return
         try:
+            try:
+                await self.mode.before_grant(granted)
+            finally:
+                self.granted(resource, ids)
+            if not self.acts or (resource == MARKER and not settings.gate):
+                return
             if self._running and self.suspension.why(settings) is None:
                 async with asyncio.timeout_at(deadline):
                     await self.mode.in_allocate(granted, since_seconds=since_seconds)

@@ -55,4 +55,4 @@ class Times:
     slow_poll_seconds: float = 0.5
     fresh_seconds: float = 0.05
     plan_seconds: float = 0.5
-    hold_seconds: float = 0.15
+    hold_seconds: float = 0.1

@@ -121,6 +121,8 @@ class ExpectedPods:
         """The first bound pod without a plan and the state that it will meet, while a step is ahead of it."""
         if self._after_plans is None or not self._steps:
             return None
+        if self._context.announced.dropped and self.unbound is not None:
+            return None  # That pod may be bound unseen, and would meet the next plan's topology.
         unplanned = {one.pod.key: one.pod for one in self._pods.values() if one.unplanned and one.bound}
         # The watch has added the pods in the order of their bindings.
         key = next((key for key in self._announced if key in unplanned), None)

@@ -129,9 +129,10 @@ class Turns(Mode):
 
     async def before_grant(self, granted: Granted) -> None:
         times, expected, clock = self._context.times, self._expected, asyncio.get_running_loop().time
-        end = clock() + min(times.hold_seconds, 0.75 * self._controller.settings.deadline_seconds)
+        end = clock() + min(times.hold_seconds, self._controller.settings.deadline_seconds / 2)
         # A pod can be planned after its binding only while the kubelet is still in an earlier step.
-        while expected.is_last(granted) and (expected.state is None or self._queue.hurried) and clock() < end:  # noqa: ASYNC110
+        while expected.is_last(granted) and (expected.state is None or self._queue.hurried) and clock() < end:
+            expected.changed.set()
             await asyncio.sleep(times.poll_seconds)
 
     def granted(self, granted: Granted) -> None:
