@@ -78,6 +78,10 @@ class NodeStateHolder:
         grant = self.now.ledger.latest
         return now_seconds if grant is None else grant.shown_since_seconds
 
+    def pod_lost(self) -> None:
+        """Note that a pod has ended before any List showed its admission."""
+        self.now = self.now.pod_lost()
+
     def written(self, checkpoint: IdsByResource | None, *, since: NodeState | None = None) -> None:
         """Note a new version of the kubelet's checkpoint; ``None``: it cannot be read.
 

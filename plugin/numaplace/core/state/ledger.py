@@ -5,7 +5,7 @@ than the grant, and init containers keep devices without being listed (kubernete
 A grant that is never listed expires:
 
 - when the kubelet offers its devices again, because it offers only free or reusable devices;
-- at the first later List without its pod, which was then rejected or deleted;
+- at the first later List without its pod, which was then rejected or deleted, or after ``pod_lost``;
 - if its pod is unknown, at the first List after ``GRANT_GRACE_SECONDS``. An init container may still hold the
   devices: they then count as free, but the kubelet does not offer them.
 
@@ -25,6 +25,8 @@ GRANT_GRACE_SECONDS = 30.0
 
 MAX_FREED_PER_RESOURCE = 1024
 """Of more devices only the ones freed last keep their time: the others have been free for long."""
+
+_LOST_POD: PodKey = ("", "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +100,18 @@ class GrantLedger:
             free = ids - busy.get(resource, NO_IDS)
             freed = _now_freed(freed, resource, free, now_seconds=now_seconds)
         return replace(self, _grants=grants, _freed=freed)
+
+    def pod_lost(self) -> GrantLedger:
+        """Attribute the grants without a pod to one that has ended before any List showed its devices."""
+        grants = {
+            resource: {key: replace(grant, pod=grant.pod or _LOST_POD) for key, grant in held.items()}
+            for resource, held in self._grants.items()
+        }
+        return replace(self, _grants=grants)
+
+    def lost(self) -> IdsByResource:
+        """Return the devices in flight of ``pod_lost``."""
+        return {resource: ids for resource, ids in self.in_flight_of(_LOST_POD).items() if ids}
 
     def offered(
         self, resource: ResourceName, ids: Ids, *, listed: IdsByResource, now_seconds: float

@@ -74,6 +74,10 @@ class NodeState:
         before = self.listed.observation
         change = self.listed.then(observation, cache=self._memo.contributions)
         ledger = self.ledger.after_list(change)
+        logs = self.logs.after_list(change)
+        if lost := self.ledger.lost():
+            # The kubelet's checkpoint still has them.
+            logs = replace(logs, unlisted=logs.unlisted.after_list(replace(change.devices, removed=lost)))
         same = (
             before is not None
             and not change.pods
@@ -85,7 +89,7 @@ class NodeState:
             listed=change,
             ledger=ledger,
             unasked=self._unasked_after(change),
-            logs=self.logs.after_list(change),
+            logs=logs,
             version=self.version + (not same),
             _memo=_Memo(self._memo.contributions),
         )
@@ -152,6 +156,9 @@ class NodeState:
         unasked = {name: count for name, count in self.unasked.items() if name != resource}
         ledger = self.ledger.granted(resource, ids, now_seconds=now_seconds)
         return self._changed(ledger=ledger, logs=logs, unasked=unasked)
+
+    def pod_lost(self) -> NodeState:
+        return replace(self, ledger=self.ledger.pod_lost())
 
     def offered(self, resource: ResourceName, ids: Ids, *, now_seconds: float) -> NodeState:
         ledger = self.ledger.offered(resource, ids, listed=self.listed.devices.held, now_seconds=now_seconds)

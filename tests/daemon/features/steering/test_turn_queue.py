@@ -658,6 +658,28 @@ async def test_a_pod_that_has_ended_causes_no_denial_while_the_api_server_lags(r
         assert (await response)["numaNodes"] == [1]
 
 
+@pytest.mark.parametrize("checkpoint_read", [False, True])
+async def test_a_pod_that_ends_before_any_list_shows_it_costs_the_next_pod_nothing(
+    root, api, checkpoint_read
+):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await running(site, served, spec("first"))
+        short, poller = spec("short"), served.steerer.context.lists
+        await allowed_and_stored(api, served, short)
+        poller._times, times = replace(poller._times, in_flight=0), poller._times
+        await until(lambda: not poller._in_flight)
+        assert homes(await site.kubelet.admit(short)) == [1]
+        if checkpoint_read:
+            served.steerer.context.node.written({GPU: served.steerer.context.in_use(GPU)})
+        await site.kubelet.remove(short)
+        api.delete("default", "short")
+        await ended(served, "gone")
+        poller._times = times
+        poller._place_free.notify()
+        assert await bind(site, served, spec("next")) == [1]
+
+
 async def test_a_pod_is_not_mistaken_for_its_listed_predecessor(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:

@@ -260,6 +260,8 @@ class ExpectedPods:
             self._plans.remove(plan)
 
     def _lost(self, expected: _Expected, end: TurnEnd) -> None:
+        if end is TurnEnd.GONE:
+            self._context.node.pod_lost()
         self._remove(expected)
         self._end(expected, end, Turn())
 
