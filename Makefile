@@ -67,8 +67,9 @@ e2e-guest: $(STAMP)
 
 # The chart and the image on a real cluster (e2e/cluster/README.md).
 e2e-cluster: $(STAMP)
-	e2e/cluster/run.sh
-	for suite in cause dra gate_faults gate_kep guide releases twin upgrades; do e2e/cluster/run.sh --$$suite || exit; done
+	for suite in '' cause dra gate_faults gate_kep guide releases twin upgrades; do \
+	    e2e/cluster/run.sh $${suite:+--$$suite} || failed="$$failed $${suite:-default}"; \
+	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)
