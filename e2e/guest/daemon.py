@@ -14,7 +14,7 @@ from harness.pages import get_page, samples_of
 from harness.waiters import until
 
 CONFIGURATION = "/etc/numaplace.yaml"
-READY_SECONDS = 120
+READY_SECONDS = 300
 # A guest without KVM is 15 times slower than a node: what is waited for here takes its time.
 BASE: Mapping[str, object] = {
     "deadline": "10s",
