@@ -133,6 +133,14 @@ def test_what_another_kubelet_does_not_list_yet_may_be_held():
     assert see(state, at=3.0).unlisted == {GPU: {"g0"}}
 
 
+@pytest.mark.parametrize("checkpoint", [{}, {GPU: frozenset(("g0",))}], ids=["lost", "recorded"])
+def test_only_the_checkpoint_keeps_a_grant_to_a_killed_kubelet(checkpoint):
+    state = see(START, at=1.0).granted(GPU, ("g0",), now_seconds=2.0)
+    assert see(state, at=3.0).unshown() == {GPU: {"g0"}}
+    state = state.written(checkpoint, since=state).kubelet_restarted(now_seconds=3.0)
+    assert see(state, at=4.0).unshown() == checkpoint
+
+
 def test_a_decision_made_for_a_kubelet_that_has_gone_breaks_nothing():
     """Its answer comes between the start of the next kubelet and its first, empty List."""
     state = see(START, pod("a"), pod("b", "g0"), at=1.0)

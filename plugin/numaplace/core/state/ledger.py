@@ -6,8 +6,8 @@ A grant that is never listed expires:
 
 - when the kubelet offers its devices again, because it offers only free or reusable devices;
 - at the first later List without its pod, which was then rejected or deleted, or after ``pod_lost``;
-- if its pod is unknown, at the first List after ``GRANT_GRACE_SECONDS``. An init container may still hold the
-  devices: they then count as free, but the kubelet does not offer them.
+- if its pod is unknown, at the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init
+  container may still hold the devices: they then count as free, but the kubelet does not offer them.
 
 Times come from the caller's monotonic clock.
 """
@@ -163,7 +163,7 @@ def _still_in_flight(grants: InFlight, change: ListChange) -> InFlight:
     def lasts(key: DeviceId, grant: Grant) -> bool:
         if grant.at_seconds > change.taken_at_seconds:
             return True
-        judged = grant.pod is not None or _expired(grant, change.taken_at_seconds)
+        judged = grant.pod is not None or change.another or _expired(grant, change.taken_at_seconds)
         shown = key in change.devices.held.get(grant.resource, NO_IDS)
         return not shown and not (judged and grant.pod not in change.entries)
 

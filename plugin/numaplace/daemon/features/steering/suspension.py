@@ -4,7 +4,7 @@ A restarted kubelet admits its running pods again, and computes their hints from
 devices that they hold (``GetTopologyHints``). List shows a pod only once the kubelet has received it from the
 API server, which can take long. Until then its devices look free, and withholding their topology would get
 the running pod rejected. So steering waits until List shows every device in the kubelet's checkpoint, or, if
-that cannot be read, every device of the last List before the restart.
+that cannot be read, every device that was listed or granted before the restart.
 """
 
 from __future__ import annotations
