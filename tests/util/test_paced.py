@@ -13,7 +13,9 @@ async def test_a_call_that_is_wanted_all_the_time_leaves_the_others_their_time()
 
     def slow() -> None:
         calls.append(wanted)
-        time.sleep(0.005)
+        end = time.thread_time() + 0.005
+        while time.thread_time() < end:
+            pass
 
     paced = Paced(slow)
     paced()
@@ -28,3 +30,12 @@ async def test_a_call_that_is_wanted_all_the_time_leaves_the_others_their_time()
     paced()
     paced()
     paced.close()
+
+
+async def test_a_call_that_only_waited_for_a_cpu_is_followed_by_no_pause(monkeypatch):
+    monkeypatch.setattr(time, "thread_time", lambda: 0.0)
+    calls = []
+    paced = Paced(lambda: calls.append(time.sleep(0.02)))
+    paced()
+    paced()
+    assert len(calls) == 2

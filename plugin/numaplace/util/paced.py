@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from typing import Final
 
 REST: Final = 9.0
-"""A pause of so many times its duration follows a call."""
+"""A pause of so many times its CPU time follows a call."""
 
 LONGEST_REST_SECONDS: Final = 1.0
 
@@ -35,11 +36,10 @@ class Paced:
             self._due = None
 
     def _run(self) -> None:
-        clock = asyncio.get_running_loop().time
         self._due = None
-        began = clock()
+        began = time.thread_time()
         try:
             self._call()
         finally:
-            now = clock()
-            self._rest_until = now + min(LONGEST_REST_SECONDS, REST * (now - began))
+            rest_seconds = min(LONGEST_REST_SECONDS, REST * (time.thread_time() - began))
+            self._rest_until = asyncio.get_running_loop().time() + rest_seconds

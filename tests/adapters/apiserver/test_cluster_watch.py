@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -79,6 +80,17 @@ async def test_pods_of_this_node_are_followed(api: FakeApiServer, client: ApiCli
     assert set(api.authorizations) == {"Bearer secret"}
     assert [query["fieldSelector"] for _, _, query in api.requests] == [f"spec.nodeName={NODE}"] * 2
     assert (api.requests[0][2]["resourceVersion"], api.requests[1][2]["allowWatchBookmarks"]) == ("0", "true")
+
+
+async def test_the_pause_after_an_event_is_four_times_its_cpu_time(api, client, monkeypatch):
+    pauses, sleep = [], asyncio.sleep
+    async with watching(client) as seen:
+        await until(lambda: seen.up)
+        monkeypatch.setattr(time, "thread_time", lambda: 10.0 * len(seen.names))
+        monkeypatch.setattr(asyncio, "sleep", lambda seconds: pauses.append(seconds) or sleep(seconds))
+        api.put(pod_json("first"))
+        await until(lambda: seen.names)
+    assert max(pauses) == 40
 
 
 async def test_a_watch_that_ends_goes_on_where_a_bookmark_left_off(

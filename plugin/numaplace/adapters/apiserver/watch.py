@@ -15,6 +15,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
@@ -40,7 +41,7 @@ _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
 """Failures to open a watch that a new list would not cure."""
 
 REST = 4.0
-"""A pause of so many times its duration follows the handling of an event: it takes a fifth of the time."""
+"""A pause of so many times its CPU time follows an event. Elapsed time would slow a busy node's watch."""
 
 MAX_PAGE_BYTES = 16 << 20
 """A response is held whole, and is split into its objects in one step."""
@@ -235,7 +236,7 @@ class Watch(Generic[T]):
             "resourceVersion": self._version,
             "timeoutSeconds": str(max(1, int(seconds))),
         }
-        began, clock = False, asyncio.get_running_loop().time
+        began = False
         try:
             async with self._client.lines(self._path, query, silence_seconds=self._times.silence) as lines:
                 began = True
@@ -243,11 +244,11 @@ class Watch(Generic[T]):
                 self._observer.called("watch", OK)
                 self._observer.connected()
                 async for line in lines:
-                    began_at = clock()
+                    began_at = time.thread_time()
                     self._take(line)
                     self._empty_watches = 0
                     # What somebody does to a pod many times a second must leave decisions their time.
-                    await asyncio.sleep(REST * (clock() - began_at))
+                    await asyncio.sleep(REST * (time.thread_time() - began_at))
         except PeerError as error:
             if not began and error.code not in _NOT_ABOUT_THE_VERSION:
                 self._empty_watches += 1
