@@ -15,10 +15,10 @@ TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_sec
 
 
 @asynccontextmanager
-async def gated(site, *, marker=False, **changes):
+async def gated(site, *, marker=False, times=TIMES, **changes):
     gate = {"serviceAccount": "infra/gate", "marker": marker}
     settings = steering(site, **{"steering": {}, "weights": "", "deadline": "5s", "gate": gate, **changes})
-    async with site.kubelet, site.serving(times=TIMES, http=http_anywhere(), **settings) as served:
+    async with site.kubelet, site.serving(times=times, http=http_anywhere(), **settings) as served:
         if "env" in changes:
             await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
         await quiet(served)

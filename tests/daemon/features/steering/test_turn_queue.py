@@ -21,7 +21,7 @@ from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.turns import planner, queue
 from numaplace.demo.emulator import ContainerSpec
-from steering_site import gpu_site, hidden, kubelet_document, steering_site
+from steering_site import gpu_site, hidden, kubelet_document, quiet, steering_site, write_checkpoint
 from turn_requests import manifest, turn
 
 
@@ -678,6 +678,41 @@ async def test_a_pod_that_ends_before_any_list_shows_it_costs_the_next_pod_nothi
         poller._times = times
         poller._place_free.notify()
         assert await bind(site, served, spec("next")) == [1]
+
+
+async def test_a_grant_that_a_killed_kubelet_never_recorded_costs_the_next_pod_nothing(root):
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await running(site, served, spec("first"))
+        context = served.steerer.context
+        write_checkpoint(site, *context.in_use(GPU))
+        context.node.granted(GPU, [min(context.state.devices[GPU].keys() - context.in_use(GPU))])
+        await site.kubelet.restart()
+        await site.registered()
+        await quiet(served)
+        assert await bind(site, served, spec("next")) == [1]
+
+
+@pytest.mark.parametrize("arrives", [True, False])
+async def test_a_backlog_waits_for_a_late_watch_while_the_kubelet_makes_progress(root, api, arrives):
+    site, times = gpu_site(root), replace(TIMES, arrival_seconds=100, admission_seconds=200)
+    async with gated(site, times=times, env=env_of(site, api)) as served:
+        pods = [spec(f"p{number}") for number in range(4)]
+        for pod in pods:
+            await turn(served, pod)
+        for number, pod in enumerate(pods[:3]):
+            # A minute, in parts after which the last List is not stale.
+            for _ in range(3):
+                served.clock.skip(20)
+                await served.listed(2)
+            assert homes(await site.kubelet.admit(pod)) == [number % 2]
+            await ended(served, "admitted", number + 1)
+        if arrives:
+            assert homes(await site.kubelet.admit(pods[3])) == [1]
+            await ended(served, "admitted", 4)
+        else:
+            served.clock.skip(20)
+            await ended(served, "overdue")
 
 
 async def test_a_pod_is_not_mistaken_for_its_listed_predecessor(root, api):

@@ -27,11 +27,12 @@ class Times:
     The kubelet: after a start, its checkpoint is waited for until ``restart_seconds``: devices of a pod that
     was deleted while the kubelet was down are never in use again.
 
-    Turns: a pod is overdue if it is not bound ``arrival_seconds`` after it was allowed, or if the kubelet
-    then makes no progress for ``admission_seconds``. Lists follow each other after ``poll_seconds`` once all
-    admissions may be complete, and after ``slow_poll_seconds`` before. The first plan of a burst needs a List
-    of the last ``fresh_seconds``. A plan is abandoned after ``plan_seconds``. The last planned Allocate waits
-    ``hold_seconds`` for the bindings of busy pods.
+    Turns: a pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
+    while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``. Lists
+    follow each other after ``poll_seconds`` once all admissions may be complete, and after
+    ``slow_poll_seconds`` before. The first plan of a burst needs a List of the last ``fresh_seconds``. A plan
+    is abandoned after ``plan_seconds``. The last planned Allocate waits ``hold_seconds`` for the bindings of
+    busy pods.
     """
 
     quiet_seconds: float = QUIET_SECONDS

@@ -366,11 +366,13 @@ class ExpectedPods:
     def _due_seconds(self, expected: _Expected) -> float:
         """Return when the pod is overdue. In the kubelet's backlog, time runs from the last progress."""
         times, pods = self._context.times, self._context.pods
-        if not expected.bound and pods is not None and pods.watching:
-            return expected.since_seconds + times.arrival_seconds
         arrived = expected.listed or (expected.bound and expected.by_gate)
         limit = times.admission_seconds if arrived else times.arrival_seconds
-        return max(expected.since_seconds, self._progress_at) + limit
+        due = max(expected.since_seconds, self._progress_at) + limit
+        if not expected.bound and pods is not None and pods.watching:
+            # The watch lags in a burst, but a stream of other pods must not keep an unused turn open.
+            return min(due, expected.since_seconds + times.admission_seconds)
+        return due
 
     def _review_list(self, snapshot: Snapshot) -> None:
         entries, model = self._context.state.listed.entries, self._probe.model
