@@ -65,6 +65,14 @@ def test_unchanged_pods_are_never_parsed_again(monkeypatch):
     assert parsed == [marshalled("0"), changed, marshalled("d")]
 
 
+def test_a_change_at_the_end_of_a_long_pod_is_noticed():
+    decoder, pod = PodsDecoder(), pb.Pod.FromString(marshalled("a"))
+    pod.metadata.annotations["other"] = "x" * 8192
+    for phase, names in (("Running", ["a"]), ("Failed", [])):
+        pod.status.phase = phase
+        assert [one.name for one in decoder.decode(reply(pod.SerializeToString()))] == names
+
+
 class _Counting:
     """The module of messages, with another way to parse pods."""
 

@@ -31,13 +31,15 @@ from numaplace.core.model.pod_size import MAX_AMOUNTS, MAX_CONTAINERS, SpecBudge
 from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
+_KEY_BYTES = 640
+"""A pod's first bytes, which have its names and UID. Comparing the rest is much faster than hashing it."""
 
 
 class PodsDecoder:
     """Decodes the replies of one kubelet, remembering the previous one only."""
 
     def __init__(self) -> None:
-        self._pods: dict[bytes, tuple[Pod | None, int]] = {}
+        self._pods: dict[bytes, tuple[bytes, Pod | None, int]] = {}
 
     def decode(self, raw: bytes) -> tuple[Pod, ...]:
         """Return the pods in the reply's order; ``PeerError`` (code ``DECODE``) if it is invalid.
@@ -51,16 +53,16 @@ class PodsDecoder:
         entries = parsed(pb.ListPodsResponse(), raw).pods
         if len(entries) > MAX_PODS:
             raise too_large(f"more than {MAX_PODS} pods")
-        kept: dict[bytes, tuple[Pod | None, int]] = {}
+        kept: dict[bytes, tuple[bytes, Pod | None, int]] = {}
         pods, budget = [], SpecBudget()
         for entry in entries:
-            sized = self._pods.get(entry)
-            if sized is None:
-                sized = _sized(entry)
+            key = entry[:_KEY_BYTES]
+            known, pod, size = self._pods.get(key, (b"", None, 0))
+            if known != entry:
+                known, (pod, size) = entry, _sized(entry)
                 yield
-            pod, size = sized
             if budget.take(size):
-                kept[entry] = sized
+                kept[key] = known, pod, size
                 if pod is not None:
                     pods.append(pod)
         self._pods = kept
