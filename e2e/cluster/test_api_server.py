@@ -47,6 +47,8 @@ def test_placement_goes_on_without_the_api_server(site: Site, static_pods: list[
     lines, url = len(node.daemon_log()), node.metrics_url()
     names = [node.static_name(pod) for pod in static_pods]
     with site.api_server_away():
+        # An API server that shuts down gracefully, as on kind, keeps its watches open for a while.
+        until(lambda: _failed_watches(node.metrics(url)), "the watch to fail", limit_seconds=90)
         for pod, name in zip(static_pods, names, strict=True):
             node.create_static(pod)
             until(lambda pod=pod: _holds_devices(node, pod), f"{name} to be admitted", limit_seconds=60)
