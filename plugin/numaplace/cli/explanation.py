@@ -39,7 +39,7 @@ RULES = {
 
 
 def as_document(explanation: Explanation) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys are described in ``docs/cli.md``."""
+    """Return the document of ``-o json``; its keys are described in ``docs/simulate.md``."""
     return {
         **step_document(explanation.created),
         "policy": str(explanation.policy),
