@@ -238,7 +238,8 @@ class GatedCluster:
         return self.kubeconfig("Deployment")
 
     def wait_for_gate(self) -> None:
-        count = len(REPLICAS) * len(self.workers)
+        pods = self.api.items(f"/api/v1/namespaces/{NAMESPACE}/pods")
+        count = len(REPLICAS) * sum(one["metadata"]["name"].startswith("daemon-") for one in pods)
         self.wait(lambda: self.metric("daemons").total() == count, "the gate to find the daemons")
         for address in REPLICAS:
             url = f"http://{address}:9402/readyz"

@@ -1,6 +1,7 @@
 """Times single pods from creation to admission: with the gate, with the relay, and without numaplace.
 
-Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit.
+Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit. A fourth node has no
+daemon, so the gate allows its bindings at once: that is the cost of any webhook.
 """
 
 from __future__ import annotations
@@ -14,9 +15,8 @@ from statistics import median
 
 import pytest
 import yaml
-from cluster.gated import NAMESPACE, NUMA_NODES, PODS, REPLICAS, VFS_EACH, GatedCluster, Worker, setting
+from cluster.gated import NAMESPACE, NUMA_NODES, PODS, VFS_EACH, GatedCluster, Worker, setting
 from harness.hardware import VF
-from harness.pages import get_page, samples_of
 from harness.plugin import SmallPlugin
 from harness.pods import Pod, unique
 from harness.waiters import until
@@ -81,35 +81,33 @@ def _wait_running(cluster: GatedCluster) -> None:
     until(lambda: not cluster.api.items(waiting), "the pods to run", detail=cluster.phases)
 
 
-def _webhook_seconds() -> float:
-    pages = (get_page(f"http://{address}:9402/metrics", limit_seconds=5)[1] for address in REPLICAS)
-    name = "numaplace_gate_binding_duration_seconds_sum"
-    return sum(float(value) for page in pages for _, value in samples_of(page, name))
-
-
 @pytest.mark.timeout(900)
 def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
-    while len(gated.workers) < 3:
+    while len(gated.workers) < 4:
         gated.add_worker()
-    gate, relay, alone = gated.workers[:3]
-    times: dict[Worker, list[float]] = {gate: [], relay: [], alone: []}
-    bindings, webhook_seconds = gated.metric("bindings_total"), _webhook_seconds()
+    gate, relay, webhook, alone = gated.workers[:4]
+    paths = {gate: PODS, relay: EXEMPT_PODS, webhook: PODS, alone: EXEMPT_PODS}
+    times: dict[Worker, list[float]] = {worker: [] for worker in paths}
     with (
         _vendor_plugin(gated, relay, relay=tmp_path / "device-plugins"),
+        _vendor_plugin(gated, webhook, relay=None),
         _vendor_plugin(gated, alone, relay=None),
     ):
+        # The old replicas would wait for the removed daemons to restart.
+        gated.start_gate()
+        bindings = gated.metric("bindings_total")
         for _ in range(FILLS):
             for order in islice(cycle(permutations(times)), PODS_EACH):
                 for worker in order:
-                    times[worker].append(_admit_ms(gated, worker, PODS if worker is gate else EXEMPT_PODS))
+                    times[worker].append(_admit_ms(gated, worker, paths[worker]))
                     time.sleep(PAUSE_SECONDS)
                 _wait_running(gated)
             gated.api.delete(EXEMPT_PODS, grace_seconds=0)
             gated.clear()
     bindings = gated.metric("bindings_total") - bindings
     print(f"\nbindings {dict(bindings)}, turns {dict(gate.metric('turn_requests_total'))}")
+    assert bindings.pop("no_daemon") == len(times[webhook])
     assert bindings.total() == len(times[gate]), "the gate must see the pods of its node, and no others"
     assert gate.metric("turn_requests_total"), "the gate did not ask the daemon"
-    print(f"in the webhook: {1000 * (_webhook_seconds() - webhook_seconds) / len(times[gate]):.1f} ms")
-    for name, worker in (("relay", relay), ("gate", gate)):
+    for name, worker in (("relay", relay), ("gate", gate), ("webhook", webhook)):
         print(f"admission {name}: {median(times[worker]):.1f} ms (alone {median(times[alone]):.1f})")
