@@ -18,4 +18,4 @@ trap 'kind delete cluster --name numaplace >/dev/null 2>&1 || true; rm -rf "$scr
 trap 'exit 130' INT TERM HUP
 
 sed -n '/^ *```sh$/,/^ *```$/{/```/!p}' docs/kind.md >"$scratch/commands"
-PS4='$ ' bash -ex "$scratch/commands"
+bash -ex "$scratch/commands"
