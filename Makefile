@@ -37,8 +37,9 @@ demo: $(RUNS)
 # together. NUMAPLACE_TEST_SEEDS: a sixth of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$(($$(nproc) + 1)) --dist loadfile
 
+# T: files or directories, with pytest's options if needed. A part runs in one process, which starts sooner.
 test: $(STAMP)
-	$(PYTEST) tests
+	$(if $(T),PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(T),$(PYTEST) tests)
 
 # Renders the Helm chart with the real helm, and asks Prometheus's own parser and promtool about its dashboard and
 # alerts; needs Go, which builds all of them once (tests/chart/tool.sh).
