@@ -30,16 +30,20 @@ spec:
         c.?resources.?requests[?name].hasValue() &&
         quantity(c.resources.limits[name]) == quantity(c.resources.requests[name]))))
     # App containers and sidecars with a device, or in a Guaranteed pod with whole CPUs or hugepages.
-    - name: paths
+    {{- range $field := list "containers" "initContainers" }}
+    - name: {{ $field }}Paths
       expression: >-
-        {"containers": variables.spec.containers, "initContainers": variables.spec.?initContainers.orValue([])}
-        .transformList(field, list, list.transformList(number, c,
-        (field == "containers" || c.?restartPolicy.orValue("") == "Always") &&
+        variables.spec.?{{ $field }}.orValue([]).transformList(number, c,
+        {{- if eq $field "initContainers" }} c.?restartPolicy.orValue("") == "Always" &&{{ end }}
         c.?resources.?limits.hasValue() && !("numaplace.io/numa" in c.resources.limits) &&
         c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
         name.contains("/") && !name.contains("kubernetes.io/") || variables.guaranteed &&
         (name.startsWith("hugepages-") || name == "cpu" && quantity(c.resources.limits[name]).isInteger()))),
-        "/spec/" + field + "/" + string(number) + "/resources/")).flatten()
+        "/spec/{{ $field }}/" + string(number) + "/resources/")
+    {{- end }}
+    # Not flatten(), which new expressions may use only from Kubernetes 1.35.
+    - name: paths
+      expression: variables.containersPaths + variables.initContainersPaths
   mutations:
     {{- range list "limits" "requests" }}
     - patchType: JSONPatch
