@@ -12,15 +12,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Compare the tag with the version and the changelog
         run: |
           test "$GITHUB_REF_NAME" = "v$(make --silent version)"
           make --silent release-notes
-      - uses: actions/setup-python@v5
-        with: {python-version: "3.11"}
-      - uses: actions/setup-go@v5
-        with: {go-version: "1.26", cache: false}
+      - uses: ./.github/actions/setup
+        with: {cache: chart}
       - run: .ci/run check test chart
 
   publish:
@@ -33,9 +31,9 @@ jobs:
       OWNER: ${{ vars.REGISTRY_OWNER || github.repository_owner }}
       SOURCE: ${{ github.server_url }}/${{ github.repository }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v7
         with: {python-version: "3.11"}
       # The runner has buildah, helm and gh.
       - run: sudo apt-get update -q && sudo apt-get install -y -q qemu-user-static
@@ -56,3 +54,15 @@ jobs:
           cd dist
           awk '{print $2}' SHA256SUMS |
             xargs gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file "$RUNNER_TEMP/notes.md" SHA256SUMS
+
+  # A new package on ghcr.io is private. If this job fails, make both packages public and run it again.
+  pull-anonymously:
+    needs: publish
+    if: (vars.REGISTRY || 'ghcr.io') == 'ghcr.io'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    env:
+      OWNER: ${{ vars.REGISTRY_OWNER || github.repository_owner }}
+    steps:
+      - run: docker pull "ghcr.io/${OWNER,,}/numaplace:${GITHUB_REF_NAME#v}"
+      - run: helm show chart "oci://ghcr.io/${OWNER,,}/charts/numaplace" --version "${GITHUB_REF_NAME#v}"

@@ -1,0 +1,48 @@
+# The lanes that take too long for each change. Run them on your own machine with `.ci/run LANE`.
+name: Weekly
+on:
+  schedule: [{cron: "17 3 * * 1"}]
+  workflow_dispatch:
+permissions: {contents: read}
+
+jobs:
+  lane:
+    strategy:
+      fail-fast: false
+      matrix:
+        lane: [e2e-cluster, e2e-kubelets, e2e-guest]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      # The upgrade tests build the images of earlier releases.
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0}
+      - uses: ./.github/actions/setup
+        with:
+          cache: ${{ matrix.lane }}
+      # Kubelets before 1.35 come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3
+        if: matrix.lane == 'e2e-kubelets'
+        with: {init-shell: none}
+      # The base image and the guests are made from Debian's packages.
+      - run: sudo apt-get update -q && sudo apt-get install -y -q debian-archive-keyring
+      - run: sudo --preserve-env=HOME,PATH env "PATH=$PATH" .ci/run ${{ matrix.lane }}
+      - run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/numaplace e2e
+        if: always()
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: ${{ matrix.lane }}-logs
+          path: |
+            e2e/logs
+            e2e/guest/logs
+          if-no-files-found: ignore
+
+  coverage:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.14"}
+      - run: .ci/run coverage
