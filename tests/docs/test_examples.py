@@ -136,7 +136,7 @@ def test_relative_links_lead_somewhere(document: Path) -> None:
 
 
 def kep_rows() -> Iterator[str]:
-    cases = json.loads((ROOT / "tests/cases/engine/kep6007.json").read_text())
+    cases = json.loads((ROOT / "tests/cases/topology_manager/kep6007.json").read_text())
     for example in cases["examples"]:
         for row in example["rows"]:
             weights = f"`{row['weights']}`" if row["weights"] else "(none)"

@@ -141,7 +141,7 @@
 - command: kubectl get noderesourcetopologies worker-1 -o yaml
   test: "e2e/cluster/test_scheduler.py::test_the_object_follows_the_node"
 - command: kubectl delete noderesourcetopologies -l app.kubernetes.io/managed-by=numaplace
-  not run: The label is what tests/adapters/apiserver/test_node_resource_topology.py finds on the object.
+  not run: The label is what tests/daemon/features/nrt/test_nrt_objects.py finds on the object.
 - {command: kubectl -n numaplace exec ds/numaplace -- numaplace inspect --config /etc/numaplace/config.yaml, test: "e2e/cluster/test_install.py"}
 - {command: kind delete cluster --name numaplace, not run: It deletes what the page has created.}
 - {command: kubectl label node worker-1 nvidia.com/gpu.deploy.device-plugin=false --overwrite, test: "e2e/operators/test_nvidia_operator.py::test_the_label_that_keeps_the_plugin_away_stays"}

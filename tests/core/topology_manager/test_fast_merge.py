@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 from effort import examples
-from enginecases import flat_topology, load, numa_of, providers_of, topology_of
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from merge_cases import flat_topology, load, numa_of, providers_of, topology_of
 from numaplace.core.model.mask import mask_of, masks_by_width
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.topology import NumaTopology

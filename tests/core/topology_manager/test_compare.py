@@ -3,7 +3,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from enginecases import Case, hint, hint_of, load, section, topology_of
+from merge_cases import Case, hint, hint_of, load, section, topology_of
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.topology_manager.compare import Criteria, compare, criteria_for

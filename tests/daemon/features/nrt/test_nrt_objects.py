@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
 import pytest
-from cluster_tools import NODE
+from adapters.apiserver.cluster_tools import NODE, client_of
 from doubles.apiserver import FakeApiServer
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.configz import fetch_node_uid
@@ -31,6 +32,12 @@ NOW = datetime(2026, 5, 1, tzinfo=UTC)
 def content(available: int = 4) -> Content:
     topology = NumaTopology((0, 2), distances={0: {0: 10, 2: 21}, 2: {0: 21, 2: 10}})
     return Content(topology, {0: {CPU: ZoneAmount(8, 6, available)}}, {"topologyManagerPolicy": "restricted"})
+
+
+@pytest.fixture
+async def client(api: FakeApiServer) -> AsyncIterator[ApiClient]:
+    with client_of(api.url) as client:
+        yield client
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyOptions, parse_options
 from yaml_text import read_yaml
 
-CASES = Path(__file__).parents[2] / "cases" / "engine"
+CASES = Path(__file__).parents[2] / "cases" / "topology_manager"
 
 Case = Mapping[str, Any]
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from enginecases import (
+from merge_cases import (
     Case,
     case_options,
     case_topology,

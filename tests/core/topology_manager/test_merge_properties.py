@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from enginecases import topology_of
 from hypothesis import given
 from hypothesis import strategies as st
+from merge_cases import topology_of
 from numaplace.core.model.mask import width
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.topology import NumaTopology

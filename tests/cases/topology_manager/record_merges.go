@@ -2,7 +2,7 @@
 
 // Fills in the results of kubelet_recorded.json with the kubelet's own Topology Manager:
 //
-//	cd e2e/kubelet && go run ../../tests/cases/engine/record_merges.go ../../tests/cases/engine/kubelet_recorded.json
+//	cd e2e/kubelet && go run ../../tests/cases/topology_manager/record_merges.go ../../tests/cases/topology_manager/kubelet_recorded.json
 package main
 
 import (

@@ -3,7 +3,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from enginecases import Case, section
+from merge_cases import Case, section
 from numaplace.core.model.names import ResourceName
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.options import (
