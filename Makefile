@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 UV     := $(BIN)/python requirements/uv_as_pip.py
 INSTALL := $(UV) pip install --quiet --python $(BIN)/python
 
-.PHONY: demo test chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
+.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
 
 # pip installs only uv, which installs the rest several times faster.
 $(BIN)/uv: requirements/installer.lock
@@ -40,6 +40,13 @@ PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$(($$(nproc) + 1)) --dist l
 # T: files or directories, with pytest's options if needed. A part runs in one process, which starts sooner.
 test: $(STAMP)
 	$(if $(T),PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(T),$(PYTEST) tests)
+
+# Lines and branches of plugin/ that the tests, or those of T, do not run. Their child processes count.
+coverage: $(STAMP)
+	$(BIN)/coverage erase
+	$(BIN)/coverage run -m pytest $(or $(T),-n $$(nproc) --dist loadfile tests)
+	$(BIN)/coverage combine --quiet
+	$(BIN)/coverage report
 
 # Renders the Helm chart with the real helm, and asks Prometheus's own parser and promtool about its dashboard and
 # alerts; needs Go, which builds all of them once (tests/chart/tool.sh).
@@ -99,6 +106,7 @@ check: $(STAMP)
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	proto/generate.sh --check
+	$(BIN)/python -m charts.version --check
 	$(BIN)/python -m charts.schema --check
 	$(BIN)/python -m charts.readme --check
 	$(BIN)/python -m charts.dashboard --check
@@ -116,8 +124,9 @@ study: $(STAMP)
 proto: $(STAMP)
 	proto/generate.sh
 
-# The chart's schema of the daemon's configuration, from the daemon's own model.
+# The copies of the version, and the chart's schema, README and dashboard.
 schema: $(STAMP)
+	$(BIN)/python -m charts.version
 	$(BIN)/python -m charts.schema
 	$(BIN)/python -m charts.readme
 	$(BIN)/python -m charts.dashboard
@@ -142,4 +151,4 @@ record: $(STAMP)
 include release.mk
 
 clean:
-	rm -rf dist $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf dist $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .coverage*

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from numaplace import __version__
 
 from image import check
 
@@ -40,7 +41,9 @@ def bill(components: list[str] = COMPONENTS, subject: str = "numaplace") -> dict
 
 def config(labels: Mapping[str, str] | None = None, **changes: Any) -> dict[str, Any]:
     known = (
-        dict.fromkeys(check.LABELS, "x") | {"version": "0.3.0", "licenses": "Apache-2.0"} | dict(labels or {})
+        dict.fromkeys(check.LABELS, "x")
+        | {"version": __version__, "licenses": "Apache-2.0"}
+        | dict(labels or {})
     )
     return {
         "Labels": {f"{check.PREFIX}{name}": text for name, text in known.items()},
@@ -90,14 +93,19 @@ def archive(
 def test_a_good_image_is_described_in_a_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert check.main(str(archive(tmp_path)), str(tmp_path / "sbom.json")) == 0
     assert len(json.loads((tmp_path / "sbom.json").read_text())["components"]) == len(COMPONENTS)
-    assert f"0.3.0, our layer 0 MB in 4 files, {len(COMPONENTS)} components" in capsys.readouterr().out
+    assert (
+        f"{__version__}, our layer 0 MB in 4 files, {len(COMPONENTS)} components" in capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize(
     ("broken", "said"),
     [
         ({"settings": config({"revision": ""})}, "the label org.opencontainers.image.revision is missing"),
-        ({"settings": config({"version": "0.0.9"})}, "org.opencontainers.image.version is not 0.3.0"),
+        (
+            {"settings": config({"version": "0.0.9"})},
+            f"org.opencontainers.image.version is not {__version__}",
+        ),
         ({"settings": config(Entrypoint=["sh"])}, "the entry point is ['sh']"),
         ({"settings": config(Env=["PATH=/usr/bin"])}, "numaplace is not first in PATH"),
         ({"settings": config(ExposedPorts={})}, "the port 9477 is not exposed"),
