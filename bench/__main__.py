@@ -15,7 +15,6 @@ from bench.admission import measure_admission
 from bench.bounds import measure_bounds
 from bench.closeness import measure_closeness
 from bench.clustered import measure_clustered
-from bench.demo import measure_demo
 from bench.exclusive import measure_exclusive
 from bench.fleet import measure_fleet
 from bench.gate import measure_gate
@@ -28,7 +27,6 @@ from bench.report import as_json, as_table
 from bench.size import measure_size
 from bench.stats import Row
 from bench.steering import measure_steering
-from bench.steps import measure_steps
 
 CALLS, WARM_UP = 600, 60
 
@@ -45,7 +43,6 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "latency": _latency,
     "size": lambda folder, _: [*measure_size(folder), *measure_clustered(folder.with_name("clustered"))],
     "bounds": lambda folder, _: measure_bounds(folder),
-    "steps": lambda *_: measure_steps(),
     "closeness": lambda *_: measure_closeness(),
     "steering": lambda folder, calls: measure_steering(folder, calls=calls),
     "relay": lambda folder, calls: measure_relay(folder, calls=8 * calls),
@@ -54,7 +51,6 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),
     "admission": lambda *_: measure_admission(),
     "fleet": lambda folder, _: measure_fleet(folder),
-    "demo": lambda folder, _: measure_demo(folder),
 }
 """Each part takes a directory that does not exist yet, and the number of calls."""
 

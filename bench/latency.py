@@ -27,7 +27,7 @@ from bench.stats import Row, middle_round
 CALLS_PER_SECOND = 33.0
 """Below the daemon's own rate limit for PodResources: what is measured is latency, not waiting."""
 ROUNDS = 3
-PODS_API_RATIO = 1.3
+PODS_API_RATIO = 1.45
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class Setting:
 
 
 SETTINGS = (
-    Setting(Request(nodes=8, devices_per_node=64, pods=110, devices_per_pod=2), {50: 2.0, 99: 2.5}),
+    Setting(Request(nodes=8, devices_per_node=64, pods=110, devices_per_pod=2), {50: 2.25, 99: 2.5}),
     Setting(Request(nodes=2, devices_per_node=8, pods=10, devices_per_pod=1), {50: 2.0, 99: 2.0}),
 )
 

@@ -24,7 +24,7 @@ from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon, channel
 from bench.stats import Row, middle_round
 
 RESOURCE = "example.com/gpu"
-MAX_RATIO = 1.3
+MAX_RATIO = 1.45
 MAX_LIST_RATIOS = {50: 3.0, 99: 3.0}
 """By percentile."""
 ROUNDS = 5

@@ -200,8 +200,8 @@ class _Handler(BaseHTTPRequestHandler):
         super().finish()
 
     def handle(self) -> None:
-        # Clients drop kept connections without a word.
-        with suppress(ConnectionError):
+        # A client may close its connection at any time, also without ending TLS.
+        with suppress(ConnectionError, ssl.SSLEOFError):
             super().handle()
 
     def do_GET(self) -> None:
