@@ -409,10 +409,13 @@ API_SERVER = Row(
         ),
         Panel(
             "timeseries",
-            "NodeResourceTopology writes",
-            "Writes of the objects for topology-aware schedulers. failed: the daemon's log has the cause. "
-            "other-producer: another component writes the object, so numaplace has stopped.",
-            {"{{result}}": per_second("numaplace_node_resource_topology_writes_total", "result")},
+            "Writes for schedulers",
+            "Writes of Nodes' fit labels and of NodeResourceTopology objects. failed: the daemon's log has "
+            "the cause. other-producer: another component writes the object, so numaplace has stopped.",
+            {
+                "labels {{result}}": per_second("numaplace_fit_label_writes_total", "result"),
+                "topology {{result}}": per_second("numaplace_node_resource_topology_writes_total", "result"),
+            },
             "reqps",
             stacked=True,
             width=6,

@@ -47,6 +47,7 @@ OTHER_VALUES = {
     "gate.marker": "true",
     "cluster.enabled": "false",
     "cluster.events": "false",
+    "cluster.fitLabels": "true",
     "cluster.nodeResourceTopology": "true",
     "cluster.podsFingerprint": "all",
     "kubelet.devicePluginDirectory": "/d",

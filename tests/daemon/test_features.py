@@ -66,7 +66,8 @@ def test_a_reload_imports_every_feature_before_it_builds_the_node() -> None:
 import sys
 from numaplace.config.schema import ClusterConfig, Config, NriConfig, NriMode
 from numaplace.daemon import app, feature_table
-config = Config(cluster=ClusterConfig(node_resource_topology=True), nri=NriConfig(mode=NriMode.FOLLOW))
+cluster = ClusterConfig(node_resource_topology=True, fit_labels=True)
+config = Config(cluster=cluster, nri=NriConfig(mode=NriMode.FOLLOW))
 feature_table.import_features(config)
 print(*(name for name in sys.modules if name.startswith("numaplace.")))
 """

@@ -263,6 +263,9 @@ class _Handler(BaseHTTPRequestHandler):
         if path.endswith("/status"):
             if not self._refused("objects"):
                 self._answer(*self.api.objects.patch_status(path.removesuffix("/status"), patch))
+        elif path.startswith("/api/v1/nodes/"):
+            if not self._refused("objects"):
+                self._answer(*self.api.objects.patch_labels(path, patch["metadata"]["labels"]))
         elif not self._refused("events"):
             self._answer(self.api.patched_event(path.split("/")[4], path.split("/")[6], patch), {})
 

@@ -47,6 +47,15 @@ class FakeObjects:
             return status, item
         return self.replace(path, {**item, **{key: {**item.get(key, {}), **patch[key]} for key in patch}})
 
+    def patch_labels(self, path: str, changes: Object) -> Answer:
+        """Merge the labels; ``None`` removes one."""
+        status, item = self.get(path)
+        if status != 200:
+            return status, item
+        merged = {**item["metadata"].get("labels", {}), **changes}
+        labels = {key: value for key, value in merged.items() if value is not None}
+        return self.replace(path, {**item, "metadata": {**item["metadata"], "labels": labels}})
+
     def review_token(self, spec: Object) -> Object:
         """Return a TokenReview. ``tokens`` has the user and the audience of each valid token."""
         user, audience = self.tokens.get(spec["token"], ("", ""))

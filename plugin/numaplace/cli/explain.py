@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from contextlib import closing
@@ -16,14 +15,14 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.explain_live import explain_live, live_document, live_text
 from numaplace.cli.explanation import as_document, as_text
 from numaplace.cli.fleet import add_fleet_options, local_daemon, read_fleet
+from numaplace.cli.manifest import manifest_text
 from numaplace.cli.progress import Progress
 from numaplace.cli.streaming import say_streamed
-from numaplace.config.yamlfile.document import read_text
 from numaplace.simulate.scenario.load import load_scenario
-from numaplace.simulate.scenario.manifests import MAX_MANIFEST_BYTES, ManifestError, parse_manifests
+from numaplace.simulate.scenario.manifests import parse_manifests
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.simulate.simulator.explain import explain
-from numaplace.util.errors import ConfigError, InputError
+from numaplace.util.errors import InputError
 
 _POD_NAME = re.compile(r"(pods?/)?[a-z0-9][-a-z0-9]*")
 
@@ -80,14 +79,8 @@ def _live(arguments: Namespace, console: Console) -> int:
         raise InputError("--pod needs a scenario: -f explains all pods of the manifest")
     fleet = None
     if arguments.daemons == str(arguments.filename) == "-":
-        fleet, text = read_fleet(arguments, console), sys.stdin.read(MAX_MANIFEST_BYTES + 1)
-        if len(text) > MAX_MANIFEST_BYTES:
-            raise InputError(f"-: cannot be read: it is larger than {MAX_MANIFEST_BYTES} bytes")
-    else:
-        try:
-            text = read_text(arguments.filename, max_bytes=MAX_MANIFEST_BYTES)
-        except ConfigError as error:
-            raise ManifestError(error.problems) from error
+        fleet = read_fleet(arguments, console)
+    text = manifest_text(arguments.filename)
     namespace = arguments.namespace or DEFAULT_NAMESPACE
     manifests = parse_manifests(text, source=str(arguments.filename), namespace=namespace)
     for note in manifests.notes:

@@ -44,6 +44,7 @@ COMMANDS = {
     "inspect": Command("numaplace.cli.inspection", "show this node's allocations by NUMA node"),
     "nodes": Command("numaplace.cli.nodes", "list nodes with their free resources and inactive features"),
     "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
+    "affinity": Command("numaplace.cli.affinity", "print the node affinity for a manifest's pods"),
     "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
     "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
     "state": Command("numaplace.cli.state", "print the node's state as one line of JSON"),

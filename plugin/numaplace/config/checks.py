@@ -210,7 +210,7 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
         (
             config.cluster.enabled is ClusterMode.OFF,
             "with cluster.enabled: false",
-            ["kubelet.verifyCertificate"],
+            ["kubelet.verifyCertificate", "cluster.fitLabels"],
         ),
         (
             not config.cluster.node_resource_topology,

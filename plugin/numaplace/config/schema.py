@@ -315,6 +315,9 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         ),
     ] = ClusterMode.AUTO
     events: Annotated[bool, Leaf(BOOL, "whether pods get an Event with their placement")] = True
+    fit_labels: Annotated[
+        bool, Leaf(BOOL, "whether the Node's labels tell the scheduler what fits one NUMA node")
+    ] = msgspec.field(default=False, name="fitLabels")
     node_resource_topology: Annotated[
         bool,
         Leaf(BOOL, "whether free resources per NUMA node are published to schedulers (NodeResourceTopology)"),

@@ -69,6 +69,12 @@ FEATURES: tuple[Row[Any], ...] = (
         lambda config: config.cluster.node_resource_topology,
         api_server=True,
     ),
+    Row(
+        f"{_IN}.fit_labels.feature:FitLabelsFeature",
+        lambda config: config.cluster.fit_labels,
+        {"gate": STEERING},
+        api_server=True,
+    ),
 )
 
 

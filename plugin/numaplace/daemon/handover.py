@@ -1,7 +1,7 @@
 """Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
 
-Each resource, the relay, NRI and NodeResourceTopology have three lock files. Daemons that share none of these
-parts run side by side, and an observing daemon locks nothing.
+Each resource, the relay, NRI, the fit labels and NodeResourceTopology have three lock files. Daemons that
+share none of these parts run side by side, and an observing daemon locks nothing.
 
 - ``serve``: to register with the kubelet, steer, connect to NRI, and write Events and NodeResourceTopology.
 - ``own``: to connect to vendors' plugins and write ``relay.json``. A daemon releases it last.
@@ -65,6 +65,7 @@ class _Parts:
         used = {
             "relay-": config.relays,
             "nri-": config.nri.mode is not NriMode.OFF,
+            "fit-labels-": config.cluster.fit_labels,
             "node-resource-topology-": config.cluster.node_resource_topology,
         }
         others = tuple(name for name, on in used.items() if on)

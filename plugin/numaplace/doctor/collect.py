@@ -35,6 +35,7 @@ from numaplace.adapters.kubelet.podresources.client import PodResources, connect
 from numaplace.adapters.kubelet.podsapi.client import PodsApi
 from numaplace.api.claims import ClaimsStatus
 from numaplace.api.client import DaemonClient
+from numaplace.api.fit_labels import FitLabelsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
@@ -210,6 +211,7 @@ async def _daemon(client: DaemonClient) -> DaemonFact:
         await client.read(NriStatus),
         await client.read(PublisherStatus),
         await client.read(ClaimsStatus),
+        await client.read(FitLabelsStatus),
     )
 
 

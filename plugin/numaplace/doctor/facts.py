@@ -14,6 +14,7 @@ from numaplace.adapters.kubelet.config.distributions import Distribution
 from numaplace.adapters.kubelet.config.read import KubeletFact
 from numaplace.adapters.kubelet.config.state_files import StateFiles
 from numaplace.api.claims import ClaimsStatus
+from numaplace.api.fit_labels import FitLabelsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
@@ -131,6 +132,7 @@ class DaemonFact:
     nri: NriStatus | None = None
     published: PublisherStatus | None = None
     claims: ClaimsStatus | None = None
+    fit_labels: FitLabelsStatus | None = None
 
     def values(self, name: str) -> tuple[Sample, ...]:
         return tuple(sample for sample in self.samples if sample.name == name)

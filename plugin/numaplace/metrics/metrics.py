@@ -148,6 +148,9 @@ class Metrics:
         self._topology_writes = families.counter(
             "node_resource_topology_writes", "Writes of the node's NodeResourceTopology object.", "result"
         )
+        self._label_writes = families.counter(
+            "fit_label_writes", "Writes of the Node's fit labels.", "result"
+        )
         self._handover = families.gauge(
             "handover_state", "1 for the daemon's state among the daemons of its node.", "state"
         )
@@ -274,6 +277,9 @@ class Metrics:
 
     def topology_written(self, result: TopologyWrite) -> None:
         self._topology_writes.at(result).inc()
+
+    def fit_labels_written(self, *, failed: bool) -> None:
+        self._label_writes.at("failed" if failed else "written").inc()
 
     def set_cluster_watch(self, *, connected: bool | None) -> None:
         """Set whether this node's pods are watched now; ``None``: the API server is not used."""

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.config.schema import ClusterMode
+from numaplace.doctor.checks.fit_labels import fit_labels
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding
 
@@ -39,6 +40,8 @@ def cluster(facts: Facts) -> Iterator[Finding]:
                 ", ".join(f"{sample.labels.get('kind')}: {sample.value:.0f}" for sample in dropped),
                 "delete ended or oversized pods; see docs/security.md#objects-of-the-api-server",
             )
+        if facts.config.cluster.fit_labels:
+            yield from fit_labels(seen.fit_labels)
         if facts.config.cluster.node_resource_topology:
             yield _published(seen.published)
 

@@ -67,7 +67,7 @@ class Workload:
 
     ``replicas`` is the number of pods that run at a time; one for a DaemonSet. ``node`` is ``spec.nodeName``.
     ``keys`` is the object in its file. An object with several templates has a workload for each, whose
-    ``pod`` is named after both. ``selects``: the pod has a ``nodeSelector`` or a node affinity.
+    ``pod`` is named after both. ``selects``: the pod has a ``nodeSelector`` or a required node affinity.
     """
 
     kind: str
@@ -310,7 +310,8 @@ def _read_template(
     pod = read_spec(spec, key, annotations=annotations, stored=stored, status=status)
     if not (stored and kind == "Pod") and (changes := "; ".join(changes_on_creation(template.keys.section))):
         notes.append(f"{keys.where}: {kind} {key[1]}: {changes}; {FOR_PODS}")
-    selects = at(spec.section, "nodeSelector") or at(spec.section, "affinity", "nodeAffinity")
+    required = at(spec.section, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+    selects = at(spec.section, "nodeSelector") or required
     return Workload(
         kind,
         replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}")),

@@ -31,6 +31,7 @@ from numaplace.daemon.features.steering.turns.endpoint import TurnEndpoint
 from numaplace.daemon.preference.decider import Planner
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.server.http import Post
+from numaplace.util.subscribers import Subscribers
 
 if TYPE_CHECKING:
     from numaplace.adapters.apiserver.pods import Refused
@@ -54,6 +55,8 @@ class SteeringFeature(Feature):
     ) -> None:
         super().__init__(services)
         self._pinning = pinning
+        self.on_allowed: Subscribers[[Pod, tuple[int, ...]]] = Subscribers()
+        """Called with each pod that the gate may bind, and its planned NUMA nodes."""
         config = services.config()
         self.controller = SteeringController(
             SteeringContext(
@@ -101,7 +104,7 @@ class SteeringFeature(Feature):
         return {Steering.PATH: lambda: partial(steering_response, self._view())}
 
     def posts(self) -> Mapping[str, Post]:
-        return {TurnRequest.PATH: TurnEndpoint(self.services, lambda: self.controller.mode)}
+        return {TurnRequest.PATH: TurnEndpoint(self.services, lambda: self.controller.mode, self.on_allowed)}
 
     def inactive(self) -> Iterator[InactiveFeature]:
         status = self.status

@@ -25,6 +25,7 @@ class TurnEndpoint:
 
     services: NodeServices
     mode: Callable[[], Mode]
+    on_allowed: Callable[[Pod, tuple[int, ...]], None]
 
     @property
     def enabled(self) -> bool:
@@ -80,6 +81,8 @@ class TurnEndpoint:
             # The pod's turn is over, so no other pod waits for this.
             cause = await self.services.explainer.denial(pod, deadline - clock())
             response = replace(response, cause=cause or response.cause)
+        elif not check and response.verdict != Verdict.UNAVAILABLE:
+            self.on_allowed(pod, response.numa_nodes)
         turns.report.answered(pod, response, check=check)
         return replace(response, resources=tuple(sorted(registered)))
 

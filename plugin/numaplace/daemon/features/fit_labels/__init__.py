@@ -1,0 +1,1 @@
+"""Publishes the fit labels on the Node."""

@@ -1,0 +1,45 @@
+"""The pods that the labels count before the kubelet lists them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.scheduling.labels import Arrival
+from numaplace.core.state.attribution import Specs
+from numaplace.core.state.node_state import NodeState
+from numaplace.util.recent import Recent
+
+BINDING_SECONDS = 3.0
+"""A pod that the gate has allowed counts for this long unless it is bound."""
+MAX_PODS = 128
+
+
+class Arrivals:
+    """Pods that the gate has allowed, and pods that the API server has bound. ``clock`` is in seconds."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._unbound = Recent[PodUid, tuple[Pod, float]](limit=MAX_PODS)
+        self._plans = Recent[PodUid, tuple[int, ...]](limit=MAX_PODS)
+
+    @property
+    def may_expire(self) -> bool:
+        return bool(self._unbound)
+
+    def allowed(self, pod: Pod, numa_nodes: tuple[int, ...]) -> None:
+        self._unbound.put(pod.uid, (pod, self._clock() + BINDING_SECONDS))
+        self._plans.put(pod.uid, numa_nodes)
+
+    def follow(self, specs: Specs) -> None:
+        """Stop waiting for the bindings that have happened or are overdue."""
+        now = self._clock()
+        for uid, (pod, until_seconds) in list(self._unbound.items()):
+            bound = specs.pods.get(pod.key)
+            if now > until_seconds or (bound is not None and bound.uid == uid):
+                del self._unbound[uid]
+
+    def current(self, state: NodeState, specs: Specs) -> list[Arrival]:
+        self.follow(specs)
+        pods = [*state.coming(specs), *(pod for pod, _ in self._unbound.values())]
+        return [Arrival(pod, self._plans.get(pod.uid, ())) for pod in pods[:MAX_PODS]]

@@ -1,0 +1,188 @@
+"""Keeps the Node's fit labels up to date, and removes them when the daemon stops serving the node.
+
+The scheduler decides on the labels that it last saw, so a change is written at once, from the pod's spec if
+the kubelet has not listed the pod yet. Further changes within a second are merged into one write.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Protocol
+
+from numaplace.adapters.apiserver.client import retry_after_seconds
+from numaplace.adapters.apiserver.node_labels import fetch_labels, patch_labels
+from numaplace.adapters.apiserver.watch import NOT_PERMITTED
+from numaplace.api.fit_labels import FitLabelsStatus
+from numaplace.api.state import InactiveFeature
+from numaplace.core.model.names import PodKey, Strategy
+from numaplace.core.model.pod import Pod
+from numaplace.core.scheduling.keys import is_fit_label
+from numaplace.core.scheduling.labels import fit_labels, unlabelled_resources
+from numaplace.core.state.node_state import NodeState
+from numaplace.daemon.apiserver.cluster import Cluster
+from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
+from numaplace.daemon.features.fit_labels.arrivals import Arrivals
+from numaplace.util.cancelling import being_cancelled
+from numaplace.util.errors import PeerError
+from numaplace.util.pacing import Backoff
+from numaplace.util.subscribers import Subscribers
+from numaplace.util.trouble_log import TroubleLog
+
+_ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set cluster.fitLabels: false"
+
+
+class Gate(Protocol):
+    """``on_allowed`` is called with each pod that may be bound to the node, and its planned NUMA nodes."""
+
+    @property
+    def on_allowed(self) -> Subscribers[[Pod, tuple[int, ...]]]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class LabelTimes:
+    """Seconds. ``write`` lies between two writes, and ``compute`` between two computations.
+
+    The Node is read about every ``verify`` seconds, to undo changes by others. ``remove`` limits the delay
+    of a shutdown or handover.
+    """
+
+    write: float = 1.0
+    compute: float = 0.05
+    verify: float = 600.0
+    remove: float = 1.0
+    first_retry: float = 2.0
+    longest_retry: float = 60.0
+
+
+class FitLabelsFeature(Feature):
+    """Writes the labels while the node is served, and reports them on its endpoint."""
+
+    def __init__(self, services: NodeServices, *, cluster: Cluster, gate: Gate) -> None:
+        super().__init__(services)
+        self._cluster = cluster
+        self._times = LabelTimes()
+        self._arrivals = Arrivals(services.clock)
+        self._trouble = TroubleLog(
+            services.log,
+            "the Node's fit labels are not up to date",
+            over="the Node's fit labels are up to date",
+            clock=services.clock,
+            repeat_seconds=3600.0,
+        )
+        self._changed = asyncio.Event()
+        self._bound: frozenset[PodKey] = frozenset()
+        self._lists_due = 0
+        self._on_node: Mapping[str, str] = {}
+        self._sent: frozenset[str] = frozenset()
+        self._verify_at = 0.0
+        self._problem, self._advice = "they have not been written yet", ""
+        gate.on_allowed.add(self._allowed)
+        cluster.on_pods_paced.add(self._pods_changed)
+
+    def acting_tasks(self) -> Tasks:
+        return {"fit-labels": self._run}
+
+    def endpoints(self) -> Mapping[str, Endpoint]:
+        return {FitLabelsStatus.PATH: lambda: ready_made(self._status())}
+
+    def inactive(self) -> Iterator[InactiveFeature]:
+        if self._problem:
+            yield InactiveFeature("fit labels", self._problem)
+
+    def after_list(self, state: NodeState) -> None:
+        self._changed.set()
+
+    def _allowed(self, pod: Pod, numa_nodes: tuple[int, ...]) -> None:
+        self._arrivals.allowed(pod, numa_nodes)
+        self._changed.set()
+
+    def _pods_changed(self) -> None:
+        specs, before = self._cluster.specs, self._bound
+        self._arrivals.follow(specs)
+        self._bound = frozenset(specs.pods)
+        if not before <= self._bound:
+            # Twice: the kubelet may learn of a forced deletion later than the daemon.
+            self._lists_due = 2
+        self._changed.set()
+
+    def _status(self) -> FitLabelsStatus:
+        view = self.services.view()
+        unlabelled = () if view is None else unlabelled_resources(view.snapshot)
+        return FitLabelsStatus(dict(self._on_node), self._problem, self._advice, unlabelled)
+
+    async def _run(self) -> None:
+        try:
+            await self._follow()
+        finally:
+            if being_cancelled():
+                await self._remove()
+
+    async def _follow(self) -> None:
+        times = self._times
+        retries = Backoff(
+            first_seconds=times.first_retry, longest_seconds=times.longest_retry, chance=random.random
+        )
+        while True:
+            try:
+                wrote = await self._round()
+            except PeerError as error:
+                self._failed(error)
+                await asyncio.sleep(retry_after_seconds(error) + retries.pause())
+                continue
+            retries.reset()
+            await asyncio.sleep(times.write if wrote else times.compute)
+            soon = self._lists_due or self._arrivals.may_expire
+            with suppress(TimeoutError):
+                async with asyncio.timeout(times.write if soon else times.verify):
+                    await self._changed.wait()
+
+    async def _round(self) -> bool:
+        """Write the labels if they have changed; return whether they had."""
+        services, cluster, times = self.services, self._cluster, self._times
+        if services.clock() >= self._verify_at:
+            self._seen(await fetch_labels(cluster.client, cluster.node_name))
+        if self._lists_due:
+            self._lists_due -= 1
+            with suppress(PeerError):
+                await services.poller.live(timeout_seconds=times.write)
+        self._changed.clear()
+        view = services.view()
+        if view is None:
+            return False
+        arrivals = self._arrivals.current(services.state.now, cluster.specs)
+        wanted = fit_labels(view, arrivals, pack=services.config().strategy is not Strategy.LEAST_ALLOCATED)
+        changed = wanted != self._on_node
+        if changed:
+            await self._write({**dict.fromkeys(self._on_node), **wanted})
+        self._problem = self._advice = ""
+        self._trouble.ended()
+        return changed
+
+    async def _write(self, changes: Mapping[str, str | None]) -> None:
+        self._sent = frozenset(changes)
+        self._seen(await patch_labels(self._cluster.client, self._cluster.node_name, changes))
+        self.services.metrics.fit_labels_written(failed=False)
+
+    def _seen(self, labels: Mapping[str, str]) -> None:
+        self._on_node = {key: value for key, value in labels.items() if is_fit_label(key)}
+        jitter = 0.5 + random.random()  # noqa: S311 - not a secret
+        self._verify_at = self.services.clock() + self._times.verify * jitter
+
+    def _failed(self, error: PeerError) -> None:
+        # A write without a response may have been applied.
+        self._verify_at = 0.0
+        self._problem, self._advice = str(error), _ADVICE if error.code in NOT_PERMITTED else ""
+        self.services.metrics.fit_labels_written(failed=True)
+        self._trouble.happened(error.code, reason=self._problem, advice=self._advice)
+
+    async def _remove(self) -> None:
+        if keys := sorted({*self._on_node, *self._sent}):
+            try:
+                async with asyncio.timeout(self._times.remove):
+                    await self._write(dict.fromkeys(keys))
+            except (PeerError, TimeoutError) as error:
+                self.services.log.warning("the Node keeps its fit labels", reason=str(error) or "timed out")
