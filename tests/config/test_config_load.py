@@ -355,3 +355,11 @@ def test_text_that_is_not_unicode_is_rejected(large):
 def test_a_tab_may_follow_a_key_or_a_value_as_for_kubectl():
     top, _ = parse_document("strategy:\tnone\t# a comment", source="file")
     assert top.entries["strategy"].text == "none"
+
+
+def test_a_weight_for_a_name_that_no_resource_can_have(tmp_path):
+    file = tmp_path / "c.yaml"
+    known = "cpu: 1, memory: 1, hugepages-1Gi: 1, nvidia.com/gpu: 1, gpu.nvidia.com: 1"
+    file.write_text(f"weights: {{gpu: 10, {known}}}\nstrategy: most-allocated\nnri: {{mode: exclusive}}\n")
+    [warning] = load_config(file, env={}, flags={}).warnings
+    assert warning.startswith(f'{file}:1: weights: "gpu" has no effect: expected cpu, memory')

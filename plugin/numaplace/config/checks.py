@@ -23,7 +23,7 @@ from numaplace.config.schema import (
 )
 from numaplace.config.yamlfile.document import Items, Scalar, Section, nearest
 from numaplace.config.yamlfile.files import read_regular
-from numaplace.core.model.names import MARKER, Strategy
+from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MARKER, MEMORY, Strategy
 
 HOST_SOURCES = ("sriov", "gpu", "declared")
 """Those that numaplace itself scans."""
@@ -150,6 +150,13 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
     strategies = {config.strategy, *(one.strategy for one in config.resources if one.strategy is not None)}
     if strategies == {Strategy.NONE} and "weights" in top.entries and config.weights.text:
         yield f"{where(top, 'weights')}: weights: has no effect without a strategy"
+    for name, _ in config.weights.entries:
+        # The names of extended resources and of DRA drivers have a domain.
+        if name not in (CPU, MEMORY) and not name.startswith(HUGEPAGES_PREFIX) and not {".", "/"} & set(name):
+            yield (
+                f'{where(top, "weights")}: weights: "{name}" has no effect: expected cpu, memory, '
+                "hugepages-<size>, or a full resource name such as nvidia.com/gpu"
+            )
     if config.max_allowable_numa_nodes > _USUAL_NUMA_NODES:
         yield (
             f"{where(top, 'maxAllowableNUMANodes')}: maxAllowableNUMANodes: more than {_USUAL_NUMA_NODES} "
