@@ -16,7 +16,7 @@ SPREAD = {"numaplace.io/strategy": "least-allocated"}
 OWN = [{"name": GPU, "strategy": "least-allocated"}]
 
 
-def scenario(second=None, **placement):
+def scenario(second=None, policy_of_kubelet="none", **placement):
     second = second or {"name": "second", "containers": CONTAINERS}
     return parse(
         {
@@ -24,6 +24,7 @@ def scenario(second=None, **placement):
                 "numaNodes": [{"id": 0, "cpus": "0-3"}, {"id": 1, "cpus": "4-7"}],
                 "devices": [{"resource": GPU, "numa": numa, "count": 2} for numa in (0, 1)],
             },
+            "kubelet": {"topologyManagerPolicy": policy_of_kubelet},
             "placement": {"strategy": "most-allocated", "enforcement": "preferred", **placement},
             "steps": [{"create": {"name": "first", "containers": CONTAINERS}}, {"create": second}],
         }
@@ -71,6 +72,26 @@ def test_a_resource_without_topology():
     assert last_container(played)["devices"][GPU]["numa"] == []
 
 
+@pytest.mark.parametrize(
+    ("placement", "policy", "enforcement", "numa"),
+    [
+        ({"goal": "spread"}, "none", "preferred", 1),
+        ({"goal": "pack"}, "none", "preferred", 0),
+        ({"goal": "spread"}, "single-numa-node", "gate", 1),
+        ({"goal": "pack", "strategy": "least-allocated"}, "restricted", "gate", 1),
+        ({"goal": "observe"}, "single-numa-node", "off", 0),
+        ({"goal": "spread", "enforcement": "off"}, "single-numa-node", "off", 0),
+        ({"goal": "spread", "nri": {"mode": "exclusive"}}, "none", "nri", 1),
+        ({"resources": OWN}, "none", "preferred", 1),
+        ({"strategy": "least-allocated"}, "single-numa-node", "steering", 1),
+        ({"strategy": "least-allocated", "steering": {"mode": "off"}}, "single-numa-node", "preferred", 0),
+    ],
+)
+def test_enforcement_follows_from_the_settings_and_the_kubelet(placement, policy, enforcement, numa):
+    played = scenario(**{"strategy": None, "enforcement": None} | placement, policy_of_kubelet=policy)
+    assert (played.enforcement, last_container(played)["devices"][GPU]["numa"]) == (enforcement, [numa])
+
+
 def test_reserved_cpus():
     assert last_container(scenario(enforcement="nri", nri={"reservedCPUs": "0-1"}))["cpus"] == "3"
 
@@ -87,7 +108,6 @@ def test_a_resource_that_the_node_lacks_is_noted():
         ({"nri": {"mode": "exclusive"}}, "placement.nri.mode: exclusive contradicts"),
         ({"nri": {"mode": "follow"}, "enforcement": "nri"}, "placement.nri.mode: follow contradicts"),
         ({"resources": OWN * 2}, "placement.resources: example.com/gpu is listed twice"),
-        ({"resources": OWN, "strategy": None, "enforcement": None}, '"enforcement" is missing'),
         ({"http": {}}, 'unknown key "http"'),
     ],
 )

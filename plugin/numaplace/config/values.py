@@ -23,7 +23,7 @@ VENDORS = {
     "sriov": ("openshift.io/*", "intel.com/*"),
 }
 """The resources that each name in ``relay.vendors`` stands for."""
-_GOAL = matching("(observe|pack|spread)?", "observe, pack or spread")
+GOAL = matching("(observe|pack|spread)?", "observe, pack or spread")
 _VENDOR = matching("|".join(VENDORS), f"one of {', '.join(VENDORS)}")
 
 
@@ -42,7 +42,7 @@ def daemon_keys(top: Section) -> list[str]:
 def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, Section]]:
     """Yield the common configuration, then each of ``nodeConfigs``, with their keys in the file."""
     top = Keys(values, "", problems)
-    strategy = GOALS.get(top.value("goal", _GOAL, default=""))
+    strategy = GOALS.get(top.value("goal", GOAL, default=""))
     common, gate = _config_of(top), _gate_settings(top, default=strategy is not None)
     relay = top.mapping("relay")
     vendors = () if relay is None else relay.values("vendors", _VENDOR)

@@ -148,11 +148,11 @@
     - 's.yaml:2: placement.strategy: invalid value "packed": must be one of none, most-allocated, least-allocated'
     - 's.yaml:2: placement.weights: invalid entry "cpu=101"'
     - 's.yaml:2: placement.enforcement: invalid value "nobody": must be one of off, kubelet, preferred, steering, gate, nri'
-- id: a strategy that nobody applies
+- id: an unknown goal
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}
-    placement: {strategy: most-allocated}
-  problems: ['s.yaml:2: placement: "enforcement" is missing: expected the component that applies the strategy']
+    placement: {goal: packed}
+  problems: ['s.yaml:2: placement.goal: invalid value "packed": must be observe, pack or spread']
 - id: pods
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

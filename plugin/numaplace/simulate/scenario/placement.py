@@ -12,11 +12,13 @@ from dataclasses import replace
 from numaplace.config.fields import fields_of
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config, NriMode, PlacementConfig, SteeringMode
+from numaplace.config.values import GOAL, GOALS
 from numaplace.config.walk import read_fields
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import choice
 from numaplace.config.yamlfile.names import NUMA_NODE
 from numaplace.core.model.names import Strategy
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.amounts import read_amounts
 from numaplace.simulate.scenario.records import Enforcement, Scenario, Share
 
@@ -39,21 +41,18 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     before = keys.problems.total
     top_level = read_fields((field for field in fields_of(Config) if field.key in TOP_LEVEL_KEYS), keys)
     nested = read_fields(fields_of(PlacementConfig), keys)
+    goal = GOALS.get(keys.value("goal", GOAL, ""))
     valid = keys.problems.total == before
     given = keys.take("enforcement") is not None
     enforcement = keys.value("enforcement", _ENFORCEMENT, Enforcement.OFF)
     keys.refuse_rest()
     if not valid:
         return scenario
+    if goal is not None:
+        top_level.setdefault("strategy", goal)
     config = Config(**top_level, placement=PlacementConfig(**nested))
-    settings = placement_settings(config)
-    if not given and {settings.strategy, *settings.strategies.values()} != {Strategy.NONE}:
-        keys.problem(
-            '"enforcement" is missing: expected the component that applies the strategy: kubelet (KEP-6007 '
-            "inside the kubelet), preferred (a stock kubelet, the plugin chooses the devices), steering (a "
-            "stock kubelet, the plugin also withholds device topology), gate (the same for each known pod), "
-            "nri (a stock kubelet, numaplace also assigns CPUs and memory) or off (no strategy)"
-        )
+    if not given:
+        enforcement = _enforcement(config, scenario.kubelet.policy, gated=goal is not None)
     _check(config, enforcement, keys)
     devices = dict(scenario.machine.devices)
     for resource in config.resources:
@@ -62,7 +61,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     return replace(
         scenario,
         machine=replace(scenario.machine, devices=devices),
-        placement=settings,
+        placement=placement_settings(config),
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
         notes=tuple(
@@ -71,6 +70,17 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
             if resource.name not in devices
         ),
     )
+
+
+def _enforcement(config: Config, policy: PolicyName, *, gated: bool) -> Enforcement:
+    """Return how a daemon with ``config`` applies its strategy under the kubelet's ``policy``."""
+    if config.nri.mode is NriMode.EXCLUSIVE:
+        return Enforcement.NRI
+    if {config.strategy, *config.strategies} == {Strategy.NONE}:
+        return Enforcement.OFF
+    if policy is PolicyName.NONE or config.steering.mode is SteeringMode.OFF:
+        return Enforcement.PREFERRED
+    return Enforcement.GATE if gated else Enforcement.STEERING
 
 
 def _check(config: Config, enforcement: Enforcement, keys: Keys) -> None:
