@@ -6,10 +6,13 @@ from argparse import ArgumentParser
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, unit_of
+from numaplace.core.model.names import MARKER, ResourceName, is_extended_resource
 from numaplace.core.model.text import listed
+from numaplace.core.topology_manager.options import PolicyName
 
 
 def parser() -> ArgumentParser:
@@ -59,11 +62,20 @@ def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
             "free": placed.free + others.free,
             "largestSingleNodeFit": snapshot.largest_single_node_fit(name),
             "strategy": state.strategies.get(name),
+            "effectiveStrategy": _strategy(state, name, has_topology=bool(placed.allocatable)),
             "numaNodes": [
                 {"id": numa, "allocatable": usage.allocatable, "free": usage.free}
                 for numa, usage in snapshot.per_node(name).items()
             ],
         }
+
+
+def _strategy(state: State, name: ResourceName, *, has_topology: bool) -> str | None:
+    """Return the strategy that places the resource; ``None`` if numaplace has no part in that."""
+    aligned = state.gated and MARKER in state.served and state.policy not in (None, PolicyName.NONE)
+    pinned = state.nri and not is_extended_resource(name) and name not in state.claimed
+    placed = name in state.served or (has_topology and (aligned or pinned))
+    return state.strategies.get(name, state.strategy.value if placed else None)
 
 
 def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
@@ -97,13 +109,13 @@ def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
     resources = [
         resource
         for resource in _resources(node)
-        if resource["allocatable"] and (_placed(resource) or resource["strategy"])
+        if resource["allocatable"] and (_placed(resource) or resource["effectiveStrategy"])
     ]
     for resource in resources:
         name = resource["name"]
         fit = amount(name, resource["largestSingleNodeFit"]) if _placed(resource) else NOTHING
         numbers = [amount(name, resource[key]) for key in ("free", "allocatable")]
-        yield first[0], name, *numbers, fit, resource["strategy"] or NOTHING, first[1]
+        yield first[0], name, *numbers, fit, resource["effectiveStrategy"] or NOTHING, first[1]
         first = ("", "")
     if not resources:
         yield first[0], *[NOTHING] * 5, first[1]
