@@ -359,6 +359,7 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
         case("no pod with app.kubernetes.io/name=numaplace found", "doctor", pods=()),
         case("another namespace, use --namespace NAME", "doctor", "--node", "worker-1", pods=()),
         case("another namespace, use --namespace", "nodes", pods=()),
+        case("kubectl label node NODE numaplace.io/enabled=true", "assess", pods=()),
         case(
             "is not running (pod np-1: being deleted, Running)",
             "doctor", "--node", "worker-1", pods=(pod("worker-1", "np-1", deleted="2026-11-30T00:00:00Z"),),
