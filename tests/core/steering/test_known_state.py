@@ -1,79 +1,209 @@
-"""What init containers keep, and PodResources does not show, makes the state unknown."""
+"""What init containers may hold is a range: a turn is safe at its worst end, and denies by its best end."""
 
 from __future__ import annotations
 
+import random
+from collections import Counter
 from dataclasses import replace
 
 import pytest
+from effort import part
 from numaplace.core.managers.admission import Scope
-from numaplace.core.model.names import CPU, MEMORY
+from numaplace.core.managers.memory.reuse import NOTHING_REUSABLE
+from numaplace.core.model.names import CPU, MEMORY, Strategy
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
+from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.state import StateUnknown
+from numaplace.core.prediction.unseen import worst_end
 from numaplace.core.state.attribution import Specs
-from numaplace.core.steering.guess.tied_containers import tied_in
+from numaplace.core.steering.decision import Reason
+from numaplace.core.steering.guess.choose import choose
 from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.turn import plan_turn
+from numaplace.core.topology_manager.options import PolicyName
 from steering_machine import GIB, GPU, Hardware, Machine, per_node, request
 
 HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
-KEY = ("default", "p")
+PACK, SPREAD = (
+    PlacementSettings(strategy=one) for one in (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED)
+)
 
 
-def box(name, kind=ContainerKind.APP, *, cpus=2, gib=2, gpus=1):
-    amounts = {CPU: 1000 * cpus, MEMORY: gib * GIB}
-    amounts |= {GPU: gpus} if gpus else {}
-    return Container(name, amounts, amounts, kind)
+def pod(name, *apps, init=()):
+    """Each container is (CPUs, GiB, GPUs)."""
+
+    def boxes(sizes, kind):
+        for number, (cpus, gib, gpus) in enumerate(sizes):
+            amounts = {CPU: int(1000 * cpus), MEMORY: gib * GIB} | ({GPU: gpus} if gpus else {})
+            yield Container(f"{kind.name}{number}", amounts, amounts, kind)
+
+    containers = tuple(boxes(apps, ContainerKind.APP)), tuple(boxes(init, ContainerKind.INIT))
+    return Pod(PodUid(name), "default", name, *containers, created_seconds=100)
 
 
-def unseen(*init, but=(), specs=None, initialized=()):
-    """The pod's one container has 2 CPUs, 2 GiB and a GPU, and so it is listed."""
-    machine = Machine(HARDWARE)
-    machine.create("p", request(cpu=2, memory=2, gpu=1))
-    pod = Pod(PodUid("p"), *KEY, (box("c0"),), init)
-    known = Specs({KEY: pod} if specs is None else specs, initialized)
-    found = known_state(HARDWARE.steering_node(), machine.snapshot(), specs=known, unlisted={}, admitting=but)
-    return found.what if isinstance(found, StateUnknown) else None
+class Node(Machine):
+    """A machine whose pods have specs, and whose kubelet can restart."""
 
+    def __init__(self, hardware=HARDWARE):
+        super().__init__(hardware)
+        self.model, self.initialized, self.started = hardware.steering_node(), set(), 0
 
-@pytest.mark.parametrize(("more", "resource"), [({"cpus": 5}, CPU), ({"gib": 3}, MEMORY), ({"gpus": 2}, GPU)])
-def test_an_init_container_that_asks_for_more(more, resource):
-    found = unseen(box("i", ContainerKind.INIT, **more))
-    assert found == f"an init container of pod default/p keeps {resource} that List does not show"
-    once_started = unseen(box("i", ContainerKind.INIT, **more), initialized={KEY})
-    assert once_started == (None if resource == MEMORY else found)
+    def run(self, new, *, withheld=None, start=True):
+        self.publish(withheld or {})
+        outcome = self.kubelet.admit(new)
+        self.publish({})
+        if outcome.admitted and start:
+            self.kubelet.start(new)
+            self.initialized.add(new.key)
+        return outcome
+
+    def restart(self):
+        self.started = 200
+        self.memory.state = replace(self.memory.state, reusable=NOTHING_REUSABLE)
+        for running in list(self.kubelet.pods.values()):
+            self.kubelet.admit(running)
+
+    def known(self, unlisted=None):
+        specs = Specs({one.key: one for one in self.kubelet.pods.values()}, self.initialized)
+        return known_state(
+            self.model, self.snapshot(), specs=specs, unlisted=unlisted or {}, started_seconds=self.started
+        )
+
+    def turn(self, new, settings=PACK):
+        return plan_turn(self.model, self.known(), new, settings=settings)
+
+    def free(self, state=None):
+        """Return the free CPUs, GiB and GPUs of each NUMA node, in a state or in truth."""
+        cpu, memory = (state.cpu, state.memory) if state else (self.cpu.state, self.memory.state)
+        gpus = Counter(self.tables[GPU][one].mask for one in self.devices.free(GPU))
+        gpus = {group.mask: group.free for group in state.devices[GPU]} if state else gpus
+        return [
+            (
+                len(cpu.default & cpus) - 1,
+                memory.machine.nodes[numa].table(MEMORY).free // GIB,
+                gpus[1 << numa],
+            )
+            for numa, cpus in self.topology.cpus.items()
+        ]
 
 
 @pytest.mark.parametrize(
-    "init",
+    ("init", "app", "best", "worst"),
     [
-        [],
-        [box("i", ContainerKind.INIT)],
-        [box("i", ContainerKind.INIT, cpus=1, gib=1, gpus=0), box("j", ContainerKind.INIT, gpus=0)],
+        pytest.param((2, 2, 1), (2, 2, 1), [(6, 14, 3), (8, 16, 4)], None, id="all is reused"),
+        pytest.param((4, 2, 1), (2, 2, 1), [(4, 14, 3), (8, 16, 4)], [(2, 14, 3), (8, 16, 4)], id="CPUs"),
+        pytest.param((2, 2, 3), (2, 2, 1), [(6, 14, 1), (8, 16, 4)], None, id="GPUs"),
+        pytest.param((2, 6, 1), (2, 2, 1), [(6, 14, 3), (8, 16, 4)], [(6, 10, 3), (8, 16, 4)], id="memory"),
+        pytest.param(
+            (1, 2, 0), (0.5, 2, 0), [(8, 14, 4), (8, 16, 4)], [(7, 12, 4), (7, 14, 4)], id="anywhere"
+        ),
     ],
 )
-def test_what_the_containers_take_over_is_shown(init):
-    assert unseen(*init) is None
+def test_the_range_of_a_pod_that_initializes(init, app, best, worst):
+    node = Node()
+    node.run(pod("p", app, init=[init]), start=False)
+    state = node.known()
+    assert (node.free(state), node.free(worst_end(node.model, state))) == (best, worst or best)
 
 
+def test_the_checkpoint_locates_the_devices_of_an_init_container_and_no_others():
+    node = Node()
+    node.run(pod("p", (0.5, 1, 0), init=[(0.5, 1, 2)]))
+    state = node.known({GPU: node.devices.in_use(GPU)})
+    assert node.free(state) == node.free(worst_end(node.model, state)) == node.free()
+    assert isinstance(node.known({GPU: frozenset(node.tables[GPU])}), StateUnknown)
+
+
+def test_a_restarted_kubelet_holds_the_memory_of_a_finished_init_container_again():
+    node, large = Node(), pod("large", (1, 8, 1))
+    node.run(pod("p", (1, 1, 1), init=[(1, 10, 1)]), withheld={GPU: 0b01})
+    assert node.turn(large).mask == 0b10
+    node.restart()
+    turn = node.turn(large)
+    assert (turn.steers, turn.refusal.reason, turn.mask) == (False, Reason.UNSEEN, 0b01)
+    assert node.turn(pod("small", (1, 5, 1))).mask == 0b10
+    guessed = choose(
+        node.model, [node.known()], [request(cpu=1, memory=8, gpu=1)], settings=replace(PACK, always=True)
+    )
+    assert (guessed.steers, guessed.refusals[0].reason) == (False, Reason.UNSAFE)
+    assert not node.run(large, withheld={GPU: 0b01}).admitted
+
+
+def test_an_app_container_may_leave_the_hyperthread_of_its_init_container():
+    node = Node(replace(HARDWARE, threads=2))
+    node.run(pod("p", (2, 1, 1), init=[(1, 1, 1)]), withheld={GPU: 0b01})
+    assert (node.free(node.known())[1][0], node.free()[1][0]) == (7, 6)
+    assert not node.turn(pod("seven", (7, 1, 1))).steers
+    assert node.turn(pod("six", (6, 1, 1))).mask == 0b10
+
+
+@pytest.mark.parametrize("init", [[], [(1, 1, 0)]], ids=["plain", "behind an init container"])
+def test_a_pod_is_denied_beside_an_init_container_if_it_fails_at_the_best_end(init):
+    node = Node()
+    node.run(pod("full", (7, 1, 0)))
+    node.run(pod("p", (0.5, 1, 0), init=[(1, 1, 0)]))
+    node.run(pod("q", (2, 1, 0), init=[(4, 1, 0)]))
+    verdicts = [node.turn(pod("new", (cpus, 1, 0), init=init)).rejected for cpus in (5, 4)]
+    assert verdicts == [True, False]
+
+
+@pytest.mark.parametrize("scope", list(Scope))
 @pytest.mark.parametrize(
-    ("init", "app", "scope", "tied"),
-    [
-        ({"cpus": 1, "gpus": 0}, {}, Scope.CONTAINER, True),
-        ({"cpus": 1, "gpus": 0}, {}, Scope.POD, False),
-        ({"cpus": 1, "gpus": 0}, {"gpus": 0}, Scope.CONTAINER, False),
-        ({"cpus": 1, "gpus": 0}, {"cpus": 0}, Scope.CONTAINER, False),
-        ({"cpus": 0, "gpus": 0}, {}, Scope.CONTAINER, False),
-        ({"cpus": 1, "gpus": 1}, {}, Scope.CONTAINER, False),
-        ({"cpus": 1, "gpus": 0, "kind": ContainerKind.SIDECAR}, {}, Scope.CONTAINER, False),
-    ],
+    "policy", [PolicyName.SINGLE_NUMA_NODE, PolicyName.RESTRICTED, PolicyName.BEST_EFFORT]
 )
-def test_an_init_container_that_settles_where_its_app_goes(init, app, scope, tied):
-    """It is placed by its CPUs alone, and its app has to take these."""
-    node = replace(HARDWARE, scope=scope).steering_node()
-    pod = Pod(PodUid("p"), *KEY, (box("c0", **app),), (box("i", **{"kind": ContainerKind.INIT} | init),))
-    assert (tied_in({KEY: pod}, node) is not None) is tied
+def test_the_truth_is_in_the_range_and_no_turn_fails_or_wrongly_denies_a_pod(policy, scope):
+    outcomes = Counter()
+    for seed in range(part(18)):
+        dice = random.Random(seed)
+        hardware = Hardware(3, (8,) * 3, (16,) * 3, {GPU: per_node(4, 4, 4)}, policy=policy, scope=scope)
+        node = Node(replace(hardware, threads=dice.choice([1, 2])))
+        for number in range(14):
+            sizes = [
+                (dice.choice([0.5, 1, 2, 3, 4]), dice.choice([1, 2, 6]), dice.choice([0, 1, 1, 2]))
+                for _ in range(3)
+            ]
+            new = pod(f"p{number}", sizes[0], init=sizes[1 : dice.randint(1, 3)])
+            state = node.known()
+            if any(len(one.cells) > 1 for one in node.memory.state.machine.nodes.values()):
+                break  # PodResources does not show how a group's memory is split.
+            for ends in zip(
+                node.free(worst_end(node.model, state)), node.free(), node.free(state), strict=True
+            ):
+                assert all(worst <= true <= best for worst, true, best in zip(*ends, strict=True)), (
+                    seed,
+                    ends,
+                )
+            turn = node.turn(new, dice.choice([PACK, SPREAD]))
+            outcome = _admit_in_turn(node, new, turn)
+            assert not (turn.rejected and outcome.admitted), seed
+            if turn.steers:
+                assert [one.result.hint.mask for one in outcome.decisions] == [
+                    one.mask for one in turn.prediction.units.values()
+                ], seed
+                assert outcome.admitted, seed
+            outcomes[turn.steers, bool(state.unseen)] += 1
+            if outcome.admitted and dice.random() < 0.7:
+                node.kubelet.start(new)
+                node.initialized.add(new.key)
+            if dice.random() < 0.1:
+                node.restart()
+            if dice.random() < 0.3:
+                node.delete(f"p{dice.randint(0, number)}")
+    assert outcomes[True, True], outcomes
 
 
-def test_pods_that_are_not_known_or_not_done_say_nothing():
-    greedy = box("i", ContainerKind.INIT, cpus=5)
-    assert unseen(greedy, but={KEY}) is None
-    assert unseen(greedy, specs={}) is None
+def _admit_in_turn(node, new, turn):
+    """Publish each step's topology before the kubelet computes that container's hints."""
+    sets, devices = (
+        {step.container: step.decision.withheld for step in turn.steps if turn.steers},
+        node.kubelet.devices,
+    )
+
+    def container_hints(of, container):
+        node.publish(sets.get(container.name, {}))
+        return type(devices).container_hints(devices, of, container)
+
+    devices.container_hints = container_hints
+    outcome = node.run(new, withheld=sets.get(""), start=False)
+    del devices.container_hints
+    return outcome

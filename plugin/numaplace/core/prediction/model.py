@@ -29,6 +29,7 @@ class KubeletModel:
     ``steerable`` are the resources whose published topology steering may change; hints of the others count
     all the same. ``hints_over_all_nodes``: as before 1.36, device hints name nodes without devices, too,
     which matters under ``best-effort`` only; which kubelet it is is not known (``Forecast.worse``).
+    ``minor`` is the kubelet's minor version, 0 if it is not known.
     """
 
     topology: NumaTopology
@@ -40,6 +41,7 @@ class KubeletModel:
     steerable: frozenset[ResourceName] = frozenset()
     problem: str = ""
     hints_over_all_nodes: bool = False
+    minor: int = 37
 
     @property
     def refuses(self) -> bool:

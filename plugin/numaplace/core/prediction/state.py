@@ -46,6 +46,15 @@ class DeviceGroup(NamedTuple):
 DeviceGroups = tuple[DeviceGroup, ...]
 
 
+class Unseen(NamedTuple):
+    """Init containers hold between ``least`` and ``most`` of a resource, on NUMA nodes of ``mask``."""
+
+    resource: ResourceName
+    mask: int
+    most: int
+    least: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class ManagersState:
     """Who has what. Equal states have equal predictions.
@@ -53,12 +62,14 @@ class ManagersState:
     ``unsettled`` is the mask of NUMA nodes on which a container under admission may still take an unknown
     amount: what reads as free there is only an upper bound. ``snapshot`` says which pod has what, where that
     is known; a summary of it takes a millisecond with 60 pods, and one rule needs it (``held_by_others``).
+    ``unseen`` may be allocated in addition.
     """
 
     devices: Mapping[ResourceName, DeviceGroups]
     cpu: CpuState
     memory: MemoryState
     unsettled: int = 0
+    unseen: tuple[Unseen, ...] = ()
     snapshot: Snapshot | None = field(default=None, compare=False, repr=False)
 
 

@@ -7,16 +7,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from numaplace.core.managers.admission import Merge, Outcome
-from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import mask_of, width
 from numaplace.core.model.pod import ContainerKind, Pod
-from numaplace.core.prediction.harm import Prediction
+from numaplace.core.prediction.harm import REJECTED, Prediction
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.predict import LoadedKubelet
 from numaplace.core.prediction.rejection import Rejection, clause, rejection_of
-from numaplace.core.prediction.request import Request
+from numaplace.core.prediction.request import is_compute
 from numaplace.core.prediction.state import ManagersState
+from numaplace.core.prediction.unseen import unseen_of, with_unseen, worst_end
+from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.policy import PolicyResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,20 +77,14 @@ def state_after(
 ) -> ManagersState | None:
     """Return the state of ``managers``, which have admitted the pod, if the kubelet's must be the same.
 
-    It may differ where a device plugin chooses among several NUMA nodes, or where an init container keeps
-    resources that the pod's other containers do not reuse.
+    It may differ where a device plugin chooses among several NUMA nodes. The init containers' CPUs and memory
+    become a range, as after a List.
     """
     units = prediction.units.values()
     if (
         not prediction.admitted
         or not units
         or any(not one.preferred or width(one.mask or 0) > 1 for one in units)
-    ):
-        return None
-    lasting = (amounts_of(pod, one) for one in pod.in_order if one.kind is not ContainerKind.INIT)
-    if (
-        managed_part(Request.of(*lasting), node).total
-        != managed_part(Request.of(amounts_of(pod, None)), node).total
     ):
         return None
     held = {
@@ -105,4 +100,31 @@ def state_after(
         )
         for resource, groups in state.devices.items()
     }
-    return replace(state, devices=devices, cpu=managers.cpu.state, memory=managers.memory.state)
+    for container in pod.init_containers:
+        if container.kind is ContainerKind.INIT:
+            managers.cpu.remove(pod.uid, container.name)
+            managers.memory.remove(pod.uid, container.name)
+    after = replace(state, devices=devices, cpu=managers.cpu.state, memory=managers.memory.state)
+    masks = {name: one.mask or node.topology.mask for name, one in prediction.units.items()}
+    homes = {one.name: masks.get(one.name) or masks[""] for one in pod.in_order}
+    return with_unseen(node, after, (one for one in unseen_of(node, pod, homes) if is_compute(one.resource)))
+
+
+def holds_at_worst(
+    node: KubeletModel, state: ManagersState, pod: Pod, prediction: PodPrediction, *, merge: Merge
+) -> bool:
+    """Return whether each admitted unit can have its predicted NUMA nodes, whatever init containers hold."""
+    if not state.unseen:
+        return True
+    units, missed = iter(prediction.units.values()), []
+
+    def decide(hints: ProvidersHints) -> PolicyResult:
+        planned, result = next(units, REJECTED), merge(hints)
+        same = [hint for hint in result.preferred if planned.mask in (None, hint.mask)]
+        if planned.admitted and not same:
+            missed.append(planned)
+        return replace(result, _best=same[0]) if same and planned.mask else result
+
+    outcome = LoadedKubelet(node, worst_end(node, state), merge=decide).admit_once(pod)
+    reached = len(outcome.decisions) >= len(prediction.units)
+    return reached and not missed and outcome.admitted == prediction.admitted

@@ -45,6 +45,9 @@ class Reason(StrEnum):
     OFF_PLAN = "not-as-planned"
     UNUSED_TURNS = "unused-turns"
     CONTRADICTED = "model-contradicted"
+    INIT_CONTAINER = "placed-by-init-container"
+    UNSEEN = "init-containers-may-hold-it"
+    TOO_MANY_HINTS = "too-many-hints"
     OFF = "steering-off"
 
 

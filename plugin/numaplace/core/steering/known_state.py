@@ -1,24 +1,26 @@
 """The state of the kubelet's managers as far as numaplace can know it, for the daemon and the simulator.
 
-PodResources never lists init containers. Their CPUs and devices that no later container reuses stay allocated
-until the pod terminates (``updateCPUsToReuse``, ``devicesToReuse``), and their memory until the next
-container starts (``memorymanager.AddContainer``). Meanwhile, resources that appear free may be in use. The
-pod's spec reveals this, and for devices so does the kubelet's checkpoint (``core.state.unlisted_devices``).
+The pods' specs give the range that init containers may hold (``core.prediction.unseen``). The kubelet's
+checkpoint names their devices (``core.state.unlisted_devices``).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
 
+from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.model.names import IdsByResource, PodKey, is_memory
-from numaplace.core.model.pod import ContainerKind
+from numaplace.core.model.mask import union_of, width
+from numaplace.core.model.names import CPU, Ids, IdsByResource, PodKey, ResourceName, is_memory
+from numaplace.core.model.pod import ContainerKind, Pod
+from numaplace.core.model.podresources import PodUse
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.prediction.pod_request import managed_part
-from numaplace.core.prediction.request import Request, seen_requests
-from numaplace.core.prediction.state import NOT_KNOWN, ManagersState, StateUnknown, state_of
+from numaplace.core.prediction.state import NOT_KNOWN, ManagersState, StateUnknown, Unseen, state_of
+from numaplace.core.prediction.unseen import unseen_of, with_unseen
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.topology_manager.options import PolicyName
 
 
 def known_state(
@@ -28,19 +30,33 @@ def known_state(
     specs: Specs,
     unlisted: IdsByResource,
     admitting: Collection[PodKey] = (),
+    started_seconds: float = float("inf"),
 ) -> ManagersState | StateUnknown:
     """Return the managers' state, or why it is unknown.
 
     ``unlisted`` are devices that the kubelet may have allocated and does not list. ``admitting`` are the pods
-    that may still be under admission, so that their List entries are incomplete.
+    that may still be under admission, so that their List entries are incomplete. The kubelet has started
+    before the Unix time ``started_seconds``.
     """
     if snapshot is None or node.cpu is None or node.memory is None:
         return NOT_KNOWN
-    return (
-        unlisted_in(snapshot, unlisted)
-        or _kept_by_init_containers(node, snapshot, specs, admitting)
-        or state_of(snapshot, cpu=node.cpu, memory=node.memory)
-    )
+    found: list[Unseen] = []
+    for use in snapshot.pods:
+        pod = None if use.key in admitting else specs.pods.get(use.key)
+        if pod is not None and pod.init_containers:
+            older = pod.created_seconds <= started_seconds
+            released = use.key in specs.initialized and not older
+            unseen = unseen_of(node, pod, _homes(node, snapshot, pod, use), readmitted=older)
+            found += (one for one in unseen if not (released and is_memory(one.resource)))
+    for resource, ids in unlisted.items():
+        kept = sum(one.most for one in found if one.resource == resource)
+        if len(ids) > kept and (unknown := unlisted_in(snapshot, {resource: ids})):
+            return unknown
+        if ids and resource in snapshot.device_states:
+            others = [one for one in found if one.resource != resource]
+            found = [*others, *_located(snapshot, resource, ids, more=kept - len(ids))]
+    state = state_of(snapshot, cpu=node.cpu, memory=node.memory)
+    return state if isinstance(state, StateUnknown) else with_unseen(node, state, found)
 
 
 def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | None:
@@ -55,21 +71,34 @@ def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | N
     return None
 
 
-def _kept_by_init_containers(
-    node: KubeletModel, snapshot: Snapshot, specs: Specs, admitting: Collection[PodKey]
-) -> StateUnknown | None:
-    """Return why the state is unknown, if a pod with a known spec holds more than is listed."""
-    for pod in snapshot.pods:
-        spec = None if pod.key in admitting else specs.pods.get(pod.key)
-        if spec is None or not any(one.kind is ContainerKind.INIT for one in spec.init_containers):
-            continue
-        listed = next((request.total for request in seen_requests([pod])), {})
-        needed = managed_part(Request.of(amounts_of(spec, None)), node).total
-        for resource, amount in sorted(needed.items()):
-            released = is_memory(resource) and pod.key in specs.initialized
-            if not released and resource in snapshot.tallies and amount > listed.get(resource, 0):
-                name = "/".join(pod.key)
-                return StateUnknown(
-                    f"an init container of pod {name} keeps {resource} that List does not show"
-                )
-    return None
+def _located(snapshot: Snapshot, resource: ResourceName, ids: Ids, *, more: int) -> Iterator[Unseen]:
+    """Yield the init containers' devices by their ids, and ``more`` whose ids are not known yet."""
+    known = snapshot.device_states[resource]
+    for mask, count in Counter(known.table.healthy.get(one, 0) for one in ids - known.in_use).items():
+        yield Unseen(resource, mask, count, count)
+    yield Unseen(resource, snapshot.topology.mask, more)
+
+
+def _homes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Mapping[str, int]:
+    """Return the NUMA nodes on which each container may be. An init container's follow from later ones."""
+    anywhere = node.topology.mask
+    homes = {one.name: snapshot.container_mask(one) or anywhere for one in use.containers}
+    if node.scope is Scope.POD and node.policy is PolicyName.SINGLE_NUMA_NODE:
+        shared = union_of(map(snapshot.container_mask, use.containers)) or anywhere
+        return {one.name: shared for one in pod.in_order}
+    # A container's hints include the CPUs and devices that it may reuse, and these policies insist on them.
+    following: dict[ResourceName, int] = {}
+    for container in reversed(pod.in_order):
+        tying = [name for name in amounts_of(pod, container) if _ties(node, snapshot, name)]
+        tied = (following[name] for name in tying if width(following.get(name, 0)) == 1)
+        home = next(tied, anywhere) if container.kind is ContainerKind.INIT else anywhere
+        following |= dict.fromkeys(tying, homes.setdefault(container.name, home))
+    return homes
+
+
+def _ties(node: KubeletModel, snapshot: Snapshot, resource: ResourceName) -> bool:
+    if not node.refuses or node.scope is Scope.POD:
+        return False
+    if (devices := snapshot.device_states.get(resource)) is not None:
+        return all(width(mask) == 1 for mask in devices.table.capacity)
+    return resource == CPU and CPU in snapshot.tallies

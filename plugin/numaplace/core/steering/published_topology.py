@@ -6,16 +6,21 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
 from numaplace.core.model.device import Device
-from numaplace.core.model.mask import mask_of, nodes_of
+from numaplace.core.model.mask import mask_of, nodes_of, width
 from numaplace.core.model.names import MARKER, DeviceId, Ids, ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import Withheld
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.options import PolicyName
 
 HiddenNodes = Mapping[DeviceId, tuple[int, ...]]
 """Device id -> the NUMA nodes that it is on and is not published with."""
+
+SPARE_COMBINATIONS = 25_000
+"""The kubelet merges so many combinations of hints in about the time of the rest of an admission."""
 
 
 def published_nodes(device: Device, *, in_use: bool, withheld: int) -> tuple[int, ...]:
@@ -41,6 +46,25 @@ def published_devices(
 def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
     """Return the NUMA nodes of every marker, held or free: none at rest, else all but the withheld ones."""
     return nodes_of(topology.mask & ~withheld) if withheld else ()
+
+
+def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, *, wanted: int) -> int:
+    """Return the NUMA nodes to withhold from the marker so that it does not stall the kubelet; 0 if none do.
+
+    Unless its policy is ``single-numa-node``, the kubelet visits every combination of all resources' hints
+    (``HintMerger.Merge``). The marker has a hint for each set of its NUMA nodes; before 1.36, for each set of
+    the machine's that includes one of them. Leaving it only the ``wanted`` one is the last resort, because an
+    unexpected pod would have no other.
+    """
+    if node.policy is PolicyName.SINGLE_NUMA_NODE:
+        return withheld
+    sets = 2 ** len(node.topology.nodes)
+    others = (sets - 1) ** sum(offered is not None for provider in hints for offered in provider.values())
+    for nodes in (withheld, node.topology.mask & ~wanted):
+        own = sets // 2 ** width(nodes) - 1 if node.minor >= 36 else sets - 2 ** width(nodes)
+        if others * (own - 1) <= SPARE_COMBINATIONS:
+            return nodes
+    return 0
 
 
 def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:

@@ -20,7 +20,7 @@ from typing import Protocol
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
 from numaplace.core.model.mask import nodes_of, width
-from numaplace.core.model.names import MEMORY, ResourceName
+from numaplace.core.model.names import MARKER, MEMORY, ResourceName
 from numaplace.core.placement.settings import Headroom
 from numaplace.core.prediction.harm import Harm, Prediction
 from numaplace.core.prediction.model import KubeletModel
@@ -85,7 +85,8 @@ class Search:
             )
             for unit in units
         }
-        self._resources = sorted({one for found in self._steered.values() for one in found})
+        # The marker comes last: it adds hints, which the kubelet combines with all others.
+        self._resources = sorted(set().union(*self._steered.values()), key=lambda one: (one == MARKER, one))
         self._wanted = {unit: forecast.wanted(unit) for unit in units}
         self._open = dict.fromkeys(self._resources, 0)
         self._uses: Counter[ResourceName] = Counter()
@@ -144,7 +145,9 @@ class Search:
         """Return a pair that takes ``taken`` from the request: preferred, or of what most of them need."""
         found = [
             (resource, taken & self._spare(resource) & ~withheld.get(resource, 0))
-            for resource in sorted(self._steered[unit], key=lambda one: (-self._uses[one], one))
+            for resource in sorted(
+                self._steered[unit], key=lambda one: (one == MARKER, -self._uses[one], one)
+            )
         ]
         for among in (self._preferring, None):
             for resource, nodes in found:

@@ -133,6 +133,14 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.OFF_PLAN: lambda _: "the kubelet did not admit this pod or an earlier one as planned",
     Reason.UNUSED_TURNS: lambda _: "earlier pods of the namespace had a turn and were not bound",
     Reason.CONTRADICTED: lambda _: "the model rejects the pod, but has been wrong about this kubelet",
+    Reason.INIT_CONTAINER: lambda one: (
+        f"the kubelet places an init container with exclusive CPUs by itself, not on {_node(one)}, and later "
+        "containers follow it. Give it a fraction of a CPU, or use the topology scope pod"
+    ),
+    Reason.UNSEEN: lambda one: f"init containers of other pods may hold the room on {_node(one)}",
+    Reason.TOO_MANY_HINTS: lambda _: (
+        f"{MARKER} would slow the admission with so many NUMA nodes, on a kubelet before 1.36"
+    ),
     Reason.OFF: lambda _: "steering.mode is off",
 }
 

@@ -2,20 +2,21 @@
 
 The pod is admitted in the model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
 the NUMA nodes to withhold for that request. The plan is used only if the whole pod is no worse off than with
-true topology.
+true topology, and fits as planned whatever init containers hold. A rejection must hold if they hold nothing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from operator import attrgetter
 
 from numaplace.core.managers.admission import Hints, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import CPU, MARKER, ResourceName, Strategy
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.harm import REJECTED, Harm, Prediction, harm
 from numaplace.core.prediction.model import KubeletModel
@@ -24,10 +25,16 @@ from numaplace.core.prediction.predict import NOTHING_WITHHELD, LoadedKubelet, W
 from numaplace.core.prediction.preferred_masks import PreferredMasks
 from numaplace.core.prediction.request import Request
 from numaplace.core.prediction.state import DeviceGroup, ManagersState, StateUnknown
-from numaplace.core.prediction.whole_pod import PodPrediction, predict_pod, prediction_of, state_after
+from numaplace.core.prediction.whole_pod import (
+    PodPrediction,
+    holds_at_worst,
+    predict_pod,
+    prediction_of,
+    state_after,
+)
 from numaplace.core.steering.decision import Reason, Refusal, RequestForecast, SteeringDecision
 from numaplace.core.steering.preconditions import node_refusal, shares_refusal
-from numaplace.core.steering.published_topology import published_devices, with_marker
+from numaplace.core.steering.published_topology import affordable_marker, published_devices, with_marker
 from numaplace.core.steering.search import Search
 from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
@@ -146,31 +153,55 @@ def _planned(
     refusal: Refusal | None,
     merge_hints: _Merge,
 ) -> Turn:
+    def merge_alone(hints: ProvidersHints) -> PolicyResult:
+        return merge_hints(hints, node.options)
+
     aligns = node.policy is not PolicyName.NONE
-    alone = LoadedKubelet(
-        node, state, merge=(lambda hints: merge_hints(hints, node.options)) if aligns else None
-    )
+    alone = LoadedKubelet(node, state, merge=merge_alone if aligns else None)
     stock = prediction_of(alone.admit_once(pod), pod, alone)
+    holds = partial(holds_at_worst, node, state, pod, merge=merge_alone)
     requested = [resource for resource, _ in grants_of(pod.in_order, node)]
     if refusal is None and not requested:
         refusal = Refusal(
             Reason.NOTHING_STEERABLE, mask=_missed(node, state, pod, stock, settings, merge_hints)
         )
     refusal = refusal or shares_refusal(state, requested, settings)
+    steps: tuple[Step, ...] = ()
     if refusal is None:
         admission = _SteeredAdmission(node, state, pod, settings, merge_hints)
         steered = prediction_of(admission.model.kubelet.admit(pod), pod)
-        turn = Turn(
-            steered, tuple(admission.steps), after=state_after(node, state, admission.model, pod, steered)
-        )
+        turn, total = Turn(steered, tuple(admission.steps)), Request.of(amounts_of(pod, None))
         if not turn.steers:
-            refusals = [one for step in turn.steps for one in step.decision.refusals]
-            notable = (one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN)
-            return replace(turn, refusal=next(notable, Refusal(Reason.NOTHING_TO_GAIN)))
-        if (worse := _harm(steered, stock)) is None:
-            return turn
-        refusal = Refusal(Reason.UNSAFE, request=Request.of(amounts_of(pod, None)), harm=worse)
-    return Turn(stock, refusal=refusal, after=state_after(node, state, alone, pod, stock))
+            refusals = (one for step in turn.steps for one in step.decision.refusals)
+            refusal = next((one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN), None)
+            if refusal is None and _follows_init_container(node, pod):
+                missed = _missed(node, state, pod, stock, settings, merge_hints)
+                refusal = Refusal(Reason.INIT_CONTAINER, mask=missed) if missed else None
+            steps, refusal = turn.steps, refusal or Refusal(Reason.NOTHING_TO_GAIN)
+        elif (worse := _harm(steered, stock)) is not None:
+            refusal = Refusal(Reason.UNSAFE, request=total, harm=worse)
+        elif not holds(steered):
+            refusal = Refusal(Reason.UNSEEN, request=total, mask=turn.mask)
+        else:
+            return replace(turn, after=state_after(node, state, admission.model, pod, steered))
+    if not aligns or holds(stock):
+        return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
+    if stock.admitted:
+        # The kubelet may take other NUMA nodes.
+        unsure = refusal.reason is Reason.NOTHING_TO_GAIN
+        return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
+    # Earlier containers may be placed elsewhere, and leave room for the one that is rejected.
+    last = Request.of(amounts_of(pod, pod.in_order[len(stock.units) - 1])).pod()
+    alone_too = node.scope is Scope.POD or not predict_pod(node, state, last, merge=merge_alone).admitted
+    return Turn(replace(stock, certain=stock.certain and alone_too), steps, refusal)
+
+
+def _follows_init_container(node: KubeletModel, pod: Pod) -> bool:
+    """Return whether the kubelet places an init container with exclusive CPUs without a call to us."""
+    return node.scope is Scope.CONTAINER and any(
+        one.kind is ContainerKind.INIT and CPU in amounts_of(pod, one) and not grants_of((one,), node)
+        for one in pod.init_containers
+    )
 
 
 def _missed(
@@ -196,16 +227,19 @@ def _is_fragile(
     node: KubeletModel, state: ManagersState, pod: Pod, turn: Turn, stale: Withheld, merge_hints: _Merge
 ) -> bool:
     met = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
-    if not met or turn.prediction is None:
+    if not met:
         return False
-    if len(turn.steps) != 1:
+    if turn.prediction is None or len(turn.steps) != 1:
         return True
 
     def decide(hints: ProvidersHints) -> PolicyResult:
         return merge_hints(with_marker(hints, met, node.topology), node.options)
 
     managers = LoadedKubelet(node, state, withheld=met, merge=decide)
-    return _harm(prediction_of(managers.admit_once(pod), pod), turn.prediction) is not None
+    met_it = prediction_of(managers.admit_once(pod), pod)
+    return _harm(met_it, turn.prediction) is not None or not holds_at_worst(
+        node, state, pod, met_it, merge=lambda hints: merge_hints(hints, node.options)
+    )
 
 
 def grants_of(containers: Iterable[Container], node: KubeletModel) -> tuple[Grant, ...]:
@@ -280,6 +314,9 @@ class _SteeredAdmission:
             if asked.strategy is Strategy.NONE
             else self._search(unit, forecast, rivals=_rivals(stock, wanted, node))
         )
+        if not isinstance(found, Refusal) and MARKER in found:
+            nodes = affordable_marker(node, hints, found[MARKER], wanted=wanted.hint.mask or 0)
+            found = {**found, MARKER: nodes} if nodes else Refusal(Reason.TOO_MANY_HINTS)
         withheld = NOTHING_WITHHELD if isinstance(found, Refusal) else found
         told = RequestForecast(
             unit,

@@ -114,7 +114,12 @@ class Turns(Publisher):
 
     def begin(self, pod: Pod) -> None:
         state = known_state(
-            self._known, self._node.snapshot(pod), specs=self._specs(pod), unlisted={}, admitting={pod.key}
+            self._known,
+            self._node.snapshot(pod),
+            specs=self._specs(pod),
+            unlisted={},
+            admitting={pod.key},
+            started_seconds=-1,
         )
         self._turn = plan_turn(self._known, state, pod, settings=self._settings)
         super().begin(pod)

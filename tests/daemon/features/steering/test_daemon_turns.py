@@ -93,7 +93,7 @@ async def test_a_reload_switches_the_marker_and_the_endpoint_off(root):
 
 
 @pytest.mark.parametrize(
-    ("init", "steered"),
+    ("init", "guessed"),
     [
         (box("init"), True),
         (box("init", cpus=2), False),
@@ -102,7 +102,7 @@ async def test_a_reload_switches_the_marker_and_the_endpoint_off(root):
     ],
     ids=["equal", "more CPUs", "more GPUs", "more memory"],
 )
-async def test_the_simulator_steers_after_an_init_container_only_if_the_daemon_does(root, api, init, steered):
+async def test_the_daemon_and_the_simulator_steer_after_an_init_container(root, api, init, guessed):
     site = gpu_site(root)
     first, second = spec("first", init=(init,)), spec("second")
     async with gated(site, env=env_of(site, api)) as served:
@@ -111,14 +111,14 @@ async def test_the_simulator_steers_after_an_init_container_only_if_the_daemon_d
         api.put(stored | {"status": {"phase": "Pending"}})
         await known(served, "first")
         await ended(served, "admitted")
-        while_initializing = await turn(served, second, check=True)
-        assert (while_initializing["reason"] == "state-unknown") is (init != box("init"))
+        assert (await turn(served, second, check=True))["numaNodes"] == [1]
+        assert (await turn(served, spec("large", box(devices={GPU: 5}))))["verdict"] == "reject"
         api.put(stored | {"status": {"phase": "Running"}})
         # The watch keeps the order of changes.
         created(api, "later", {})
         await known(served, "later")
         response = await turn(served, second)
-    assert (response["steered"], response["reason"]) == (steered, "" if steered else "state-unknown")
+    assert (response["steered"], response["reason"]) == (True, "")
     for enforcement in ("gate", "steering"):
         scenario = {
             "node": {
@@ -134,8 +134,16 @@ async def test_the_simulator_steers_after_an_init_container_only_if_the_daemon_d
         }
         [decided] = simulate(parse_scenario(json.dumps(scenario), source="case")).steps[-1].steering
         unknown = any(one.reason == "state-unknown" for one in decided.decision.refusals)
-        assert unknown is not steered
-        assert enforcement == "steering" or decided.decision.steers is steered
+        assert unknown is (enforcement == "steering" and not guessed)
+        assert enforcement == "steering" or decided.decision.steers
+
+
+async def test_a_pod_whose_init_container_decides_its_numa_node_is_told(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await bind(site, served, spec("first"))
+        assert set(await bind(site, served, spec("tied", init=(box("init", devices={}),)))) == {0}
+        await until(lambda: "with exclusive CPUs by itself, not on NUMA 1" in str(list(api.events.values())))
 
 
 async def test_the_placement_event_says_that_the_pod_was_steered(root, api):

@@ -95,6 +95,7 @@ def steering_node(
         _attempt(lambda: _memory(settings, allocatable, topology), problems),
         steerable,
         problem=problems[0] if problems else "",
+        minor=minor_number(known.version),
     )
 
 

@@ -23,6 +23,7 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.prediction.request import Request
 from numaplace.core.prediction.state import ManagersState, StateUnknown
+from numaplace.core.prediction.unseen import worst_end
 from numaplace.core.steering.decision import Reason, Refusal, RequestForecast, SteeringDecision
 from numaplace.core.steering.guess.dominance import right_for_any
 from numaplace.core.steering.guess.interchangeable import InterchangeableRequests
@@ -53,6 +54,7 @@ def choose(
     off = _off(node, states, requests, settings)
     if off is not None or isinstance(states, StateUnknown):
         return SteeringDecision(refusals=(off,) if off else ())
+    states = [*states, *(worst_end(node, state) for state in states if state.unseen)]
     steering = _Steering(node, states, settings, kept=kept, preferring=preferring, certain=certain)
     try:
         return steering.for_requests(requests)

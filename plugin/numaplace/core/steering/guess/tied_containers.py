@@ -1,8 +1,8 @@
-"""Pods whose init containers determine the NUMA nodes of their devices. Guessing cannot steer them."""
+"""Init containers that rule out guessing: they place their pod's devices, or keep resources unseen."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from collections.abc import Set as AbstractSet
 
 from numaplace.core.managers.admission import Scope
@@ -11,8 +11,10 @@ from numaplace.core.model.names import PodKey, ResourceName, is_memory
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
-from numaplace.core.prediction.request import Request
+from numaplace.core.prediction.request import Request, seen_requests
 from numaplace.core.prediction.state import StateUnknown
+from numaplace.core.state.attribution import Specs
+from numaplace.core.state.snapshot import Snapshot
 
 
 def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | None:
@@ -38,6 +40,26 @@ def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | N
                         f"an init container of pods like {'/'.join(key)} determines where their devices are"
                     )
                     return StateUnknown(what)
+    return None
+
+
+def kept_in(
+    snapshot: Snapshot, specs: Specs, node: KubeletModel, *, admitting: Collection[PodKey]
+) -> StateUnknown | None:
+    """Return why nothing is predicted, if a pod with a known spec holds more than is listed."""
+    for pod in snapshot.pods:
+        spec = None if pod.key in admitting else specs.pods.get(pod.key)
+        if spec is None or not any(one.kind is ContainerKind.INIT for one in spec.init_containers):
+            continue
+        listed = next((request.total for request in seen_requests([pod])), {})
+        needed = managed_part(Request.of(amounts_of(spec, None)), node).total
+        for resource, amount in sorted(needed.items()):
+            released = is_memory(resource) and pod.key in specs.initialized
+            if not released and resource in snapshot.tallies and amount > listed.get(resource, 0):
+                name = "/".join(pod.key)
+                return StateUnknown(
+                    f"an init container of pod {name} keeps {resource} that List does not show"
+                )
     return None
 
 

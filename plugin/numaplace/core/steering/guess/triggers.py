@@ -24,7 +24,7 @@ from numaplace.core.steering.guess.holdings import (
     possible_holdings,
     states_to_come,
 )
-from numaplace.core.steering.guess.tied_containers import tied_in
+from numaplace.core.steering.guess.tied_containers import kept_in, tied_in
 from numaplace.core.steering.known_state import known_state, unlisted_in
 
 
@@ -54,10 +54,11 @@ def state_for_guessing(
     unlisted: IdsByResource,
     admitting: Collection[PodKey],
 ) -> ManagersState | StateUnknown:
-    """Return ``known_state``, unless the next pod may be like one whose init containers place its devices."""
+    """Return ``known_state``, unless init containers keep resources or may place the next pod's devices."""
     return (
         unlisted_in(snapshot, unlisted)
         or tied_in(specs.pods, node)
+        or kept_in(snapshot, specs, node, admitting=admitting)
         or known_state(node, snapshot, specs=specs, unlisted=unlisted, admitting=admitting)
     )
 

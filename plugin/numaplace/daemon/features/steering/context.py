@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
@@ -72,6 +73,7 @@ class SteeringContext:
     rejection: Callable[[Pod], str] = lambda _: ""
     send_event: Callable[[Note], None] | None = None
     next_checkpoint: Callable[[], Callable[[], Awaitable[object]]] | None = None
+    unix_clock: Callable[[], float] = time.time
 
     @property
     def state(self) -> NodeState:
