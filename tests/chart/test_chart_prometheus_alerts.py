@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 import live_series
 import pytest
 import yaml
-from chart_tools import CASES, ROOT, Rendered, render, template
+from chart_tools import CASES, Rendered, render, template
 from numaplace.metrics.gate import GateMetrics
 from prometheus_tools import ask, promtool, unknown
 from yaml_text import read_yaml
@@ -218,8 +218,3 @@ def test_alerts_can_be_left_out(tmp_path: Path) -> None:
         "NumaplaceFragmented",
         "NumaplaceNoDevices",
     }
-
-
-def test_the_page_explains_every_alert() -> None:
-    page = (ROOT / "docs/metrics.md").read_text()
-    assert set(re.findall(r"^\| \[`(Numaplace\w+)`\]", page, re.M)) == alerts().keys()

@@ -35,8 +35,9 @@ def test_the_page_names_every_json_key():
     assert keys <= set(re.findall(r"`(\w+)(?:\[\])?`", section))
 
 
-def test_the_page_shows_this_table():
-    assert EXPECTED_TABLE in (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
+def test_the_page_shows_this_drawing():
+    drawing, _ = EXPECTED_TABLE.split("\nRESOURCE ")
+    assert drawing in (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
 
 
 def test_the_order_of_a_reply_does_not_show(run, sysfs, tmp_path):

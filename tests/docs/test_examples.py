@@ -152,7 +152,12 @@ def test_the_worked_examples_in_concepts_are_the_keps() -> None:
     assert set(shown) <= set(kep_rows())
 
 
-def test_the_readme_names_every_document() -> None:
-    table = (ROOT / "README.md").read_text().partition("\n## Documentation\n")[2]
-    linked = set(re.findall(r"\]\(docs/([\w-]+\.md)", table))
-    assert linked == {path.name for path in (ROOT / "docs").glob("*.md")}
+def test_the_index_names_every_page() -> None:
+    linked = set(re.findall(r"\]\(([\w-]+\.md)", (ROOT / "docs/README.md").read_text()))
+    pages = {path.name for path in (ROOT / "docs").glob("*.md") if "\nMoved to [" not in path.read_text()}
+    assert linked == pages - {"README.md"}
+
+
+@pytest.mark.parametrize("page", (ROOT / "tests/cases/docs/released_pages.txt").read_text().split())
+def test_a_page_that_a_release_names_still_exists(page: str) -> None:
+    assert (ROOT / page).exists(), "leave a page with 'Moved to' and a link"

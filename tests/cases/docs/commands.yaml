@@ -9,9 +9,6 @@
 - {command: make demo, target: test}
 - {command: make test, target: test}
 - {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
-- {command: make study, test: "tests/study/test_study.py"}
-- {command: .venv/bin/python -m study --quick, test: "tests/study/test_study.py"}
-- {command: .venv/bin/python -m study --world vf-4x8 --seeds 40, test: "tests/study/test_study.py"}
 
 - {command: numaplace run --config /etc/numaplace/config.yaml --strategy least-allocated, test: "tests/config/test_config_sources.py"}
 - command: numaplace simulate docs/examples/scenario.yaml
@@ -47,9 +44,6 @@
 - command: /opt/numaplace/bin/numaplace config check /etc/numaplace/config.yaml
   run: {exit: 0, prints: "config.yaml: valid"}
 - {command: numaplace doctor --config /etc/numaplace/config.yaml, test: "e2e/test_doctor.py::test_healthy_node"}
-- command: |-
-    numaplace doctor -o json | jq -r '.findings[] | select(.level == "problem") | .summary + ": " + .advice'
-  not run: It needs jq; tests/doctor/test_doctor_text.py checks the keys that it reads.
 
 - {command: git clone <this repository> numaplace && cd numaplace, not run: The address of the repository is the reader's own.}
 - {command: "docker build -t registry.example.com/numaplace:0.3.0 .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
@@ -97,9 +91,6 @@
 - {command: kubectl describe pod train, cluster: literally}
 - {command: kubectl numaplace explain train, cluster: literally}
 - {command: kubectl numaplace logs worker-1 --since 10m, cluster: literally}
-- command: |-
-    kubectl numaplace inspect --all-nodes -o json | jq -r 'to_entries[] | .key as $node | .value.resources[]? | "\($node) \(.name) \(.largestSingleNodeFit)"'
-  cluster: literally
 - command: |-
     kubectl numaplace logs --node worker-1 --tail 1000 | jq -c 'select(.event == "decision") | {pod, resource, numa, outcome, degraded, why}'
   cluster: literally
