@@ -181,9 +181,9 @@ def _more(holdings: PossibleHoldings, asked: Mapping[ResourceName, int]) -> set[
 
 
 def _handed_on(holdings: PossibleHoldings, units: Sequence[Request]) -> set[ResourceName]:
-    """Return what the next container may request, if this is an init container of a pod that is not known.
+    """Return the resources that the next container may request, after an unknown pod's init container.
 
-    One that holds an amount of no known unit surely is, of a unit that is not declared by itself.
+    A held amount that matches no known request must be an init container's, so its resource always counts.
     """
     held = holdings.held
     alien = {

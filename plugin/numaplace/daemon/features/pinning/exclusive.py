@@ -1,6 +1,6 @@
 """Mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
 
-The managers are the kubelet's, reimplemented (``allocation``). Containers with whole CPUs in Guaranteed pods
+The managers are ports of the kubelet's (``core.managers``). Containers with whole CPUs in Guaranteed pods
 get exclusive ones, all others run in the shared pool. Each event of the runtime changes the ledger
 (``holdings``); the response has the updates that make the containers match it (``running``).
 """
