@@ -51,6 +51,8 @@ case "$1 $2" in
 "get validatingwebhookconfigurations")
     if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
     ;;
+"get nodes") cat "$site/said/labels.out" ;;
+"get "*admissionpolicybindings) cat "$site/said/${2%%admission*}.out" ;;
 "get node") listed nodes "$3" ;;
 "create --raw")
     [ "${3%\?dryRun=All}" != "$3" ] || { echo "fake kubectl: not a dry run: $*" >&2; exit 1; }

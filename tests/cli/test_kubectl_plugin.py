@@ -560,6 +560,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
                 "explain",
                 "nodes",
                 "fit",
+                "affinity",
                 "report",
                 "inspect",
                 "topology",
@@ -677,10 +678,48 @@ def test_explain_shows_a_developer_the_pods_event(plugin: Plugin, refused: str) 
     assert not plugin.ran()
 
 
-def test_explain_shows_a_developer_the_gates_denial(plugin: Plugin) -> None:
-    denial = 'FailedScheduling: admission webhook "gate.numaplace.io" denied the request: cpu fits nowhere'
-    as_developer(plugin, f"FailedScheduling: 0/2 nodes are available\n{denial}\n", "list pods")
-    assert plugin("explain", "train").out.endswith(f"\n\n{denial}\n")
+def test_explain_shows_a_developer_the_gates_newest_denial(plugin: Plugin) -> None:
+    denial = 'admission webhook "gate.numaplace.io" denied the request: numaplace gate: '
+    as_developer(plugin, f"FailedScheduling: {denial}old\n" * 4, "list pods")
+    (plugin.folder / "site/said/status.out").write_text(f"uid-1|Pending |{denial}new")
+    assert plugin("explain", "train").out == "Pod train: Pending\n\nDenied: new\n"
+
+
+def test_affinity_passes_a_file_to_one_daemon(plugin: Plugin) -> None:
+    plugin.site(TWO, said={"np-1": ("affinity: {}\n", "", 0)})
+    (plugin.folder / "pod.yaml").write_text("kind: Pod")
+    done = plugin("affinity", "-f", str(plugin.folder / "pod.yaml"), "--goal", "spread")
+    assert done == Done(0, "affinity: {}\n", "")
+    assert plugin.ran() == [["numaplace", "affinity", "--filename", "-", "--goal", "spread"]]
+    assert (plugin.folder / "stdin").read_text().strip() == "kind: Pod"
+    assert plugin("affinity").code == 2
+
+
+REMOVE = "  kubectl label nodes worker-1 cpus-1.nvidia.com.numaplace.io/gpu- free.numaplace.io/cpu-\n"
+
+
+@pytest.mark.parametrize(
+    ("pods", "policies", "messages"),
+    [
+        (ONE, ("validating", "mutating"), ()),
+        ((), (), ("stale fit labels", REMOVE)),
+        (TWO[1:], ("validating", "mutating"), ("stale fit labels", REMOVE)),
+        (ONE, ("mutating",), ("no ValidatingAdmissionPolicy", REMOVE)),
+        (ONE, ("validating",), ("no MutatingAdmissionPolicy", "affinity -f FILE")),
+    ],
+)
+def test_doctor_finds_stale_labels_and_missing_policies(plugin: Plugin, pods, policies, messages) -> None:
+    keys = ("free.numaplace.io/cpu", "cpus-1.nvidia.com.numaplace.io/gpu", "numaplace.io/enabled")
+    said = {"labels": "".join(f"worker-1 {key}\n" for key in keys), "np-1": "", "np-2": ""}
+    for kind, name in (("validating", "fit-labels"), ("mutating", "affinity")):
+        objects = ("policy", "policybinding") if kind in policies else ("policy",)
+        said[kind] = "".join(
+            f"{kind}admission{one}.admissionregistration.k8s.io/np-{name}\n" for one in objects
+        )
+    plugin.site(pods, said={key: (text, "", 0) for key, text in said.items()})
+    done = plugin("doctor")
+    assert (done.code, bool(done.err)) == (0 if pods else 1, bool(messages))
+    assert [one for one in messages if one not in done.err] == []
 
 
 def test_explain_without_an_event_shows_the_status_and_the_next_step(plugin: Plugin) -> None:

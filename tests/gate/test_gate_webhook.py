@@ -139,11 +139,15 @@ async def test_idle_connections_displace_neither_a_waiting_binding_nor_a_new_one
 async def test_a_certain_rejection_is_denied_with_its_cause_until_the_limit(site, monkeypatch):
     site.daemons["n1"].response = REJECT
     site.pod()
-    for _ in range(2):
-        assert await site.bind() == (
-            f"{REJECTED} If another node fits the pod, gate.nomination or a topology-aware scheduler "
-            "can move it there."
-        )
+    before, denial, after = datetime.now(UTC), await site.bind(), datetime.now(UTC)
+    text = (
+        f"{REJECTED} From {{:%H:%M}} UTC it is bound anyway, and fails. If other nodes have its resources, "
+        "create it again with a node affinity that excludes this node."
+    )
+    assert denial in [text.format(now + timedelta(minutes=5)) for now in (before, after)]
+    of_another_replica = text.format(before + timedelta(minutes=2))
+    record_denial(site, of_another_replica)
+    assert await site.bind() == of_another_replica
     monkeypatch.setattr(denials, "LIMIT_SECONDS", 0.0)
     assert await site.bind() == ""
     assert await site.metric("denials_total") == {"reject": 2}

@@ -92,10 +92,10 @@ def test_a_larger_request_is_not_advised_if_burstable_pods_have_requested_the_re
             scenario(pod("a", {GPU: 2}), pod("b", {"cpu": 7}), pod("p", {"cpu": 2, GPU: 1})),
             f"{GPU} (1) fits on NUMA 1, cpu (2) fits on NUMA 0. The policy single-numa-node needs all",
         ),
-        (scenario(pod("p", {"cpu": 10, GPU: 1})), f"c0 cpu (10) fits on NUMA 0-1, {GPU} (1) fits on"),
+        (scenario(pod("p", {"cpu": 10, GPU: 1})), f"c0 cpu (10) needs 2 NUMA nodes (0-1), {GPU} (1) fits on"),
         (
             scenario(pod("p", {"cpu": 6}, {"cpu": 4}), topologyManagerScope="pod"),
-            "for the pod cpu (10) fits on NUMA 0-1. The policy single-numa-node needs one NUMA node",
+            "for the pod cpu (10) needs 2 NUMA nodes (0-1). The policy single-numa-node needs one NUMA node",
         ),
         (
             scenario(pod("p", {"cpu": 6}, {"cpu": 6}, {"cpu": 3})),

@@ -149,7 +149,7 @@ class Decider:
     def _deny(self, binding: Binding, pod: PendingPod, response: TurnResponse) -> str:
         history = self._denials.record(pod)
         # With the remedies, this fits the 1,024 bytes of the scheduler's Event.
-        cause = cut(response.cause, 700)
+        cause = cut(response.cause, 600)
         self._metrics.denials.at(response.verdict).inc()
         self._log.info(
             "binding denied", pod=binding.pod_key, node=binding.node, verdict=response.verdict, cause=cause
@@ -157,8 +157,7 @@ class Decider:
         if response.verdict != Verdict.REJECT:
             return f"{DENIAL_PREFIX}the pod has to wait for node {binding.node}: {cause}"
         message = f"{DENIAL_PREFIX}node {binding.node} would reject the pod: {cause.removesuffix('.')}."
-        nomination = "" if self._nominator or pod.never_preempts else "gate.nomination or "
-        message += f" If another node fits the pod, {nomination}a topology-aware scheduler can move it there."
+        message += f" {self._denials.outlook(pod, history)}"
         if self._nominator is None:
             return message
         # The scheduler does not update the status for a message that is already there.

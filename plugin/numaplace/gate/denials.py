@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 
 from numaplace.api.turn import Verdict
 from numaplace.gate.pod import PendingPod
@@ -16,6 +18,8 @@ MAX_PODS = 10_000
 
 FORGET_SECONDS = 600.0
 """Longer than the five minutes for which the scheduler leaves an unschedulable pod alone."""
+
+_DEADLINE = re.compile(r"From \d\d:\d\d UTC")
 
 
 @dataclass(slots=True)
@@ -45,6 +49,19 @@ class Denials:
             del pods[oldest]
         history = pods.get(pod.uid)
         return len(pods) < MAX_PODS if history is None else now - history.first_at < LIMIT_SECONDS
+
+    def outlook(self, pod: PendingPod, history: History) -> str:
+        """Return the deadline and a remedy, for the pod's owner.
+
+        The deadline of an earlier denial stays, also another replica's: each new message is one more Event.
+        """
+        left = timedelta(seconds=history.first_at + LIMIT_SECONDS - self._clock())
+        earlier = _DEADLINE.search(pod.scheduling_message)
+        deadline = earlier[0] if earlier else f"From {datetime.now(UTC) + left:%H:%M} UTC"
+        return (
+            f"{deadline} it is bound anyway, and fails. If other nodes have its resources, create it again "
+            "with a node affinity that excludes this node."
+        )
 
     def record(self, pod: PendingPod) -> History:
         now = self._clock()

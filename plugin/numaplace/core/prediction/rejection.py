@@ -178,7 +178,9 @@ def _fits(need: Need) -> str:
     if not need.fits:
         return f"fits nowhere{_free(need)}"
     shown = " or ".join(numa_text(mask) for mask in need.fits[:MOST_PLACES])
-    return f"fits on NUMA {shown}{' or others' if len(need.fits) > MOST_PLACES else ''}"
+    shown += " or others" if len(need.fits) > MOST_PLACES else ""
+    count = width(need.fits[0])
+    return f"fits on NUMA {shown}" if count == 1 else f"needs {count} NUMA nodes ({shown})"
 
 
 def _free(need: Need) -> str:

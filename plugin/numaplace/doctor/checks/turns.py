@@ -73,7 +73,7 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
             "pods-denied",
             "pods stay Pending: the scheduler keeps choosing this node, which would reject them",
             _some(use.denied_pods),
-            "if another node fits them, set the chart's gate.nomination or use a topology-aware scheduler",
+            "if another node fits them, give them the affinity of the fit labels: docs/scheduler.md",
         )
     if use.contradiction:
         yield Finding.problem(
