@@ -14,6 +14,15 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- if not .Values.image.repository }}
 - image.repository: is not set, and there is no published image yet. Build and push one (docs/install.md), and set its name here.
 {{- end }}
+{{- if regexMatch "://|:[^/]*$" (toString .Values.image.repository) }}
+- image.repository: is {{ .Values.image.repository }}, but must be a name without scheme, tag or digest. Use image.tag and image.digest.
+{{- end }}
+{{- if regexMatch "^[^@]*[:/]" (toString .Values.image.tag) }}
+- image.tag: is {{ .Values.image.tag }}, but must be a tag alone, such as {{ .Chart.AppVersion }}. Use image.repository and image.digest.
+{{- end }}
+{{- if contains "://" (toString .Values.image.registry) }}
+- image.registry: is {{ .Values.image.registry }}, but must be a host without a scheme.
+{{- end }}
 {{- include "numaplace.problems.config" (dict "root" $ "place" "config" "own" .Values.config "config" .Values.config) }}
 {{- if and .Values.rbac.create (include "numaplace.anyCluster" .) (not .Values.serviceAccount.create) (not .Values.serviceAccount.name) }}
 - serviceAccount.name: is not set, and rbac.create would give the namespace's account "default", and so every pod that uses it, permission to read pods. Set serviceAccount.name to a dedicated account, or serviceAccount.create to true.

@@ -3,6 +3,18 @@
 - id: no image
   values: {image: {repository: ""}}
   says: ["image.repository: is not set", "docs/install.md"]
+- id: a tag in the repository
+  values: {image: {repository: "registry.example.com:5000/numaplace:1.2.3"}}
+  says: ["image.repository: is registry.example.com:5000/numaplace:1.2.3", "image.tag"]
+- id: a scheme in the repository
+  values: {image: {repository: "https://registry.example.com/numaplace"}}
+  says: ["image.repository:", "without scheme"]
+- id: a scheme in the registry
+  values: {image: {registry: "https://registry.example.com"}}
+  says: ["image.registry:", "without a scheme"]
+- id: a digest as the tag
+  values: {image: {tag: "sha256:0123"}}
+  says: ["image.tag: is sha256:0123", "image.digest"]
 - id: all problems at once
   values: {image: {repository: ""}, config: {weights: cpu}}
   says: ["image.repository:", "config.weights:"]
