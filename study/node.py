@@ -28,7 +28,7 @@ class Books:
         machine = machine_of(world)
         self._node_of_cpu = {cpu: node.id for node in machine.numa_nodes for cpu in node.cpus}
         self._node_of_device = {one.id: one.nodes[0] for found in machine.devices.values() for one in found}
-        self._located = {name: locate(found) for name, found in machine.devices.items()}
+        self._located = {name: locate(name, found) for name, found in machine.devices.items()}
 
     def held(self, created: Created) -> Held:
         held: Counter[tuple[int, ResourceName]] = Counter()

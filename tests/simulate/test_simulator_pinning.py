@@ -53,10 +53,10 @@ def test_best_effort_refuses_no_pod_that_the_kubelet_alone_admits(document):
 
 @settings(max_examples=examples(60))
 @given(scenarios())
-def test_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(document):
+def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(document):
     """Until that kubelet refuses a pod: numaplace lets it run without what it cannot have for itself."""
     document["kubelet"]["topologyManagerPolicy"] = "best-effort"
-    document["placement"]["enforcement"] = "kubelet"
+    document["placement"] |= {"enforcement": "kubelet", "closeness": "off"}
     # Of a NUMA node without one, numaplace keeps a CPU for all.
     first = [one["cpus"].partition("-")[0] for one in document["node"]["numaNodes"]]
     document["kubelet"]["reservedSystemCPUs"] = ",".join(first)

@@ -27,7 +27,7 @@ def below_a_switch(host: FakeHost) -> FakeHost:
 
 
 def level(*scans: Any) -> Level:
-    one, other = (next(iter(locate(scan.devices).sites.values())) for scan in scans)
+    one, other = (next(iter(locate("example.com/x", scan.devices).sites.values())) for scan in scans)
     return level_between(one, other)
 
 

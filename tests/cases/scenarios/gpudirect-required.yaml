@@ -1,5 +1,5 @@
-# Both NUMA nodes have GPUs and VFs, but only on NUMA node 1 are some of them under one switch. Whoever requires
-# pairs gets them there, before the strategy is asked; with no pair left, pods run all the same.
+# Both NUMA nodes have GPUs and VFs, but only on NUMA node 1 are some of them under one switch. The match comes
+# before the strategy, unless the pair is listed without `required`. With no pair left, pods run all the same.
 id: required pairs
 scenario:
   node:
@@ -17,7 +17,7 @@ scenario:
     - create: {name: b, containers: [{name: c, nvidia.com/gpu: 1, example.com/rdma_vf: 1}]}
 variants:
   - id: the strategy decides
-    placement: {strategy: most-allocated, enforcement: preferred}
+    placement: {strategy: most-allocated, enforcement: preferred, closeness: [[nvidia.com/gpu, example.com/rdma_vf]]}
     expect:
       a: {pairs: [gpu-0-0 rdma_vf-0-0 NODE]}
       b: {pairs: [gpu-0-1 rdma_vf-0-1 NODE]}
@@ -26,6 +26,9 @@ variants:
       strategy: most-allocated
       enforcement: preferred
       closeness: [{resources: [nvidia.com/gpu, example.com/rdma_vf], required: true}]
-    expect:
+    expect: &near
       a: {pairs: [near rdma_vf-1-0 PIX]}
       b: {pairs: [far rdma_vf-1-1 NODE]}
+  - id: and by default
+    placement: {strategy: most-allocated, enforcement: preferred}
+    expect: *near

@@ -1,28 +1,14 @@
-from itertools import combinations, permutations
+from itertools import permutations
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from numaplace.core.model.device import Device
-from numaplace.core.model.located import Located, locate
-from numaplace.core.model.mask import nodes_of, union_of
-from numaplace.core.model.names import DeviceId, ResourceName, Strategy
-from numaplace.core.model.pairs import CLOSENESS_AUTO
-from numaplace.core.model.pci import DeviceKind, Level, level_between, site_of
-from numaplace.core.model.podresources import Allocatable
+from numaplace.core.model.pci import Level, level_between, site_of
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.placement.closeness import WORTH, Partners
-from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.pairs import pair_up
-from numaplace.core.placement.partners import partners_for
-from numaplace.core.placement.pick import pick_devices
-from numaplace.core.placement.place import PlacementRequest, place
-from numaplace.core.placement.reasons import Asker
-from numaplace.core.state.snapshot import build_snapshot
-from numaplace.core.topology_manager.options import PolicyOptions
 from pci_trees import pci_devices, sites
 
-GPU, NIC = ResourceName("nvidia.com/gpu"), ResourceName("example.com/rdma")
+WORTH = (1, 1, 1000, 1, 1)
 
 
 def cost(level):
@@ -89,83 +75,25 @@ def test_pairs_are_the_best_pairing(some, others):
         assert len({pair.ids[end] for pair in pairs}) == len(pairs), "each device has one partner"
 
 
-@given(
-    st.lists(sites(), min_size=1, max_size=5),
-    st.lists(sites(), min_size=1, max_size=5),
-    st.lists(sites(), max_size=2),
-    st.data(),
-)
-def test_devices_are_chosen_for_the_best_pairing(free, held, beside, data):
-    count = data.draw(st.integers(1, len(free)))
-    of_id = dict(named(free, "nic"))
-    picked = pick_devices(
-        of_id,
-        count,
-        index=index_devices(Device(one) for one in of_id),
-        strategy=data.draw(st.sampled_from(Strategy)),
-        nodes=[],
-        freed_at={},
-        partners=Partners(
-            Located(DeviceKind.NIC, of_id), held=named(held, "gpu"), beside=named(beside, "other")
+@pytest.mark.parametrize(
+    ("distances", "groups"),
+    [
+        pytest.param(["10 21", "21 10"], [], id="two sockets"),
+        pytest.param(
+            ["10 12 32 32", "12 10 32 32", "32 32 10 12", "32 32 12 10"], [[{0, 1}, {2, 3}]], id="two each"
         ),
-    )
-    assert len(set(picked.ids)) == count
-    chosen = cheapest([*(of_id[one] for one in picked.ids), *beside], held)
-    assert chosen == min(cheapest([*some, *beside], held) for some in combinations(free, count))
-
-
-@given(
-    st.lists(pci_devices(), min_size=1, max_size=8),
-    st.lists(pci_devices(), max_size=8),
-    st.sampled_from(Strategy),
-    st.booleans(),
-    st.data(),
+        pytest.param(
+            ["10 11 12 32", "11 10 12 32", "12 12 10 32", "32 32 32 10"],
+            [[{0, 1, 2}, {3}], [{0, 1}, {2}, {3}]],
+            id="two levels",
+        ),
+        pytest.param(["10 16 22", "16 10 16", "22 16 10"], [], id="a chain has no groups"),
+    ],
 )
-def test_the_strategy_chooses_the_numa_nodes_with_and_without_partners(own, others, strategy, known, data):
-    gpus, nics = (
-        {
-            DeviceId(f"{kind}{number}"): Device(
-                DeviceId(f"{kind}{number}"), nodes_of(mask), pci_path=path, kind=kind
-            )
-            for number, (path, mask) in enumerate(devices)
-        }
-        for kind, devices in ((DeviceKind.GPU, own), (DeviceKind.NIC, others))
-    )
-    used = data.draw(st.sets(st.sampled_from(sorted(gpus)), max_size=len(gpus) - 1))
-    size = data.draw(st.integers(1, len(gpus) - len(used)))
-    held = frozenset(data.draw(st.sets(st.sampled_from(sorted(nics))))) if nics else frozenset()
-    topology = NumaTopology(nodes=(0, 1))
-    snapshot = build_snapshot(
-        topology=topology,
-        allocatable=Allocatable(),
-        pods=(),
-        devices={GPU: gpus, NIC: nics},
-        granted={GPU: frozenset(used), NIC: held},
-        taken_at_seconds=0.0,
-    )
-    rest = {NIC: data.draw(st.integers(1, 3))} if known and not held else {}
-    asker = Asker(union_of(nics[one].mask for one in held), rest, frozenset({GPU, NIC}) if known else None)
-    partners = partners_for(
-        GPU,
-        closeness=CLOSENESS_AUTO,
-        located={GPU: locate(gpus.values()), NIC: locate(nics.values())},
-        held={NIC: held},
-        must_include=(),
-        asker=asker,
-        snapshot=snapshot,
-        strategy=strategy,
-    )
-    near, far = (
-        place(
-            PlacementRequest(gpus.keys() - used, (), size, asker, partners=one),
-            index=index_devices(gpus.values()),
-            topology=topology,
-            snapshot=snapshot,
-            options=PolicyOptions(strategy=strategy),
-        )
-        for one in (partners, None)
-    )
-    assert near.choice == far.choice
-    assert len(near.ids) == len(set(near.ids)) == size
-    if near.choice.mask is not None:
-        assert all(gpus[one].mask & near.choice.mask for one in near.ids)
+def test_numa_nodes_are_grouped_by_distance(distances, groups):
+    table = {node: dict(enumerate(map(int, row.split()))) for node, row in enumerate(distances)}
+    around = NumaTopology(tuple(table), distances=table).neighborhoods
+    assert [
+        [{node for node in table if level[node] == name} for name in dict.fromkeys(level)]
+        for level in zip(*around.values(), strict=True)
+    ] == groups

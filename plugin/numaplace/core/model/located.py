@@ -1,48 +1,84 @@
-"""Where the devices of resources are, as far as their places on the PCI bus are known."""
+"""The positions of each resource's devices in the machine."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
 
-from numaplace.core.model.device import Device
+from numaplace.core.model.device import Device, natural_key
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
-from numaplace.core.model.pci import DeviceKind, Site, site_of
+from numaplace.core.model.pairs import usual_kind
+from numaplace.core.model.pci import NOWHERE, DeviceKind, Site, site_of
 
 Placed = tuple[DeviceId, Site]
-"""A device and where it is."""
+"""A device and its site."""
+
+
+class Port(NamedTuple):
+    """Devices that share a link: the VFs of a PF, or the shares of a GPU. ``mask`` has its NUMA nodes."""
+
+    site: Site
+    name: str
+    mask: int
+
+
+_UNKNOWN = Port(NOWHERE, "", 0)
 
 
 @dataclass(frozen=True, slots=True)
 class Located:
-    """Where the devices of one resource are; those whose PCI path is not known are left out."""
+    """The devices of one resource. A decision reads its few ``ports``, not hundreds of VFs.
+
+    ``ports`` are in the order of their ids. ``sites`` and ``port_of`` omit devices without a PCI path.
+    """
 
     kind: DeviceKind
+    ports: Mapping[Port, Ids]
     sites: Mapping[DeviceId, Site]
-    at: Mapping[Site, Ids] = field(init=False, repr=False, compare=False)
-    """The devices at each site: a decision looks at a few sites, not at hundreds of VFs."""
+    port_of: Mapping[DeviceId, str]
 
-    def __post_init__(self) -> None:
+    @property
+    def at(self) -> Mapping[Site, Ids]:
+        """The devices with a known PCI path, by site."""
         found: dict[Site, list[DeviceId]] = {}
         for device, site in self.sites.items():
             found.setdefault(site, []).append(device)
-        object.__setattr__(self, "at", {site: frozenset(ids) for site, ids in found.items()})
+        return {site: frozenset(ids) for site, ids in found.items()}
 
-    def count(self, ids: Set[DeviceId]) -> dict[Site, int]:
-        """Return how many of the ids there are at each site."""
-        return {site: count for site, here in self.at.items() if (count := len(here & ids))}
+    def by_port(self, ids: Ids) -> dict[Port, Ids]:
+        """Return the ids by port. Devices that are not located yet share a port without a position."""
+        if not ids:
+            return {}
+        found = {port: here for port, there in self.ports.items() if (here := there & ids)}
+        if sum(map(len, found.values())) < len(ids):
+            unknown = ids.difference(*found.values())
+            found[_UNKNOWN] = found.get(_UNKNOWN, unknown) | unknown
+        return found
 
 
 LocatedResources = Mapping[ResourceName, Located]
+NOT_LOCATED = Located(DeviceKind.OTHER, {}, {}, {})
 
 
-def locate(devices: Iterable[Device]) -> Located:
-    """Return where the devices are. The kind is that of the first one that has any."""
+def locate(resource: ResourceName, devices: Iterable[Device]) -> Located:
+    """Locate devices. The kind is that of the first one that has any; without PCI paths, the name's."""
     kind = DeviceKind.OTHER
-    sites = {}
+    ports: dict[Port, list[DeviceId]] = {}
+    sites, port_of = {}, {}
     for device in devices:
         if kind is DeviceKind.OTHER:
             kind = device.kind
+        name = device.group or "".join(device.pci_path[-1:])
+        port = Port(site_of(device.pci_path, device.mask), name, device.mask)
+        ports.setdefault(port, []).append(device.id)
         if device.pci_path:
-            sites[device.id] = site_of(device.pci_path, device.mask)
-    return Located(kind, sites)
+            sites[device.id], port_of[device.id] = port.site, name
+    if kind is DeviceKind.OTHER and not sites:
+        kind = usual_kind(resource)
+    ordered = sorted(ports, key=lambda port: natural_key(min(ports[port])))
+    return Located(kind, {port: frozenset(ports[port]) for port in ordered}, sites, port_of)
+
+
+def kinds_of(located: LocatedResources) -> Mapping[ResourceName, DeviceKind]:
+    return {name: there.kind for name, there in located.items()}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from numaplace.core.model.names import ResourceName
@@ -31,7 +31,7 @@ def usual_kind(resource: ResourceName) -> DeviceKind:
 
 @dataclass(frozen=True, slots=True)
 class StatedPair:
-    """Two resources. ``required``: a NUMA node where pairs can be made beats one where they cannot."""
+    """Two resources. ``required``: their match outranks the strategy."""
 
     resources: tuple[ResourceName, ResourceName]
     required: bool = False
@@ -60,13 +60,26 @@ class Closeness:
         """
         if self.stated is None:
             wanted = _PARTNER.get(kinds.get(resource, DeviceKind.OTHER))
-            return {} if wanted is None else {name: False for name, kind in kinds.items() if kind is wanted}
+            return {} if wanted is None else {name: True for name, kind in kinds.items() if kind is wanted}
         found: dict[ResourceName, bool] = {}
         for pair in self.stated:
             partner = pair.partner_of(resource)
             if partner is not None:
                 found[partner] = found.get(partner, False) or pair.required
         return found
+
+    def leads(self, one: ResourceName, other: ResourceName, kinds: Mapping[ResourceName, DeviceKind]) -> bool:
+        """Return whether of two partners the first leads: GPUs do, else the resource that is listed first."""
+        if (is_gpu := kinds.get(one) is DeviceKind.GPU) != (kinds.get(other) is DeviceKind.GPU):
+            return is_gpu
+        return any(pair.resources == (one, other) for pair in self.stated or ())
+
+
+def leading_resources(
+    names: Collection[ResourceName], kinds: Mapping[ResourceName, DeviceKind]
+) -> Collection[ResourceName]:
+    """Return the resources of a container that its CPUs follow: those of GPUs, else all."""
+    return [name for name in names if kinds.get(name, usual_kind(name)) is DeviceKind.GPU] or names
 
 
 CLOSENESS_AUTO = Closeness()

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from numaplace.core.managers.admission import Hints
 from numaplace.core.managers.device_hints import HintRequest, device_hints
@@ -11,8 +13,10 @@ from numaplace.core.managers.device_manager import ContainerRequest, DeviceManag
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.kubelet import DeviceProvider
 from numaplace.core.model.device import Device
-from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName, Strategy
+from numaplace.core.model.pairs import leading_resources
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.index import DeviceIndex, index_devices
@@ -36,6 +40,7 @@ class ResourceDevices:
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
     index: DeviceIndex | None = None
     fixed: bool = False
+    kind: DeviceKind = DeviceKind.OTHER
 
     def indexed(self) -> DeviceIndex:
         return index_devices(self.devices.values()) if self.index is None else self.index
@@ -94,6 +99,25 @@ class PlannedDevices(DeviceProvider):
         # An init container without requests makes no calls, and leaves its devices to the next containers.
         leftover = ContainerRequest(pod.uid, UNATTRIBUTED, (), ContainerKind.INIT)
         next(self.manager.allocate(leftover, active=self.active), None)
+
+    @cached_property
+    def contested(self) -> int:
+        """The mask of the NUMA nodes that have devices of the pod's leading resources."""
+        known = {**self._requested, **self._fixed}
+        names = leading_resources(known, {name: one.kind for name, one in known.items()})
+        return mask_of({node for name in names for one in known[name].devices.values() for node in one.nodes})
+
+    def leaders(self, container: Container) -> Counter[int]:
+        """Count by NUMA node the leading devices that the container holds; of several nodes, the first."""
+        known = {**self._requested, **self._fixed}
+        counts = {
+            name: Counter(nodes[0] for nodes in _nodes(known[name], ids).values() if nodes)
+            for name, ids in self._by_container.get(container.name, {}).items()
+            if name in known
+        }
+        located = [name for name in counts if counts[name]]
+        names = leading_resources(located, {name: known[name].kind for name in located})
+        return sum((counts[name] for name in names), Counter())
 
     def container_hints(self, pod: Pod, container: Container) -> Hints:
         return {**super().container_hints(pod, container), **self._fixed_hints([container])}

@@ -22,8 +22,9 @@ from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state
-from numaplace.core.pinning.plan import ContainerPlan, Interrupt, PodPlan, never, plan
+from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
 from numaplace.core.topology_manager.hint import Hint
+from numaplace.util.deadline import Interrupt, never
 from numaplace.util.errors import AllocationError
 
 

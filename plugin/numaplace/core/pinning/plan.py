@@ -3,11 +3,12 @@
 The kubelet's own admission (``core.managers.admission``) runs on the kubelet's own managers, with the scores,
 strategy and weights of KEP-6007. It differs in what a refusal means: under ``best-effort`` a container that
 cannot get exclusive CPUs runs in the shared pool, and one whose memory fits no NUMA node gets it from any.
+Under that policy, CPUs and memory also follow the devices instead of the merge (``core.pinning.near``).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -20,12 +21,14 @@ from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.core.pinning.near import NearCpus, NearMemory
 from numaplace.core.prediction.rejection import rejection_text
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import PolicyResult, merge
+from numaplace.util.deadline import Interrupt, never
 from numaplace.util.errors import AllocationError
 
 NO_DEVICES: Devices = {}
@@ -33,13 +36,6 @@ NOTHING_HELD: HeldDevices = {}
 
 _ADMISSION_LIMITS = Limits(pairs=256 * 256)
 """Exact for up to 8 NUMA nodes. With more, only the scores of non-preferred masks are approximate."""
-
-Interrupt = Callable[[], None]
-"""Called before each step of a plan; it ends the plan by raising, for example ``TimeoutError``."""
-
-
-def never() -> None:
-    """Let a plan take as long as it needs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,11 +182,9 @@ class _Admission:
         self._lacking: dict[str, list[str]] = {}
         self._cpu: StatefulProvider[CpuState] = StatefulProvider(allocator.cpu)
         self._memory: StatefulProvider[MemoryState] = StatefulProvider(allocator.memory)
-        self._cpu.state = cpu_state(allocator, ledger)
-        self._memory.state = memory_state(allocator, ledger)
         self._devices: PlannedDevices | None = None
         lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
-        managers: list[HintProvider] = [_NoDevices(), _Manager(self._cpu, lacking, interrupt)]
+        managers: list[HintProvider] = [_NoDevices()]
         if devices:
             self._devices = PlannedDevices(
                 pod,
@@ -202,7 +196,12 @@ class _Admission:
             managers[0] = _Manager(
                 self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]
             )
-        managers.append(_Manager(self._memory, lacking, interrupt))
+            if settings.cpus_follow:
+                self._cpu = NearCpus(allocator, self._devices)
+                self._memory = NearMemory(allocator, self._devices, self._cpu)
+        self._cpu.state = cpu_state(allocator, ledger)
+        self._memory.state = memory_state(allocator, ledger)
+        managers += [_Manager(self._cpu, lacking, interrupt), _Manager(self._memory, lacking, interrupt)]
 
         def decide(hints: ProvidersHints) -> PolicyResult:
             interrupt()

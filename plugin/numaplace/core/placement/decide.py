@@ -5,72 +5,32 @@ Calls to vendors' plugins are yielded, so the daemon awaits them and the simulat
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Generator
+from dataclasses import dataclass, replace
+from functools import partial
 
 from numaplace.core.managers.devices import PreferredCall
-from numaplace.core.model.located import LocatedResources
-from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import Chooser, DeviceId, Ids, IdsByResource, ResourceName
+from numaplace.core.model.device import Device
+from numaplace.core.model.located import NOT_LOCATED
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import CPU, NO_IDS, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
-from numaplace.core.model.pod import Pod
-from numaplace.core.model.topology import NumaTopology
-from numaplace.core.placement.candidates import Fitting
-from numaplace.core.placement.index import DeviceIndex
-from numaplace.core.placement.partners import partners_for
+from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
+from numaplace.core.placement.index import index_devices
+from numaplace.core.placement.leading import LocalCpus
+from numaplace.core.placement.partners import Leads, role_of
 from numaplace.core.placement.place import PlacementRequest, place
-from numaplace.core.placement.reasons import Asker, Placement, PlacementOutcome
-from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.placement.reasons import Placement, PlacementOutcome
+from numaplace.core.placement.team import with_team
+from numaplace.core.placement.upcoming import (
+    beside,
+    on_nodes,
+    own_leader,
+    predicted_offer,
+    upcoming_request,
+    vendors_leader,
+)
 from numaplace.core.placement.vendor import Response, Steps, numaplace_first, vendor_first
-from numaplace.core.state.snapshot import Snapshot
-
-
-@dataclass(frozen=True, slots=True)
-class Resource:
-    """One served resource. ``has_preference``: a vendor's plugin answers GetPreferredAllocation for it."""
-
-    index: DeviceIndex
-    settings: PlacementSettings
-    has_preference: bool = False
-
-    @property
-    def leads(self) -> bool:
-        """Whether its devices may end up anywhere, so that a container's other devices have to follow."""
-        return self.settings.chooser is Chooser.VENDOR and bool(
-            self.has_preference or self.index.sharing.card
-        )
-
-
-@dataclass(frozen=True, slots=True)
-class NodeFacts:
-    """The node at the time of a call. ``freed_at`` returns when a resource's free devices became free."""
-
-    topology: NumaTopology
-    snapshot: Snapshot | None
-    located: LocatedResources
-    resources: Mapping[ResourceName, Resource]
-    freed_at: Callable[[ResourceName], Mapping[DeviceId, float]]
-
-
-@dataclass(frozen=True, slots=True)
-class DeviceRequest:
-    """The kubelet's call, and the container behind it as far as it is known.
-
-    ``offered`` is free of ``must_include``. ``held`` are the devices that the container already has.
-    ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``fitting`` is
-    the result of ``fitting_masks``, if the caller has it.
-    """
-
-    resource: ResourceName
-    offered: Ids
-    must_include: tuple[DeviceId, ...]
-    size: int
-    asker: Asker = field(default_factory=Asker)
-    pod: Pod | None = None
-    container: str | None = None
-    held: IdsByResource = field(default_factory=dict)
-    within: int = 0
-    fitting: Fitting | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,108 +60,84 @@ def decide(
 ) -> Generator[PreferredCall, Response, Decided]:
     """Choose ``request.size`` of the offered devices. Any request gets a placement.
 
-    The kubelet asks for a container's resources in random order. If a vendor's plugin will choose one that is
-    still to come, that choice is made first, and this resource is placed beside it.
+    The kubelet asks for a container's resources in random order. If the devices that this resource has to
+    follow are still to come, they are chosen first: by the vendor's plugin, if it chooses them.
     """
     if advance is not None and advance.answers(request):
         return Decided(advance.placement)
-    leading = _leading_request(request, node)
-    if leading is None:
-        return Decided((yield from _choose(request, node)), advance)
-    if advance is None or not advance.answers(leading):
-        advance = Advance(leading, (yield from _choose(leading, node)))
-    return Decided((yield from _choose(_beside(request, advance, node), node)), advance)
+    request = with_team(request, node)
+    if leading := upcoming_request(request, node, vendors_leader(request, node)):
+        if advance is None or not advance.answers(leading):
+            advance = Advance(leading, (yield from _choose(leading, node)))
+        request = beside(request, leading.resource, advance.placement.ids, node)
+    return Decided((yield from _choose(request, node)), advance)
 
 
 def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     resource = node.resources[request.resource]
-    settings, index = resource.settings, resource.index
-    options = settings.options_for(request.pod)
-    partners = partners_for(
+    index, held = resource.index, request.held
+    if leading := upcoming_request(request, node, own_leader(request, node)):
+        # At their own call, they are matched with these devices, and so end up as well placed.
+        planned = _place(leading, node, _planned_as(leading, node, resource), held=held).ids
+        held = {**held, leading.resource: held.get(leading.resource, NO_IDS).union(planned)}
+    placement = _place(request, node, resource, held=held)
+    if placement.outcome is PlacementOutcome.ALL or not (resource.leads or resource.has_preference):
+        return placement
+    offered = request.offered
+    if request.within:
+        # As the Topology Manager does under the same policy.
+        aligned = on_nodes(offered, request.within, index.mask)
+        offered = aligned.union(placement.ids).difference(request.must_include)
+    call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
+    return (yield from (vendor_first if resource.leads else numaplace_first)(placement, call, index))
+
+
+def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:
+    """Return an upcoming resource. If it is another plugin's, or a guess, the follower's strategy counts."""
+    served = node.resources.get(leading.resource)
+    if served is None:
+        masks = node.masks(leading.resource)
+        return Resource(index_devices(Device(one, nodes_of(masks[one])) for one in masks), follower.settings)
+    return Resource(served.index, follower.settings) if leading.asker.requested is None else served
+
+
+def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: IdsByResource) -> Placement:
+    asker, settings, index = request.asker, served.settings, served.index
+    options, own = settings.options_for(request.pod), node.located.get(request.resource, NOT_LOCATED)
+    role = role_of(
         request.resource,
         closeness=settings.closeness,
         located=node.located,
-        held=request.held,
-        must_include=request.must_include,
-        asker=request.asker,
+        held=held,
+        wanted=asker.rest,
+        offer=partial(predicted_offer, request, node),
         snapshot=node.snapshot,
-        strategy=options.strategy,
+        spares=asker.requested is not None and options.strategy is not Strategy.NONE,
     )
-    placement = place(
+    if isinstance(role, Leads) and role.required:
+        # The match has judged the followers, wherever they are.
+        others = {name: ids for name, ids in held.items() if name not in role.followers}
+        asker = replace(asker, held=node.mask_of(others))
+    if own.kind is DeviceKind.NIC and own.port_of and not index.grouped:
+        # A vendor's plugin does not say which VFs share a PF.
+        index = replace(index, group=own.port_of, grouped=True)
+    wanted_cpus = asker.rest.get(CPU, 0) if request.free_cpus else 0
+    return place(
         PlacementRequest(
             request.offered,
             request.must_include,
             request.size,
-            request.asker,
+            asker,
             freed_at=node.freed_at(request.resource),
-            partners=partners,
+            own=own,
+            role=role,
+            cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
+            within=request.within,
             fitting=request.fitting,
         ),
         index=index,
         topology=node.topology,
         snapshot=node.snapshot,
         options=options,
+        interrupt=node.interrupt,
     )
-    if placement.outcome is PlacementOutcome.ALL or not (resource.leads or resource.has_preference):
-        return placement
-    offered = request.offered
-    if request.within:
-        # As the Topology Manager does under the same policy.
-        aligned = _on_nodes(offered, request.within, index)
-        offered = aligned.union(placement.ids).difference(request.must_include)
-    call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
-    return (yield from (vendor_first if resource.leads else numaplace_first)(placement, call, index))
-
-
-def _leading_request(request: DeviceRequest, node: NodeFacts) -> DeviceRequest | None:
-    """Predict the kubelet's call for the resource that this one has to follow, if that call is still to come.
-
-    Of several resources that vendors choose, GPUs lead.
-    """
-    asker, snapshot = request.asker, node.snapshot
-    if asker.requested is None or snapshot is None:
-        return None
-
-    def rank(name: ResourceName) -> tuple[bool, ResourceName]:
-        return name not in node.located or node.located[name].kind is not DeviceKind.GPU, name
-
-    leaders = [name for name in asker.requested if name in node.resources and node.resources[name].leads]
-    leader = min(leaders, key=rank, default=None)
-    if leader is None or leader not in asker.rest:
-        return None
-    size, index = asker.rest[leader], node.resources[leader].index
-    free = _free(snapshot, leader)
-    if len(free) < size:
-        return None
-    # A Topology Manager that has left NUMA nodes out of this offer leaves them out of the next one, too.
-    masks = node.resources[request.resource].index.mask
-    offered_nodes = union_of(masks.get(device, 0) for device in request.offered)
-    if any(masks.get(device, 0) & ~offered_nodes for device in _free(snapshot, request.resource)):
-        aligned = _on_nodes(free, offered_nodes, index)
-        free = aligned if len(aligned) >= size else free
-    rest = {name: amount for name, amount in asker.rest.items() if name != leader}
-    asker = replace(asker, rest={**rest, request.resource: request.size})
-    return replace(
-        request, resource=leader, offered=free, must_include=(), size=size, asker=asker, fitting=None
-    )
-
-
-def _beside(request: DeviceRequest, advance: Advance, node: NodeFacts) -> DeviceRequest:
-    """Return the request as if the container already held the devices chosen in advance."""
-    leader, ids = advance.request.resource, advance.placement.ids
-    masks = node.resources[leader].index.mask
-    asker = replace(
-        request.asker,
-        held=request.asker.held | union_of(masks.get(device, 0) for device in ids),
-        rest={name: amount for name, amount in request.asker.rest.items() if name != leader},
-    )
-    return replace(request, asker=asker, held={**request.held, leader: frozenset(ids)})
-
-
-def _free(snapshot: Snapshot, resource: ResourceName) -> Ids:
-    state = snapshot.device_states.get(resource)
-    return frozenset(() if state is None else state.table.healthy.keys() - state.in_use)
-
-
-def _on_nodes(ids: Ids, mask: int, index: DeviceIndex) -> Ids:
-    return frozenset(device for device in ids if index.mask.get(device, 0) & mask)

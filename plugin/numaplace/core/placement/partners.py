@@ -1,83 +1,143 @@
-"""What the devices of a request are to be near: what the container has, and has still to be given."""
+"""The role of a request's devices in their container: they lead, follow, or have no partner."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from itertools import filterfalse
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
 
-from numaplace.core.model.located import LocatedResources, Placed
-from numaplace.core.model.names import DeviceId, IdsByResource, ResourceName, Strategy
+from numaplace.core.model.located import Located, LocatedResources, kinds_of
+from numaplace.core.model.names import NO_IDS, Amounts, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pairs import Closeness
-from numaplace.core.model.pci import Site
-from numaplace.core.placement.closeness import Partners
-from numaplace.core.placement.reasons import Asker
+from numaplace.core.model.pci import GPUDIRECT, Site
+from numaplace.core.placement.matching import Network, Spot
+from numaplace.core.placement.sparing import Sites
 from numaplace.core.state.snapshot import Snapshot
 
+Offer = Callable[[ResourceName, int], tuple[Ids, Ids]]
+"""Predicts for a resource and an amount the devices that the kubelet takes in any case, and its offer."""
 
-def partners_for(
+
+@dataclass(frozen=True, slots=True)
+class Leads:
+    """The devices are to allow the best ``networks``, which the resources ``followers`` form.
+
+    ``fellows`` are the container's other leading devices. ``required``: the match outranks the strategy.
+    """
+
+    networks: Sequence[Network] = ()
+    followers: Collection[ResourceName] = ()
+    fellows: Sequence[Spot] = ()
+    required: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Follows:
+    """The devices are matched with ``leaders``. The pod's other containers have ``fellows`` of the resource.
+
+    ``lacking`` are the leaders' root ports without any other following device of the container. ``promised``
+    are the root ports with free leaders, whose NICs later containers will need.
+    """
+
+    leaders: Sequence[Spot]
+    fellows: Ids = NO_IDS
+    lacking: frozenset[str] = frozenset()
+    promised: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class Spares:
+    """The container needs no partners, and leaves pairs with these ``free`` ones to others."""
+
+    free: Sites
+
+
+Role = Leads | Follows | Spares | None
+
+
+def role_of(
     resource: ResourceName,
     *,
     closeness: Closeness,
     located: LocatedResources,
     held: IdsByResource,
-    must_include: Collection[DeviceId],
-    asker: Asker,
+    wanted: Amounts,
+    offer: Offer,
     snapshot: Snapshot | None,
-    strategy: Strategy,
-) -> Partners | None:
-    """Return what the resource's devices are paired with; ``None`` if there is nothing to be close to.
-
-    ``held`` are the devices that the container has, ``must_include`` those of the resource that it will have
-    in any case. Pairs are kept for others only if its request is known, and a strategy is set.
-    """
-    own = located.get(resource)
-    if own is None or not own.sites:
+    spares: bool,
+) -> Role:
+    """Return the resource's role, given the other devices that the container has and is still to get."""
+    if resource not in located:
         return None
-    kinds = {name: one.kind for name, one in located.items()}
-    partners = closeness.partners_of(resource, kinds)
-    if not any(located[one].sites for one in partners if one in located):
-        return None
-    has = tuple(_placed(partners, held, located))
-    known = asker.requested is not None
-    wanted = sum(asker.rest.get(one, 0) for one in partners)
-    if not has and not wanted and (not known or strategy is Strategy.NONE):
-        return None
-    like = [one for one in located if one != resource and partners.keys() & closeness.partners_of(one, kinds)]
-    beside = (*_placed(like, held, located), *_placed((resource,), {resource: must_include}, located))
-    return Partners(
-        own,
-        has,
-        beside,
-        wanted,
-        lambda: _free(partners, located, snapshot),
-        required=any(partners[one] for one in partners if asker.rest.get(one) or held.get(one)),
-    )
+    kinds = kinds_of(located)
+    partners = {name: how for name, how in closeness.partners_of(resource, kinds).items() if name in located}
+    leading = [name for name in partners if closeness.leads(name, resource, kinds)]
+
+    def peers(of: Collection[ResourceName]) -> list[ResourceName]:
+        return [name for name in held if name in located and closeness.partners_of(name, kinds).keys() & of]
+
+    if leaders := _held(leading, held, located):
+        has = {spot.port.site[GPUDIRECT] for spot in _held(peers(leading), held, located)}
+        return Follows(
+            leaders,
+            held.get(resource, NO_IDS),
+            frozenset(spot.port.site[GPUDIRECT] for spot in leaders) - has - {""},
+            frozenset(site[GPUDIRECT] for site in _free(leading, located, snapshot)),
+        )
+    if followers := [name for name in partners if name not in leading and (held.get(name) or name in wanted)]:
+        networks = [
+            _network(located[name], held.get(name, NO_IDS), name, wanted, offer) for name in followers
+        ]
+        return Leads(
+            _with_rails(networks, [located[name] for name in followers]),
+            followers,
+            _held(peers(followers), held, located),
+            required=any(partners[name] for name in followers),
+        )
+    if spares and located[resource].sites and not partners.keys() & wanted.keys():
+        free = _free(partners, located, snapshot)
+        return Spares(free) if free else None
+    return None
 
 
-def _placed(
-    names: Iterable[ResourceName],
-    held: Mapping[ResourceName, Collection[DeviceId]],
-    located: LocatedResources,
-) -> Iterator[Placed]:
+def spots_of(there: Located, held: Ids, free: Ids = NO_IDS) -> list[Spot]:
+    has, may = there.by_port(held), there.by_port(free)
+    return [Spot(port, len(has.get(port, ())), len(may.get(port, ()))) for port in {**may, **has}]
+
+
+def free_devices(snapshot: Snapshot | None, resource: ResourceName) -> Ids:
+    state = None if snapshot is None else snapshot.device_states.get(resource)
+    return NO_IDS if state is None else frozenset(state.table.healthy).difference(state.in_use)
+
+
+def _held(names: Iterable[ResourceName], held: IdsByResource, located: LocatedResources) -> list[Spot]:
+    return [spot for name in names for spot in spots_of(located[name], held.get(name, NO_IDS))]
+
+
+def _network(there: Located, held: Ids, name: ResourceName, wanted: Amounts, offer: Offer) -> Network:
+    amount = wanted.get(name, 0)
+    forced, offered = offer(name, amount) if amount else (NO_IDS, NO_IDS)
+    return Network(spots_of(there, held | forced, offered), min(amount - len(forced), len(offered)))
+
+
+def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list[Network]:
+    """Join the resources of one card each into one network: they are its rails, and leave no choice."""
+    found: list[Network] = []
+    rails: list[Spot] = []
+    for network, there in zip(networks, located, strict=True):
+        if len({port.site for port in there.ports}) > 1:
+            found.append(network)
+            continue
+        turns = sorted((held + turn, port) for port, held, free in network.spots for turn in range(free))
+        taken = Counter(port for _, port in turns[: network.wanted])
+        rails += [Spot(port, held + taken[port]) for port, held, _ in network.spots if held or taken[port]]
+    return [*found, Network(rails)] if rails else found
+
+
+def _free(names: Iterable[ResourceName], located: LocatedResources, snapshot: Snapshot | None) -> Sites:
+    free: Counter[Site] = Counter()
     for name in names:
-        sites = located[name].sites if name in located else {}
-        for one in held.get(name, ()):
-            if one in sites:
-                yield one, sites[one]
-
-
-def _free(
-    partners: Iterable[ResourceName], located: LocatedResources, snapshot: Snapshot | None
-) -> Mapping[Site, int]:
-    free: dict[Site, int] = {}
-    states = snapshot.device_states if snapshot is not None else {}
-    for name in partners:
-        if name in states and name in located:
-            there, state = located[name], states[name]
-            # Most devices are healthy, and few in use: only those are looked at one by one.
-            gone = state.in_use.union(filterfalse(state.table.healthy.__contains__, there.sites))
-            for site, ids in there.at.items():
-                free[site] = free.get(site, 0) + len(ids)
-            for one in gone & there.sites.keys():
-                free[there.sites[one]] -= 1
+        if located[name].sites:
+            for port, ids in located[name].by_port(free_devices(snapshot, name)).items():
+                free[port.site] += len(ids)
     return free

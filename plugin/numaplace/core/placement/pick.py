@@ -1,19 +1,18 @@
-"""Which devices to take inside a chosen mask.
-
-Node by node; inside a node near their partners, group by group, freed longest ago first.
-"""
+"""Takes devices inside a chosen mask: node by node, group by group, and those freed longest ago first."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from math import inf
 
-from numaplace.core.model.located import Located
-from numaplace.core.model.names import DeviceId, Strategy
-from numaplace.core.model.pci import NOWHERE, Site
-from numaplace.core.placement.closeness import Near, Nearness, Partners
+from numaplace.core.model.located import NOT_LOCATED, Located, Port
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, Strategy
+from numaplace.core.model.pci import Site
 from numaplace.core.placement.index import DeviceIndex
+from numaplace.core.placement.reasons import Near
+from numaplace.core.placement.sparing import Sites, Sparing
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,27 +37,27 @@ def pick_devices(
     nodes: Sequence[int],
     taken: Iterable[DeviceId] = (),
     freed_at: Mapping[DeviceId, float],
-    partners: Partners | None = None,
+    own: Located = NOT_LOCATED,
+    spare: Sites | None = None,
 ) -> Picked:
     """Pick ``count`` of the offered ids (or all of them).
 
     ``offered`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
     order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
     has already: their groups are used first. ``freed_at`` holds seconds; an id that was never freed counts as
-    freed longest ago. ``partners`` are what the devices are to be near, inside each NUMA node.
+    freed longest ago. Pairs with the free partners at ``spare`` are left to other containers.
     """
     groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at)
     chosen: list[DeviceId] = []
     near: Near | None = None
-    for pools in _parts(frozenset(offered), index, nodes, together=partners is not None):
-        need = min(count - len(chosen), sum(map(len, pools)))
+    for pool in _pools(frozenset(offered), index, nodes):
+        need = min(count - len(chosen), len(pool))
         if not need:
             continue
-        if partners is None:
-            (pool,) = pools
+        if spare is None or need == len(pool):
             picked = Picked(groups.take(pool, need), pool if need < len(pool) else frozenset())
         else:
-            picked = _pick_near(pools, need, partners=partners, groups=groups)
+            picked = _pick_sparing(own.by_port(pool), need, spare=spare, groups=groups)
         chosen += picked.ids
         near = near or picked.near
         if len(chosen) == count:
@@ -66,19 +65,57 @@ def pick_devices(
     return Picked(chosen, near=near)
 
 
-def _parts(
-    offered: frozenset[DeviceId], index: DeviceIndex, nodes: Sequence[int], *, together: bool
-) -> Iterator[Sequence[frozenset[DeviceId]]]:
-    """Yield a pool for each of ``nodes``, one by one or ``together``, and then the ids outside the mask.
-
-    An id is in the pool of the first node that it is on.
-    """
-    inside: list[frozenset[DeviceId]] = []
+def _pools(offered: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator[Ids]:
+    """Yield the ids of each of ``nodes``, and then the others. An id belongs to the first of its nodes."""
     for node in nodes:
-        here = offered & index.on_node.get(node, frozenset())
-        inside.append(here.difference(*inside) if inside else here)
-    yield from [inside] if together else ([pool] for pool in inside)
-    yield [offered.difference(*inside)]
+        here = offered & index.on_node.get(node, NO_IDS)
+        yield here
+        offered -= here
+    yield offered
+
+
+def ports_in_order(
+    pools: Mapping[Port, Ids], *, nodes: Sequence[int], freed_at: Mapping[DeviceId, float]
+) -> dict[Port, Ids]:
+    """Sort ports by the order of ``nodes``, then by the device that was freed longest ago."""
+    position = {
+        mask: next((number for number, node in enumerate(nodes) if mask >> node & 1), len(nodes))
+        for mask in {port.mask for port in pools}
+    }
+
+    def key(item: tuple[Port, Ids]) -> tuple[int, float]:
+        port, ids = item
+        return position[port.mask], min(map(freed_at.__getitem__, ids)) if freed_at.keys() >= ids else -inf
+
+    return dict(sorted(pools.items(), key=key))
+
+
+def pick_at(
+    ports: Iterable[Port],
+    pools: Mapping[Port, Ids],
+    *,
+    index: DeviceIndex,
+    freed_at: Mapping[DeviceId, float],
+) -> Picked:
+    """Pick one device for each of ``ports``, which may repeat; those freed longest ago first."""
+    waiting: dict[Port, list[DeviceId]] = {}
+    chosen, equals = [], NO_IDS
+    for port in ports:
+        if port not in waiting:
+            waiting[port] = _by_age(pools[port], index, freed_at)[::-1]
+        chosen.append(waiting[port].pop())
+        equals = pools[port] if waiting[port] else NO_IDS
+    return Picked(chosen, equals)
+
+
+def _by_age(
+    pool: Iterable[DeviceId], index: DeviceIndex, freed_at: Mapping[DeviceId, float]
+) -> list[DeviceId]:
+    """Return the ids, freed longest ago first."""
+    ordered = index.ordered(pool)
+    if not freed_at.keys().isdisjoint(ordered):
+        ordered.sort(key=lambda device_id: freed_at.get(device_id, -inf))
+    return ordered
 
 
 _Rank = tuple[bool, bool, int, float, float]
@@ -93,24 +130,17 @@ class _Groups:
     used: set[str]
     freed_at: Mapping[DeviceId, float]
 
-    def by_age(self, pool: Iterable[DeviceId]) -> list[DeviceId]:
-        """Return the ids, freed longest ago first."""
-        ordered = self.index.ordered(pool)
-        if not self.freed_at.keys().isdisjoint(ordered):
-            ordered.sort(key=lambda device_id: self.freed_at.get(device_id, -inf))
-        return ordered
-
     def split(self, pool: Iterable[DeviceId]) -> dict[str, list[DeviceId]]:
         """Return the ids by group, freed longest ago first; of the groups, too, the one with the first id."""
         groups: dict[str, list[DeviceId]] = {}
-        for device_id in self.by_age(pool):
+        for device_id in _by_age(pool, self.index, self.freed_at):
             groups.setdefault(self.index.group.get(device_id, device_id), []).append(device_id)
         return groups
 
     def take(self, pool: Iterable[DeviceId], need: int) -> list[DeviceId]:
         """Take from the groups of ``pool``; of equally good groups the one whose first device is first."""
         if not self.index.grouped:
-            return self.by_age(pool)[:need]
+            return _by_age(pool, self.index, self.freed_at)[:need]
         groups = self.split(pool)
         chosen: list[DeviceId] = []
 
@@ -144,57 +174,33 @@ class _Groups:
         )
 
 
-def _pick_near(
-    pools: Sequence[frozenset[DeviceId]], count: int, *, partners: Partners, groups: _Groups
-) -> Picked:
-    """Pick ``count`` from one site after the other, among equally good ones as without partners.
-
-    The pools hold enough. Of equally near devices those of the first pool are taken.
-    """
-    order: dict[Site, int] = {}
-    sites: dict[Site, frozenset[DeviceId]] = {}
-    for number, pool in enumerate(pools):
-        for site, here in _by_site(pool, partners.own):
-            order.setdefault(site, number)
-            sites[site] = sites[site] | here if site in sites else here
-    ranks: dict[Site, _Rank] = {}
-
-    def rank(site: Site) -> _Rank:
-        if site not in ranks:
-            ranks[site] = groups.rank(sites[site], count)
-        return ranks[site]
-
-    near = Nearness(partners, count, {site: len(ids) for site, ids in sites.items()})
+def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, spare: Sites, groups: _Groups) -> Picked:
+    """Pick ``count`` devices that cost the fewest pairs; among equally good ones as without partners."""
+    sites: dict[Site, Ids] = {}
+    for port, ids in pools.items():
+        sites[port.site] = sites.get(port.site, NO_IDS) | ids
+    sparing = Sparing({site: len(ids) for site, ids in sites.items()}, spare)
+    rank = cache(lambda site: groups.rank(sites[site], count))
     chosen: list[DeviceId] = []
-    equals: frozenset[DeviceId] = frozenset()
-    while len(chosen) < count:
-        counts = {site: len(ids) for site, ids in sites.items()}
-        wanted, number = near.part(
-            counts, count - len(chosen), order=order, first=lambda equal: min(equal, key=rank)
-        )
-        part = frozenset[DeviceId]().union(*(sites[site] for site in wanted))
-        taken = groups.take(part, number)
-        equals = part if number < len(part) else frozenset()
-        for device_id in taken:
-            site = partners.own.sites.get(device_id, NOWHERE)
-            sites[site] -= {device_id}
+    equals, near = NO_IDS, None
+    while need := count - len(chosen):
+        cheapest = sparing.cheapest(sites)
+        if len(cheapest) < len(sites):
+            near = Near.OTHERS_PAIRS
+        if min(cheapest.values()) < need:
+            first = min(cheapest, key=rank)
+            cheapest, need = {first: inf}, int(min(need, cheapest[first]))
+        part = NO_IDS.union(*(sites[site] for site in cheapest))
+        taken = groups.take(part, min(need, len(part)))
+        equals = part if need < len(part) else NO_IDS
+        for site in cheapest:
+            sparing.take(site, len(sites[site].intersection(taken)))
+            sites[site] = sites[site].difference(taken)
             if not sites[site]:
                 del sites[site]
-            near.take(site)
-            groups.used.add(groups.index.group.get(device_id, device_id))
+        groups.used.update(groups.index.group.get(one, one) for one in taken)
         chosen += taken
-    return Picked(chosen, equals, near.decided)
-
-
-def _by_site(pool: frozenset[DeviceId], own: Located) -> Iterator[tuple[Site, frozenset[DeviceId]]]:
-    """Yield the ids of a pool by site; those whose place is not known are ``NOWHERE``."""
-    found = 0
-    for site, there in own.at.items():
-        if here := pool & there:
-            found += len(here)
-            yield site, here
-    if found < len(pool):
-        yield NOWHERE, pool - own.sites.keys()
+    return Picked(chosen, equals, near)
 
 
 def _fit(free: int, strategy: Strategy) -> int:

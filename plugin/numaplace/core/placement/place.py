@@ -1,27 +1,34 @@
-"""The answer to GetPreferredAllocation: snapshot + request -> device ids + reasons.
+"""The response to GetPreferredAllocation: snapshot + request -> device ids + reasons.
 
-In this order: nothing to choose, candidate masks, comparison, devices inside the mask.
+Leading devices, and those without partners, take one of the narrowest masks. Following devices are matched
+with their leaders on any NUMA nodes, and the mask only breaks their ties.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from numaplace.core.model.mask import nodes_of, width
-from numaplace.core.model.names import DeviceId, ResourceName, Strategy
+from numaplace.core.model.located import NOT_LOCATED, Located, Port
+from numaplace.core.model.mask import is_subset, nodes_of, union_of, width
+from numaplace.core.model.names import DeviceId, Ids, ResourceName, Strategy
+from numaplace.core.model.pci import GPUDIRECT, Level
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.candidates import Fitting, fitting_masks
-from numaplace.core.placement.closeness import Partners
 from numaplace.core.placement.index import DeviceIndex
-from numaplace.core.placement.pick import pick_devices
-from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Placement, PlacementOutcome
-from numaplace.core.placement.together import keep_together
+from numaplace.core.placement.leading import Leading, LocalCpus
+from numaplace.core.placement.matching import Network, Spot, Ties, best_followers
+from numaplace.core.placement.partners import Follows, Leads, Role, Spares
+from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order
+from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
+from numaplace.core.placement.together import highest, keep_together
 from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.score import weighted_mean
 from numaplace.core.topology_manager.select import select
+from numaplace.util.deadline import Interrupt, never
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,8 +36,9 @@ class PlacementRequest:
     """One GetPreferredAllocation, as the kubelet sent it, and what is known of who asks.
 
     ``freed_at`` holds the time in seconds at which a device was freed; absent = never seen in use.
-    ``partners`` are what the devices are to be near; ``None``: nothing. ``fitting`` is what ``fitting_masks``
-    returns for it, if the caller has that already.
+    ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
+    devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
+    ``fitting_masks``, if the caller has it.
     """
 
     available: Collection[DeviceId]
@@ -38,7 +46,10 @@ class PlacementRequest:
     size: int
     asker: Asker = field(default_factory=Asker)
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
-    partners: Partners | None = None
+    own: Located = NOT_LOCATED
+    role: Role = None
+    cpus: LocalCpus | None = None
+    within: int = 0
     fitting: Fitting | None = None
 
 
@@ -49,6 +60,7 @@ def place(
     topology: NumaTopology,
     snapshot: Snapshot | None,
     options: PolicyOptions,
+    interrupt: Interrupt = never,
 ) -> Placement:
     """Choose ``request.size`` of the offered devices. Total: any request gets an answer.
 
@@ -64,29 +76,161 @@ def place(
         return Placement(ids, PlacementOutcome.ALL, options.strategy, asker=asker)
     musts = musts[: max(request.size, 0)]
 
-    scorer = _Scorer(snapshot, options, request.asker.requested)
-    choice, asker = _choose_mask(
-        request,
-        offered.union(musts) if musts else offered,
-        index=index,
-        topology=topology,
-        snapshot=snapshot,
-        scorer=scorer,
+    placer = _Placer(
+        request, offered, musts, index=index, topology=topology, snapshot=snapshot, options=options
     )
-    nodes = () if choice.mask is None else nodes_of(choice.mask)
-    picked = pick_devices(
-        offered,
-        request.size - len(musts),
-        index=index,
-        strategy=options.strategy,
-        nodes=sorted(nodes, key=scorer.filling_order) if len(nodes) > 1 else nodes,
-        taken=musts,
-        freed_at=request.freed_at,
-        partners=request.partners,
+    role, is_open = request.role, request.size > len(musts)
+    if is_open and isinstance(role, Follows):
+        return placer.following(role)
+    if is_open and (isinstance(role, Leads) or request.cpus):
+        return placer.leading(role if isinstance(role, Leads) else Leads(), interrupt)
+    choice, asker = placer.choose_mask()
+    return placer.placement(choice, asker, placer.pick(choice))
+
+
+class _Placer:
+    """One request with a choice. ``offered`` is free of ``musts``."""
+
+    def __init__(
+        self,
+        request: PlacementRequest,
+        offered: Ids,
+        musts: Sequence[DeviceId],
+        *,
+        index: DeviceIndex,
+        topology: NumaTopology,
+        snapshot: Snapshot | None,
+        options: PolicyOptions,
+    ) -> None:
+        self._request, self._offered, self._musts = request, offered, musts
+        self._index, self._topology, self._snapshot = index, topology, snapshot
+        self._scorer = _Scorer(snapshot, options, request.asker.requested)
+        self._fitting = request.fitting or fitting_masks(
+            request.available, request.must_include, request.size, index=index, topology=topology
+        )
+
+    def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
+        """Take the devices that would be taken without partners and CPUs, unless others are better."""
+        request = self._request
+        pools = self._pools(self._filling_order(self._fitting.offered))
+        search = Leading(
+            request.own,
+            pools,
+            frozenset(self._musts),
+            request.size,
+            role=role,
+            cpus=request.cpus,
+            topology=self._topology,
+            interrupt=interrupt,
+        )
+        is_waiting = any(name in request.asker.rest for name in role.followers)
+        aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
+        choice, asker = self.choose_mask(search, aim if role.required else None)
+        picked = self.pick(choice)
+        if better := search.better_than(picked.ids, choice.mask or 0):
+            picked = pick_at(better.elements(), pools, index=self._index, freed_at=request.freed_at)
+            picked = replace(picked, near=aim)
+        elif not _alike(request.own.by_port(picked.equals), role.networks):
+            same_port = next(ids for ids in pools.values() if picked.ids[-1] in ids)
+            picked = replace(picked, equals=picked.equals & same_port, near=aim)
+        return self.placement(choice, asker, picked)
+
+    def following(self, role: Follows) -> Placement:
+        request, index = self._request, self._index
+        choice, asker = self.choose_mask()
+        pools = self._pools(self._filling_order(choice.mask or 0))
+        aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
+        if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
+            pools = aligned
+        held = {port: len(ids) for port, ids in request.own.by_port(role.fellows.union(self._musts)).items()}
+        ports = sorted({**pools, **held}, key=lambda port: port.site[GPUDIRECT] in role.promised)
+        spots = [Spot(port, held.get(port, 0), len(pools.get(port, ()))) for port in ports]
+        # Devices without a port's name share no link that numaplace knows of.
+        used = {
+            port: max(0, len(request.own.ports[port]) - has - free) for port, has, free in spots if port.name
+        }
+        network = Network(spots, request.size - len(self._musts))
+        best = best_followers(self._topology, role.leaders, network, Ties(used, role.lacking))
+        picked = pick_at(best, pools, index=index, freed_at=request.freed_at)
+        mask = union_of(index.mask.get(one, 0) for one in (*self._musts, *picked.ids))
+        if choice.mask and not all(port.mask & choice.mask for port in best):
+            candidates = (Candidate(mask, preferred=True, score=0),)
+            choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.offered)
+            asker = Asker(asker.held, requested=asker.requested, near=Near.PARTNERS)
+        elif len({port.site for port in pools if port.mask & (choice.mask or 0)}) > 1:
+            picked = replace(picked, near=Near.PARTNERS)
+        return self.placement(choice, asker, picked)
+
+    def choose_mask(
+        self, search: Leading | None = None, matched: Near | None = None
+    ) -> tuple[MaskChoice, Asker]:
+        """Compare the narrowest masks. With ``matched``, the best match with the partners comes first."""
+        masks, asker, scorer = self._fitting.masks, self._request.asker, self._scorer
+        if not masks:
+            return MaskChoice(), replace(asker, rest={}, cpus=0)
+        best: Sequence[int] = masks
+        role = self._request.role
+        if search and matched and isinstance(role, Leads):
+            within = self._request.within
+            best = highest(masks, lambda mask: (is_subset(mask, within), search.worth(mask)))
+            asker = replace(
+                asker, rest={name: n for name, n in asker.rest.items() if name not in role.followers}
+            )
+        local_cpus = search.local_cpus if search and self._request.cpus else None
+        together = keep_together(best, asker, snapshot=self._snapshot, local_cpus=local_cpus)
+        candidates = []
+        for mask in masks:
+            scores = scorer.scores(mask)
+            candidates.append(Candidate(mask, mask in together.masks, scorer.aggregate(scores), scores))
+        selection = select(
+            (Hint(c.mask, c.preferred, c.score) for c in candidates),
+            topology=self._topology,
+            policy="best-effort",
+            options=scorer.options,
+            best_non_preferred=width(masks[0]),
+        )
+        assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
+        chosen, structural = selection.chosen.mask, selection.structural.mask
+        near = matched if len(best) < len(masks) else Near.CPUS if together.local_cpus else None
+        return (
+            MaskChoice(chosen, structural, selection.rule, tuple(candidates), self._fitting.offered),
+            Asker(asker.held, together.rest, asker.requested, together.cpus, near),
+        )
+
+    def pick(self, choice: MaskChoice) -> Picked:
+        request = self._request
+        return pick_devices(
+            self._offered,
+            request.size - len(self._musts),
+            index=self._index,
+            strategy=self._scorer.options.strategy,
+            nodes=self._filling_order(choice.mask or 0),
+            taken=self._musts,
+            freed_at=request.freed_at,
+            own=request.own,
+            spare=request.role.free if isinstance(request.role, Spares) else None,
+        )
+
+    def placement(self, choice: MaskChoice, asker: Asker, picked: Picked) -> Placement:
+        outcome = PlacementOutcome.NO_TOPOLOGY if choice.mask is None else PlacementOutcome.PLACED
+        ids, strategy = (*self._musts, *picked.ids), self._scorer.options.strategy
+        return Placement(ids, outcome, strategy, choice, asker, equals=picked.equals, near=picked.near)
+
+    def _filling_order(self, mask: int) -> Sequence[int]:
+        nodes = nodes_of(mask)
+        return sorted(nodes, key=self._scorer.filling_order) if len(nodes) > 1 else nodes
+
+    def _pools(self, nodes: Sequence[int]) -> Mapping[Port, Ids]:
+        pools = self._request.own.by_port(self._offered)
+        return ports_in_order(pools, nodes=nodes, freed_at=self._request.freed_at)
+
+
+def _alike(ports: Collection[Port], networks: Sequence[Network]) -> bool:
+    """Return whether no partner is nearer to one of these ports of a NUMA node than to another."""
+    bridges = {spot.port.site[Level.PHB] for network in networks for spot in network.spots} - {""}
+    return len({port.site for port in ports}) < 2 or bridges.isdisjoint(
+        port.site[Level.PHB] for port in ports
     )
-    outcome = PlacementOutcome.NO_TOPOLOGY if choice.mask is None else PlacementOutcome.PLACED
-    ids = (*musts, *picked.ids)
-    return Placement(ids, outcome, options.strategy, choice, asker, equals=picked.equals, near=picked.near)
 
 
 class _Scorer:
@@ -119,61 +263,3 @@ class _Scorer:
         even than the kubelet's random choice does, and aligns fewer of the jobs to come (see the study).
         """
         return -self.aggregate(self.scores(1 << node)), node
-
-
-def _choose_mask(
-    request: PlacementRequest,
-    pool: Collection[DeviceId],
-    *,
-    index: DeviceIndex,
-    topology: NumaTopology,
-    snapshot: Snapshot | None,
-    scorer: _Scorer,
-) -> tuple[MaskChoice, Asker]:
-    fitting = request.fitting or fitting_masks(
-        request.available, request.must_include, request.size, index=index, topology=topology
-    )
-    masks = fitting.masks
-    if not masks:
-        return MaskChoice(), replace(request.asker, rest={}, cpus=0)
-    pairs = _pairs(request, pool, index) if request.partners and request.partners.required else None
-    together = keep_together(masks, request.asker, snapshot=snapshot, pairs=pairs)
-    candidates = []
-    for mask in masks:
-        scores = scorer.scores(mask)
-        candidates.append(
-            Candidate(
-                mask=mask, preferred=mask in together.masks, score=scorer.aggregate(scores), scores=scores
-            )
-        )
-    selection = select(
-        (Hint(c.mask, c.preferred, c.score) for c in candidates),
-        topology=topology,
-        policy="best-effort",
-        options=scorer.options,
-        best_non_preferred=width(masks[0]),
-    )
-    assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
-    choice = MaskChoice(
-        selection.chosen.mask,
-        selection.structural.mask,
-        selection.rule,
-        tuple(candidates),
-        fitting.offered,
-    )
-    asker = request.asker
-    return choice, Asker(asker.held, together.rest, asker.requested, together.cpus, together.pairs)
-
-
-def _pairs(
-    request: PlacementRequest, pool: Collection[DeviceId], index: DeviceIndex
-) -> Callable[[int], bool]:
-    """Return a function that says of a mask whether the container's pairs can be made there."""
-    partners = request.partners
-    assert partners is not None  # noqa: S101 - the caller has looked
-
-    def possible(mask: int) -> bool:
-        inside = frozenset(one for one in pool if index.mask.get(one, 0) & mask)
-        return partners.pairs_in(partners.own.count(inside), request.size)
-
-    return possible

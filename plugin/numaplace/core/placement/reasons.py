@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from numaplace.core.model.names import DeviceId, ResourceName, Strategy
-from numaplace.core.placement.closeness import Near
 from numaplace.core.topology_manager.compare import Rule
 
 
@@ -20,6 +19,19 @@ class PlacementOutcome(StrEnum):
     """As many were asked for as were offered: nothing to choose."""
     NO_TOPOLOGY = "no-topology"
     """The offered devices have no NUMA node, or too few have one: chosen by group, age and id."""
+
+
+class Near(StrEnum):
+    """The purpose of the devices' positions, if some of the offered devices were better than others."""
+
+    PARTNERS = "partners"
+    """To match the container's other devices."""
+    FREE_PARTNERS = "free-partners"
+    """To match free devices that the container still needs."""
+    OTHERS_PAIRS = "others-pairs"
+    """To leave pairs possible for containers that need both kinds."""
+    CPUS = "cpus"
+    """To have free CPUs on their NUMA nodes."""
 
 
 class VendorChoice(StrEnum):
@@ -53,14 +65,14 @@ class Asker:
     ``rest`` are the other resources, with amounts, that it has still to be given. ``requested`` are the names
     of all that it asks for, by its spec; ``None``: the spec is not known, and ``rest`` is what similar
     containers held. ``cpus`` is the mask of the NUMA nodes that its exclusive CPUs will come from; 0 if none
-    or unknown. ``pairs``: other masks were passed over because no pairs that are required can be made there.
+    or unknown. ``near``: other masks lost because their devices match worse, or have fewer free CPUs.
     """
 
     held: int = 0
     rest: Mapping[ResourceName, int] = field(default_factory=dict)
     requested: frozenset[ResourceName] | None = None
     cpus: int = 0
-    pairs: bool = False
+    near: Near | None = None
 
 
 @dataclass(frozen=True, slots=True)

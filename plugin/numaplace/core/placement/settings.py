@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import Chooser, ResourceName, Strategy
-from numaplace.core.model.pairs import CLOSENESS_AUTO, Closeness
+from numaplace.core.model.pairs import CLOSENESS_AUTO, CLOSENESS_OFF, Closeness
 from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.prediction.request import Request
 from numaplace.core.topology_manager.options import (
@@ -76,6 +76,11 @@ class PlacementSettings:
     def strict(self) -> bool:
         """Whether ``policy`` rejects pods that cannot be aligned."""
         return self.policy is not PolicyName.BEST_EFFORT
+
+    @property
+    def cpus_follow(self) -> bool:
+        """Whether, in NRI's exclusive mode, the leading devices decide the NUMA nodes of CPUs and memory."""
+        return not self.strict and self.closeness != CLOSENESS_OFF
 
     def for_resource(self, resource: ResourceName) -> PlacementSettings:
         chooser = Chooser.VENDOR if resource in self.vendor_chooses else Chooser.NUMAPLACE

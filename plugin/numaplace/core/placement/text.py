@@ -7,9 +7,8 @@ from collections.abc import Mapping, Sequence
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.quantity import quantity_text
-from numaplace.core.placement.closeness import Near
 from numaplace.core.placement.pairs import Pair, worst_level
-from numaplace.core.placement.reasons import MaskChoice, Placement, PlacementOutcome, VendorChoice
+from numaplace.core.placement.reasons import MaskChoice, Near, Placement, PlacementOutcome, VendorChoice
 from numaplace.core.topology_manager.compare import Rule
 
 MAX_PAIRS = 4
@@ -23,6 +22,12 @@ NEAR = {
     Near.PARTNERS: "; of the devices there, those nearest to the container's other devices",
     Near.FREE_PARTNERS: "; of the devices there, those near free devices that the container also needs",
     Near.OTHERS_PAIRS: "; devices that form pairs are left to containers that need both",
+    Near.CPUS: "; of the devices there, those beside free CPUs",
+}
+BEST_MASK = {
+    Near.PARTNERS: "nearest to the container's other devices: {}",
+    Near.FREE_PARTNERS: "{} has the best match with free devices that the container also needs",
+    Near.CPUS: "{} has the most free CPUs for the container",
 }
 
 
@@ -46,7 +51,9 @@ def scores_text(scores: Mapping[int, int]) -> str:
 
 def why(placement: Placement) -> str:
     """Return one sentence on why these devices, naming the losers and the scores that mattered."""
-    sentence = _why(placement) + ("" if placement.near is None else NEAR[placement.near])
+    sentence = _why(placement)
+    if placement.near is not None and placement.near is not placement.asker.near:
+        sentence += NEAR[placement.near]
     if placement.moved_to is not None:
         cause = "the vendor plugin chose" if placement.by_vendor else "the least busy cards are on"
         preferred = numa_text(placement.choice.mask)
@@ -74,7 +81,9 @@ def _why(placement: Placement) -> str:
         return "the offered devices have no NUMA node"
     chosen = numa_text(choice.mask)
     others = [candidate for candidate in choice.candidates if candidate.mask != choice.mask]
-    if not others and choice.offered == choice.mask and width(choice.mask) == 1:
+    if choice.rule is Rule.PREFERRED and asker.near and not (asker.rest or asker.cpus):
+        sentence = BEST_MASK[asker.near].format(chosen)
+    elif not others and choice.offered == choice.mask and width(choice.mask) == 1:
         # Nothing else is free, or the Topology Manager has chosen: the kubelet does not say which.
         sentence = f"the kubelet offered devices of {chosen} only"
     elif not others:
@@ -87,8 +96,6 @@ def _why(placement: Placement) -> str:
         known = asker.requested is not None
         whose = "the container also requests" if known else "such containers also held"
         sentence = f"{chosen} alone has {wanted} free too, which {whose}"
-    elif choice.rule is Rule.PREFERRED and asker.pairs:
-        sentence = f"{chosen} alone can hold the pairs that closeness requires"
     elif choice.rule is Rule.PREFERRED and asker.cpus:
         sentence = f"beside the CPUs that the container will get: {chosen}"
     elif choice.rule is Rule.PREFERRED and asker.held:

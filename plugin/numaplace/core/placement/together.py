@@ -16,13 +16,13 @@ class Together:
     """The masks that suit a container, and why the others were passed over.
 
     ``rest`` is what they lack of what the container has still to be given, ``cpus`` the mask of the NUMA
-    nodes where its CPUs will be, unless all masks were equal in that. ``pairs``: no pairs can be made there.
+    nodes where its CPUs will be, unless all masks were equal in that. ``local_cpus``: they have fewer CPUs.
     """
 
     masks: Sequence[int]
     rest: Amounts = field(default_factory=dict)
     cpus: int = 0
-    pairs: bool = False
+    local_cpus: bool = False
 
 
 def keep_together(
@@ -30,14 +30,14 @@ def keep_together(
     asker: Asker,
     *,
     snapshot: Snapshot | None,
-    pairs: Callable[[int], bool] | None = None,
+    local_cpus: Callable[[int], tuple[int, int]] | None = None,
 ) -> Together:
     """Narrow ``masks`` down, in this order; a condition that no mask meets is passed over.
 
     1. Where the container has devices already (``held``), for they stay.
-    2. Where the devices that it has still to be given are free: numaplace decides on these too. Of these,
-       where ``pairs`` says that its pairs can be made, if they are required.
-    3. Where the kubelet will take its exclusive CPUs from (``cpus``, 0 if none or unknown).
+    2. Where the devices that it has still to be given are free: numaplace decides on these too.
+    3. Where ``local_cpus`` is highest, if CPUs follow the devices. Of these, where the exclusive CPUs are
+       predicted or planned (``cpus``, 0 if none or unknown).
     4. Where as many CPUs and as much memory are free. Under Topology Manager policy ``none`` the kubelet
        takes them without regard to the devices; where there are none they cannot be beside the devices. Nor
        can memory where the kubelet takes it from several NUMA nodes together, and one is outside the mask.
@@ -64,8 +64,7 @@ def keep_together(
         return has_room(mask) and any(map(has_memory, _memory_homes(mask, snapshot.memory_groups)))
 
     with_devices = _those(masks, has_room_for(devices)) if devices else masks
-    with_pairs = with_devices if pairs is None else _those(with_devices, pairs)
-    with_cpus = with_pairs
+    with_cpus = with_local = with_devices if local_cpus is None else highest(with_devices, local_cpus)
     if cpus:
         with_cpus = _those(_those(with_cpus, lambda mask: mask & cpus != 0), lambda mask: mask & cpus == cpus)
     with_all = _those(with_cpus, has_compute) if compute else with_cpus
@@ -75,9 +74,17 @@ def keep_together(
     return Together(
         with_all,
         lacking,
-        cpus if len(with_cpus) < len(with_pairs) else 0,
-        pairs=len(with_pairs) < len(with_devices),
+        cpus if len(with_cpus) < len(with_local) else 0,
+        local_cpus=len(with_local) < len(with_devices),
     )
+
+
+def highest(masks: Sequence[int], key: Callable[[int], int | tuple[int, int]]) -> Sequence[int]:
+    if len(masks) == 1:
+        return masks
+    keys = [key(mask) for mask in masks]
+    best = max(keys)
+    return [mask for mask, one in zip(masks, keys, strict=True) if one == best]
 
 
 def _memory_homes(mask: int, groups: Collection[int]) -> list[int]:

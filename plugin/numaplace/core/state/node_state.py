@@ -112,8 +112,8 @@ class NodeState:
             located.pop(resource, None)
         else:
             others[resource] = DeviceTable.of(devices)
-            own = locate(devices)
-            if own.sites or resource not in located:
+            own = locate(resource, devices)
+            if own.sites or not located.get(resource, own).sites:
                 located[resource] = own
         return self._changed(devices=others, located=located)
 
@@ -129,7 +129,7 @@ class NodeState:
         located, before = self.located, self.claims.devices
         if claims.devices is not before:
             located = {name: sites for name, sites in located.items() if name not in before}
-            located |= {name: locate(devices.values()) for name, devices in claims.devices.items()}
+            located |= {name: locate(name, devices.values()) for name, devices in claims.devices.items()}
         return replace(self, claims=claims, located=located)
 
     def answered(
@@ -299,8 +299,13 @@ class NodeState:
                 attribution = attribution.holding(claimed)
             held = 0 if container is None else snapshot.container_mask(container)
             requester, request = Requester(attribution, held, container), attribution.request
-        rest = self.logs.companions.companions(resource, size) if request is None else attribution.rest
-        return Question(self.topology, snapshot, requester, rest)
+        if request is not None:
+            return Question(self.topology, snapshot, requester, attribution.rest)
+        has = requester.devices if requester else {}
+        usual = self.logs.companions.companions(resource, size)
+        return Question(
+            self.topology, snapshot, requester, {name: usual[name] for name in usual if name not in has}
+        )
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return who requested what was just granted, by a List that was sent during the call to us."""

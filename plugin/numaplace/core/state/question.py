@@ -27,13 +27,22 @@ class Requester:
     @property
     def devices(self) -> IdsByResource:
         """The devices that the container holds."""
-        held = ids_by_resource(self.container.devices) if self.container else {}
-        return {resource: frozenset(ids) for resource, ids in held.items()}
+        return _devices_of(self.container) if self.container else {}
+
+    @property
+    def pod_devices(self) -> Mapping[str, IdsByResource]:
+        """The devices of the pod's listed containers, by name."""
+        pod = self.attribution.admission.pod
+        return {one.name: _devices_of(one) for one in pod.containers} if pod else {}
 
     @property
     def pod(self) -> PodKey | None:
         pod = self.attribution.admission.pod
         return pod.key if pod else None
+
+
+def _devices_of(container: ContainerUse) -> IdsByResource:
+    return {resource: frozenset(ids) for resource, ids in ids_by_resource(container.devices).items()}
 
 
 NOBODY = Requester(Attribution(UnderAdmission()))

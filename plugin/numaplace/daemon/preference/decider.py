@@ -10,19 +10,23 @@ Calls to vendors' plugins are outside the deadline: without numaplace the kubele
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial, reduce
 from operator import and_
+from time import thread_time
 from typing import Protocol
 
 from numaplace.adapters.kubelet.plugin.preference import complaint_about_answer, fallback
 from numaplace.adapters.kubelet.podresources.poller import LIVE_SHARE, Poller
 from numaplace.core.managers.devices import PreferredCall
-from numaplace.core.model.names import DeviceId, Ids, PodKey, ResourceName
+from numaplace.core.model.mask import union_of, width
+from numaplace.core.model.names import DeviceId, Ids, IdsByResource, PodKey, ResourceName
 from numaplace.core.model.pod import Pod
+from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.candidates import Fitting, fitting_masks
-from numaplace.core.placement.decide import Advance, Decided, DeviceRequest, NodeFacts, decide
+from numaplace.core.placement.decide import Advance, Decided, decide
 from numaplace.core.placement.pairs import pairs_of
 from numaplace.core.placement.reasons import Asker, Placement, VendorChoice
 from numaplace.core.placement.settings import PlacementSettings
@@ -36,6 +40,7 @@ from numaplace.daemon.preference.decision_line import decision_line
 from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
 from numaplace.metrics.labels import Alignment, FallbackReason
 from numaplace.metrics.metrics import Metrics
+from numaplace.util.deadline import Deadline
 from numaplace.util.errors import PeerError, PodRefusedError
 from numaplace.util.logs import EventLog
 
@@ -81,6 +86,7 @@ class _Decision:
 
     placement: Placement
     question: Question
+    request: DeviceRequest
     degraded: FallbackReason | None = None
 
     @property
@@ -91,12 +97,17 @@ class _Decision:
 class Planner(Protocol):
     """Whoever gives containers their CPUs (``daemon.features.pinning``)."""
 
-    def plan_for(self, pod: Pod, container: str, *, until_seconds: float) -> int:
+    def plan_for(
+        self, pod: Pod, container: str, *, until_seconds: float, chosen: IdsByResource | None = None
+    ) -> int:
         """Return the mask of the NUMA nodes where the container's CPUs will be, 0 for any.
 
         ``PodRefusedError`` if the pod is not to run because it cannot be aligned. ``TimeoutError`` if
-        the plan is not done at ``until_seconds``.
+        the plan is not done at ``until_seconds``. The container is about to get the devices ``chosen``.
         """
+
+    def free_cpus(self, pod: Pod) -> Mapping[int, int]:
+        """Count by NUMA node the CPUs that the pod can get; empty unless they follow its devices."""
 
     def rejection(self, pod: Pod) -> str:
         """Return why ``plan_for`` would reject the pod now; empty if it would not. Reserves nothing."""
@@ -206,25 +217,29 @@ class Decider:
             state = self._node_state.offered(ask.resource, offered)
             question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
         state = self._node_state.now
-        served = {
-            name: self._served[name] for name in (question.rest.keys() & self._served) - state.elsewhere
-        }
+        pod = (question.requester or NOBODY).attribution.pod
+        upcoming = question.rest.keys() | (
+            pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
+        )
+        served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
         resources = {name: other.facts for name, other in served.items()} | {ask.resource: facts}
         served[ask.resource] = ask.served
-        steps = decide(
-            self._request(ask, facts.settings, question, offered=offered, fitting=fitting),
-            NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at),
-            self._advance,
-        )
+        request = self._request(ask, facts.settings, question, offered=offered, fitting=fitting)
+        # CPU time, so that a busy node does not end a search. It starts anew after each call to a vendor.
+        search = Deadline(thread_time, thread_time() + facts.settings.deadline_seconds)
+        node = NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at, search)
+        steps = decide(request, node, self._advance)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
         try:
             call = next(steps)
             while True:
-                call = steps.send(await _call_vendor(served[call.resource].choose, call, until=until))
+                response = await _call_vendor(served[call.resource].choose, call, until=until)
+                search.until_seconds = thread_time() + facts.settings.deadline_seconds
+                call = steps.send(response)
         except StopIteration as done:
             decided: Decided = done.value
         self._advance = decided.advance
-        return _Decision(decided.placement, question, degraded)
+        return _Decision(decided.placement, question, request, degraded)
 
     async def _fallback(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
         """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
@@ -280,11 +295,13 @@ class Decider:
         requester = question.requester or NOBODY
         attribution = requester.attribution
         cpus = within = 0
+        free_cpus: Mapping[int, int] = {}
         if (planner := self._planner()) is not None:
             if attribution.pod is not None and attribution.container is not None:
                 until_seconds = ask.call.at_seconds + settings.deadline_seconds * PLAN_SHARE
                 cpus = planner.plan_for(attribution.pod, attribution.container, until_seconds=until_seconds)
                 within = cpus if settings.strict else 0
+                free_cpus = planner.free_cpus(attribution.pod)
         elif settings.follow_cpus and question.snapshot is not None:
             cpus = where_cpus_will_be(self._kubelet, attribution, question.snapshot)
         requested = None if attribution.request is None else frozenset(attribution.request)
@@ -297,9 +314,18 @@ class Decider:
             pod=attribution.pod,
             container=attribution.container,
             held=requester.devices,
+            pod_held=requester.pod_devices,
+            reusable=self._reusable(attribution.pod),
             within=within,
+            free_cpus=free_cpus,
             fitting=fitting,
         )
+
+    def _reusable(self, pod: Pod | None) -> IdsByResource:
+        """Return the pod's grants that no List shows: its init containers have left them to the next ones."""
+        if pod is None or not pod.init_containers:
+            return {}
+        return self._node_state.now.ledger.in_flight_of(pod.key)
 
     async def _refresh(self, ask: PreferredRequest, deadline_seconds: float) -> FallbackReason | None:
         """Wait for a List that is newer than this call; return what is lacking if there is none."""
@@ -311,8 +337,22 @@ class Decider:
             return FallbackReason.STALE if self._poller.latest else FallbackReason.SNAPSHOT
         return None
 
+    def _move_reservation(self, ask: PreferredRequest, decision: _Decision) -> None:
+        """Reserve the CPUs beside the chosen devices, so that the next pod of a burst does not take them."""
+        request, ids, planner = decision.request, decision.placement.ids, self._planner()
+        if planner is None or request.pod is None or request.container is None or not request.free_cpus:
+            return
+        mask = union_of(ask.served.facts.index.mask.get(device, 0) for device in ids)
+        if mask != request.asker.cpus or width(mask) > 1:
+            until_seconds = self._clock() + ask.served.facts.settings.deadline_seconds * PLAN_SHARE
+            chosen = {ask.resource: frozenset(ids)}
+            # The reservation stays where it was, and the container's creation plans again.
+            with suppress(TimeoutError):
+                planner.plan_for(request.pod, request.container, until_seconds=until_seconds, chosen=chosen)
+
     def _note(self, ask: PreferredRequest, decision: _Decision, duration_seconds: float) -> None:
         self._answered(ask, decision.placement.ids, decision.question.requester)
+        self._move_reservation(ask, decision)
         self._metrics.decided(
             ask.resource,
             strategy=decision.placement.strategy,

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from numaplace.adapters.kubelet.podresources.poller import LiveList
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
-from numaplace.core.placement.decide import Resource
+from numaplace.core.placement.call import Resource
 
 Choose = Callable[[Sequence[DeviceId], Sequence[DeviceId], int], Awaitable[Sequence[DeviceId] | None]]
 """Calls a vendor's GetPreferredAllocation with available ids, must-include and size; ``None``: no preference.

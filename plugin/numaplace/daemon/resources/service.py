@@ -12,7 +12,7 @@ from numaplace.adapters.kubelet.plugin.devicelist import DeviceListBroadcaster, 
 from numaplace.adapters.kubelet.plugin.service import Prefer
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
-from numaplace.core.placement.decide import Resource
+from numaplace.core.placement.call import Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.steering.hidden_devices import LOOK_SECONDS

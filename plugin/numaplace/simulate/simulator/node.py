@@ -67,7 +67,7 @@ class SimulatedNode:
         self._kept = frozenset[int]() if managers.allocator is None else managers.allocator.kept_cpus
         self._hardware: dict[ResourceName, dict[DeviceId, Device]] = {}
         self.withheld = NOTHING_WITHHELD
-        self.located: LocatedResources = {name: locate(found) for name, found in devices.items()}
+        self.located: LocatedResources = {name: locate(name, found) for name, found in devices.items()}
         for resource in sorted(devices):
             self._hardware[resource] = {device.id: device for device in devices[resource]}
             self.devices.publish(resource, devices[resource])
@@ -190,6 +190,13 @@ class SimulatedNode:
     def held_memory(self, uid: PodUid, container: str) -> tuple[MemoryBlock, ...]:
         blocks = self.memory_policy.blocks(self.memory.state, uid, container)
         return tuple(sorted(blocks, key=lambda block: (block.type, block.nodes)))
+
+    def devices_of(self, pod: Pod) -> dict[str, IdsByResource]:
+        """Return the devices of the pod's containers, by name."""
+        return {
+            name: {resource: frozenset(ids) for resource, ids in self.devices.held(pod.uid, name).items()}
+            for name in self.devices.containers_of(pod.uid)
+        }
 
     def held_devices(self, uid: PodUid, container: str) -> dict[ResourceName, HeldDevices]:
         held = self.devices.held(uid, container)

@@ -12,9 +12,10 @@ from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.devices import Devices, HeldDevices, ResourceDevices
+from numaplace.core.pinning.devices import Devices, ResourceDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.core.pinning.lifecycle import assign, is_pinned, needs_plan, reserve
+from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
@@ -55,16 +56,19 @@ class PinningPlugin(PreferredPlugin):
             pod,
             container.name,
             devices=self._devices(node, pod),
-            held=_held(node, pod),
+            held=node.devices_of(pod),
             at_seconds=float(self.step),
         )
         if planned.refusal:
             raise AllocationError(planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
         return planned.containers[container.name].affinity or 0
 
+    def free_cpus(self, pod: Pod) -> Mapping[int, int]:
+        return free_cpus(self._allocator, self._ledger, pod)
+
     def created(self, node: SimulatedNode, pod: Pod) -> Mapping[str, ContainerPlan]:
         """Create an admitted pod's containers; return the plans of those that were planned."""
-        devices, held = self._devices(node, pod), _held(node, pod)
+        devices, held = self._devices(node, pod), node.devices_of(pod)
         plans: dict[str, ContainerPlan] = {}
         for container in pod.in_order:
             if is_pinned(self._allocator, pod, container):
@@ -112,7 +116,11 @@ class PinningPlugin(PreferredPlugin):
         names = {name for container in pod.in_order for name in container.limits}
         return {
             name: ResourceDevices(
-                node.hardware(name), node.devices.in_use(name), self.freed_at(name), self.index(node, name)
+                node.hardware(name),
+                node.devices.in_use(name),
+                self.freed_at(name),
+                self.index(node, name),
+                kind=node.located[name].kind,
             )
             for name in names.intersection(node.devices.resources)
         }
@@ -120,13 +128,6 @@ class PinningPlugin(PreferredPlugin):
     def _show(self, node: SimulatedNode, ledger: Ledger) -> None:
         node.cpu.state = cpu_state(self._allocator, ledger)
         node.memory.state = memory_state(self._allocator, ledger)
-
-
-def _held(node: SimulatedNode, pod: Pod) -> HeldDevices:
-    return {
-        name: {resource: frozenset(ids) for resource, ids in node.devices.held(pod.uid, name).items()}
-        for name in node.devices.containers_of(pod.uid)
-    }
 
 
 def decisions_of(planned: PodPlan) -> tuple[Decision, ...]:

@@ -13,9 +13,10 @@ from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.devices import PreferredCall, natural_order
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.pod import Container, Pod, PodUid
-from numaplace.core.placement.decide import Advance, Decided, DeviceRequest, NodeFacts, Resource, decide
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName
+from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
+from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
+from numaplace.core.placement.decide import Advance, Decided, decide
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Asker, Placement
 from numaplace.core.placement.settings import PlacementSettings
@@ -57,7 +58,8 @@ class PreferredPlugin:
     def answer(
         self, node: SimulatedNode, call: PreferredCall, *, pod: Pod, container: Container
     ) -> Sequence[DeviceId]:
-        held = node.devices.held(pod.uid, container.name)
+        pod_held = node.devices_of(pod)
+        held = pod_held.get(container.name, {})
         asked = amounts_of(pod, container)
         cpus = self.cpus_of(node, pod, container)
         request = DeviceRequest(
@@ -75,10 +77,14 @@ class PreferredPlugin:
             ),
             pod=pod,
             container=container.name,
-            held={name: frozenset(ids) for name, ids in held.items()},
+            held=held,
+            pod_held=pod_held,
+            reusable=_reusable(pod, pod_held),
+            free_cpus=self.free_cpus(pod),
             within=cpus if self._settings.strict else 0,
         )
-        resources = {name: self._resource(node, name) for name in asked if name in node.devices.resources}
+        names = pod.effective_limits.keys() & node.devices.resources
+        resources = {name: self._resource(node, name) for name in names}
         snapshot = node.snapshot(pod, {call.resource: request.offered})
         facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
         steps = decide(request, facts, self._advance)
@@ -112,12 +118,27 @@ class PreferredPlugin:
             return 0
         return cpus_ahead(node.cpu_policy, node.cpu.state, pod, container.name, topology=node.topology)
 
+    def free_cpus(self, pod: Pod) -> Mapping[int, int]:
+        """Count by NUMA node the CPUs that the pod can get; empty unless they follow its devices."""
+        del pod
+        return {}
+
     def index(self, node: SimulatedNode, resource: ResourceName) -> DeviceIndex:
         devices = node.hardware(resource)
         known = self._indexes.get(resource)
         if known is None or known[0] is not devices:
             known = self._indexes[resource] = (devices, index_devices(devices.values()))
         return known[1]
+
+
+def _reusable(pod: Pod, held: Mapping[str, IdsByResource]) -> IdsByResource:
+    """Return the devices that the pod's init containers have left, and no later container has taken."""
+    found: dict[ResourceName, Ids] = {}
+    for container in pod.in_order:
+        for name, ids in held.get(container.name, {}).items():
+            before = found.get(name, NO_IDS)
+            found[name] = before | ids if container.kind is ContainerKind.INIT else before - ids
+    return found
 
 
 def prefer_lowest(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:

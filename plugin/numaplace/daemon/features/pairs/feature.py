@@ -9,14 +9,16 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import starmap
 
 from numaplace.adapters.host.functions_by_id import find_places
-from numaplace.adapters.host.places import topology_file_problems
+from numaplace.adapters.host.places import Place, topology_file_problems
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.api.topology import PciTopology
-from numaplace.core.model.located import Located, LocatedResources
+from numaplace.core.model.device import Device
+from numaplace.core.model.located import LocatedResources, locate
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.pci import DeviceKind, site_of
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks
 from numaplace.daemon.features.pairs.endpoint import containers_by_level, devices_without_path, pci_topology
@@ -102,10 +104,9 @@ def _without_place(state: NodeState) -> Masks:
 
 def _locate(roots: HostRoots, masks: Masks) -> LocatedResources:
     places = find_places(roots, [id_ for ids in masks.values() for id_ in ids])
-    located = {}
-    for name, ids in masks.items():
-        here = {id_: places[id_] for id_ in ids if id_ in places}
-        kinds = (place.kind for place in here.values() if place.kind is not DeviceKind.OTHER)
-        sites = {id_: site_of(place.path, ids[id_]) for id_, place in here.items()}
-        located[name] = Located(next(kinds, DeviceKind.OTHER), sites)
-    return located
+
+    def device(id_: DeviceId, mask: int) -> Device:
+        place = places.get(id_, Place())
+        return Device(id_, nodes_of(mask), pci_path=place.path, kind=place.kind)
+
+    return {name: locate(name, starmap(device, ids.items())) for name, ids in masks.items()}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import chain
 from typing import Protocol
 
@@ -11,9 +12,11 @@ from numaplace.adapters.kubelet.checkpoint import WrittenDevices
 from numaplace.adapters.nri.values import Pod
 from numaplace.core.model import pod as requested
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import NO_IDS, DeviceId, PodKey, ResourceName
 from numaplace.core.model.observation import Observation
+from numaplace.core.model.pairs import leading_resources, usual_kind
 from numaplace.core.model.podresources import DeviceBlock, ids_by_resource
 from numaplace.core.pinning.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.core.state.attribution import Specs
@@ -106,13 +109,15 @@ class DeviceNodes:
         return self._claims is not None and self._claims.knows((pod.namespace, pod.name))
 
     def of(self, pod: Pod, container: str) -> tuple[int, ...]:
-        """Return the mask of each device that the container holds; 0 for no NUMA node."""
+        """Return the mask of each leading device that the container holds; 0 for no NUMA node."""
         blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
         claimed = self._claimed((pod.namespace, pod.name), pod.uid).containers.get(container, ())
         if not blocks and not claimed:
             return ()
         devices = self._devices((*blocks, *claimed))
-        return tuple(device.mask for held in devices.values() for device in held.values())
+        located = [name for name, held in devices.items() if any(one.nodes for one in held.values())]
+        names = leading_resources(located, kinds_of(self._node.now.located)) or devices
+        return tuple(device.mask for name in names for device in devices[name].values())
 
     def has_unlocated_claims(self, pod: Pod) -> bool:
         """Return whether the pod has claimed devices that ``of`` and ``for_plan`` do not include."""
@@ -143,8 +148,10 @@ class DeviceNodes:
             for resource in {*in_pod, *wanted}
             if resource in ours and resource in state.devices and resource not in state.claims.devices
         }
-        return devices | {
-            name: self._fixed(name, in_pod[name]) for name in in_pod.keys() - devices.keys()
+        devices |= {name: self._fixed(name, in_pod[name]) for name in in_pod.keys() - devices.keys()}
+        kinds = kinds_of(state.located)
+        return {
+            name: replace(one, kind=kinds.get(name, usual_kind(name))) for name, one in devices.items()
         }, held
 
     def _fixed(self, resource: ResourceName, held: Mapping[DeviceId, Device]) -> ResourceDevices:

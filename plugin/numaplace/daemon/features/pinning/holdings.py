@@ -12,7 +12,7 @@ from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.model import pod as requested
 from numaplace.core.model.mask import mask_of, union_of
-from numaplace.core.model.names import CPU, PodKey
+from numaplace.core.model.names import CPU, IdsByResource, PodKey
 from numaplace.core.model.pod import ContainerKind, PodUid
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.degraded import Degraded, placement_faults
@@ -27,7 +27,8 @@ from numaplace.core.pinning.lifecycle import (
     rerun_init,
     reserve,
 )
-from numaplace.core.pinning.plan import Interrupt, plan
+from numaplace.core.pinning.near import free_cpus
+from numaplace.core.pinning.plan import plan
 from numaplace.core.pinning.resize import resize
 from numaplace.core.pinning.view import ledger_view
 from numaplace.core.state.view import NodeView
@@ -38,6 +39,7 @@ from numaplace.daemon.features.pinning.running import Running, RunningContainers
 from numaplace.daemon.features.pinning.specs import known_spec, with_devices
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Pods
+from numaplace.util.deadline import Deadline
 from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
@@ -98,13 +100,17 @@ class Holdings:
                 for running in self.running.of_pod(uid).values():
                     running.degraded.clear()
 
-    def plan_for(self, pod: requested.Pod, container: str, *, until_seconds: float) -> int:
+    def plan_for(
+        self, pod: requested.Pod, container: str, *, until_seconds: float, chosen: IdsByResource | None = None
+    ) -> int:
         """Reserve a pod's CPUs and memory while its devices are chosen. ``fit`` plans it again."""
         if not needs_plan(self.allocator, pod):
             return 0
         self.lives.planned(pod.uid, pod.key)
         self.release_ended()
         devices, held = self._devices.for_plan(pod)
+        if chosen:
+            held = {**held, container: {**held.get(container, {}), **chosen}}
         planned = reserve(
             self.allocator,
             self.ledger,
@@ -113,7 +119,7 @@ class Holdings:
             devices=devices,
             held={**held, UNATTRIBUTED: self._node.now.ledger.in_flight_of(pod.key)},
             at_seconds=self._clock(),
-            interrupt=self._until(until_seconds),
+            interrupt=Deadline(self._clock, until_seconds),
         )
         if planned.refusal:
             policy = self.allocator.settings.policy
@@ -128,11 +134,17 @@ class Holdings:
             self._report.mixed_strategies(pod.key, container, decided.options.strategy)
         return decided.affinity or 0
 
+    def free_cpus(self, pod: requested.Pod) -> Mapping[int, int]:
+        return free_cpus(self.allocator, self.ledger, pod)
+
     def rejection(self, pod: requested.Pod) -> str:
         if not self.allocator.settings.strict:
             return ""
         self.release_ended()
-        devices, interrupt = self._devices.for_plan(pod)[0], self._until(self._clock() + PLAN_SECONDS)
+        devices, interrupt = (
+            self._devices.for_plan(pod)[0],
+            Deadline(self._clock, self._clock() + PLAN_SECONDS),
+        )
         try:
             return plan(
                 self.allocator, self.ledger, pod, devices=devices, interrupt=interrupt, explain=False
@@ -284,7 +296,7 @@ class Holdings:
                 name,
                 devices=devices,
                 held=held,
-                interrupt=self._until(until_seconds),
+                interrupt=Deadline(self._clock, until_seconds),
             )
         except TimeoutError:
             self._report.fell_back(pod, name)
@@ -299,10 +311,3 @@ class Holdings:
         resized = resize(self.allocator, self.ledger, spec, named(spec, name))
         self.ledger = resized.ledger
         return resized.refused
-
-    def _until(self, until_seconds: float) -> Interrupt:
-        def interrupt() -> None:
-            if self._clock() > until_seconds:
-                raise TimeoutError("the plan for the pod's CPUs took too long")
-
-        return interrupt

@@ -1,0 +1,88 @@
+"""The inputs of one decision: the kubelet's call, and the node at that time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from numaplace.core.model.located import LocatedResources
+from numaplace.core.model.mask import union_of
+from numaplace.core.model.names import (
+    Chooser,
+    DeviceId,
+    Ids,
+    IdsByResource,
+    ResourceName,
+)
+from numaplace.core.model.pod import Pod
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.candidates import Fitting
+from numaplace.core.placement.index import DeviceIndex
+from numaplace.core.placement.reasons import Asker
+from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.util.deadline import Interrupt, never
+
+
+@dataclass(frozen=True, slots=True)
+class Resource:
+    """One served resource. ``has_preference``: a vendor's plugin answers GetPreferredAllocation for it."""
+
+    index: DeviceIndex
+    settings: PlacementSettings
+    has_preference: bool = False
+
+    @property
+    def leads(self) -> bool:
+        """Whether its devices may end up anywhere, so that a container's other devices have to follow."""
+        return self.settings.chooser is Chooser.VENDOR and bool(
+            self.has_preference or self.index.sharing.card
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class NodeFacts:
+    """The node at the time of a call. ``freed_at`` returns when a resource's free devices became free."""
+
+    topology: NumaTopology
+    snapshot: Snapshot | None
+    located: LocatedResources
+    resources: Mapping[ResourceName, Resource]
+    freed_at: Callable[[ResourceName], Mapping[DeviceId, float]]
+    interrupt: Interrupt = never
+
+    def masks(self, resource: ResourceName) -> Mapping[DeviceId, int]:
+        """Return the NUMA mask of each device, also for a resource that another plugin serves."""
+        if resource in self.resources:
+            return self.resources[resource].index.mask
+        state = None if self.snapshot is None else self.snapshot.device_states.get(resource)
+        return {} if state is None else state.table.healthy
+
+    def mask_of(self, held: IdsByResource) -> int:
+        return union_of(self.masks(name).get(device, 0) for name, ids in held.items() for device in ids)
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceRequest:
+    """The kubelet's call, and the container behind it as far as it is known.
+
+    ``offered`` is free of ``must_include``. ``held`` are the devices that the container already has,
+    ``pod_held`` those of the pod's containers by name, and ``reusable`` those left by its init containers.
+    ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``free_cpus``
+    count by NUMA node, if exclusive CPUs follow the devices. ``fitting`` is the result of ``fitting_masks``,
+    if the caller has it.
+    """
+
+    resource: ResourceName
+    offered: Ids
+    must_include: tuple[DeviceId, ...]
+    size: int
+    asker: Asker = field(default_factory=Asker)
+    pod: Pod | None = None
+    container: str | None = None
+    held: IdsByResource = field(default_factory=dict)
+    pod_held: Mapping[str, IdsByResource] = field(default_factory=dict)
+    reusable: IdsByResource = field(default_factory=dict)
+    within: int = 0
+    free_cpus: Mapping[int, int] = field(default_factory=dict)
+    fitting: Fitting | None = None

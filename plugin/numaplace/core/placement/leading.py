@@ -1,0 +1,81 @@
+"""Chooses a container's leading devices: those with the best matching NICs, then with free CPUs nearby."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from numaplace.core.model.located import Located, Port
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import DeviceId, Ids
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.matching import Match, Matcher, Spot
+from numaplace.core.placement.partners import Leads, spots_of
+from numaplace.util.deadline import Interrupt
+
+
+class LocalCpus(NamedTuple):
+    """The exclusive CPUs that numaplace will take beside a container's devices, and the free ones by node."""
+
+    wanted: int
+    free: Mapping[int, int]
+
+
+class Leading:
+    """The best ``size`` devices of each candidate mask.
+
+    ``pools`` are the offered devices, the preferred port first. ``musts`` count in ``size``.
+    """
+
+    def __init__(
+        self,
+        own: Located,
+        pools: Mapping[Port, Ids],
+        musts: Ids,
+        size: int,
+        *,
+        role: Leads,
+        cpus: LocalCpus | None,
+        topology: NumaTopology,
+        interrupt: Interrupt,
+    ) -> None:
+        self._own, self._pools, self._cpus, self._topology = own, pools, cpus, topology
+        self._held = [*spots_of(own, musts), *role.fellows]
+        size += sum(spot.held for spot in role.fellows)
+        # A device counts as fed with half of its share: its threads can then run beside it.
+        half = max(1, cpus.wanted // (2 * size)) if cpus else 1
+        feeds = {node: free // half for node, free in cpus.free.items()} if cpus else {}
+        self._matcher = Matcher(topology, role.networks, size=size, feeds=feeds, interrupt=interrupt)
+        self._best: dict[int, Match] = {}
+
+    def worth(self, mask: int) -> int:
+        """Return the worth of the best match with devices of the mask; 0 stands for all devices."""
+        return self._match(mask).worth
+
+    def local_cpus(self, mask: int) -> tuple[int, int]:
+        """Return how many devices have CPUs on their NUMA node, and how near all wanted CPUs can be."""
+        if self._cpus is None:
+            return 0, 0
+        wanted, free = self._cpus
+        around = self._topology.neighborhoods
+        near = min(wanted, sum(free.get(node, 0) for node in nodes_of(mask)))
+        for level, areas in enumerate(zip(*(around.get(node, ()) for node in nodes_of(mask)), strict=False)):
+            near += min(wanted, sum(free.get(node, 0) for node in around if around[node][level] in areas))
+        return self._match(mask).fed, near
+
+    def better_than(self, ids: Sequence[DeviceId], mask: int) -> Counter[Port] | None:
+        """Count the devices to take from each port instead of ``ids``; ``None`` if these are as good."""
+        best, spots = self._match(mask), spots_of(self._own, frozenset(ids))
+        if {spot.port: spot.held for spot in spots} == best.taken:
+            return None
+        theirs = self._matcher.best([*self._held, *spots])
+        return best.taken if (theirs.worth, theirs.fed) < (best.worth, best.fed) else None
+
+    def _match(self, mask: int) -> Match:
+        if mask not in self._best:
+            free = [
+                Spot(port, 0, len(ids)) for port, ids in self._pools.items() if port.mask & mask or not mask
+            ]
+            self._best[mask] = self._matcher.best([*self._held, *free])
+        return self._best[mask]

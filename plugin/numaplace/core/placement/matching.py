@@ -1,0 +1,326 @@
+"""Matches following devices (NICs) with leading devices (GPUs) on the tree of a machine.
+
+The tree's areas are nested: NUMA nodes within each distance, NUMA node, host bridge, root port, switch, card.
+A network is a set of ports from which a container gets some devices. Its worth is, in this order:
+
+1. the leaders with one of its devices below their root port, which is as far as GPUDirect RDMA reaches;
+2. its distinct ports there;
+3. the pairs in each area down to the root port: an area has as many as it has of the scarcer kind;
+4. its distinct ports anywhere;
+5. the pairs in each switch and card.
+
+For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
+are its children's, sorted, and the largest gains are the best devices (K. Murota, "Discrete Convex Analysis",
+2003, laminar concave functions). To choose leaders, each area keeps, for each number of leaders, the ways
+that no other way beats whatever is taken elsewhere. Both are exact, and tested against brute force.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import accumulate
+from operator import sub
+from typing import NamedTuple
+
+from numaplace.core.model.located import Port
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.pci import GPUDIRECT, Level
+from numaplace.core.model.topology import NumaTopology
+from numaplace.util.deadline import Interrupt, never
+
+_DIGIT_BITS = 24
+_BASE = 1 << _DIGIT_BITS
+_POSITION, _BALANCE, _PENALTY, _SHARED, _FED, _SWITCH, _LINK, _AREA, _PORT, _REACH = (
+    1 << _DIGIT_BITS * digit for digit in range(10)
+)
+"""A worth is one integer with a digit for each criterion, so that worths add up and compare in order."""
+
+_RIVALS = 4
+"""A way is compared with the most promising ways only. Keeping a beaten way costs time, not exactness."""
+
+
+class Spot(NamedTuple):
+    """A port's devices that the container ``holds``, and those that it may get."""
+
+    port: Port
+    held: int
+    free: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Network:
+    """The ports of one kind of traffic. The container is to get ``wanted`` of their free devices."""
+
+    spots: Sequence[Spot]
+    wanted: int = 0
+
+
+class Match(NamedTuple):
+    """The ``worth`` of the best networks, the leaders that are ``fed`` with CPUs, and the leaders' ports."""
+
+    worth: int
+    fed: int
+    taken: Counter[Port]
+
+
+class _Member(NamedTuple):
+    """A spot in the tree. ``route`` names its areas, the widest first; an empty name is not shared.
+
+    Each route ends with an empty name.
+    """
+
+    route: tuple[str, ...]
+    held: int
+    free: int
+    port: Port
+    network: int = 0
+    gains: tuple[int, ...] = ()
+
+
+class _Way(NamedTuple):
+    """Leaders ``taken`` in an area, their ``worth`` so far, and each network's gains there, largest first."""
+
+    worth: int
+    gains: tuple[tuple[int, ...], ...]
+    taken: tuple[Port, ...]
+
+
+_Ways = dict[int, list[_Way]]
+"""By the number of leaders taken; among equals, the way with the earlier leaders first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ties:
+    """Decides between equally near devices: a root port that ``lacks`` a NIC, then the least used port."""
+
+    used: Mapping[Port, int] = field(default_factory=dict)
+    lacks: frozenset[str] = frozenset()
+
+    def gain(self, port: Port, *, position: int, before: int) -> int:
+        """Return the gain of a device of which port the container has ``before`` devices already."""
+        return (
+            _SHARED * (not before and port.site[GPUDIRECT] in self.lacks)
+            + _PENALTY * (_BASE - 1 - self.used.get(port, 0))
+            + _BALANCE * (_BASE - 1 - before)
+            + _POSITION * (_BASE - 1 - position)
+        )
+
+
+def best_followers(
+    topology: NumaTopology, leaders: Sequence[Spot], network: Network, ties: Ties
+) -> list[Port]:
+    """Return the port of each wanted device, the best first. Of equal ports, the earlier one is taken."""
+    size = sum(leader.held for leader in leaders)
+    (gains,) = Matcher(topology, [network], size=size, ties=ties).best_way(leaders).gains
+    return [network.spots[_BASE - 1 - gain % _BASE].port for gain in gains]
+
+
+class Matcher:
+    """Finds the best leaders for a container that has ``size`` of them in the end.
+
+    ``feeds`` has the number of leaders for which each NUMA node has CPUs. One instance serves all candidate
+    masks of a request, and computes their common areas once.
+    """
+
+    def __init__(
+        self,
+        topology: NumaTopology,
+        networks: Sequence[Network],
+        *,
+        size: int,
+        feeds: Mapping[int, int] | None = None,
+        ties: Ties | None = None,
+        interrupt: Interrupt = never,
+    ) -> None:
+        self._neighborhoods = topology.neighborhoods
+        self._numa = len(next(iter(self._neighborhoods.values()), ()))
+        self._root = self._numa + Level.NODE - GPUDIRECT
+        self._worths = (*[_AREA] * (self._root + 1), *[_SWITCH] * GPUDIRECT)
+        self._size, self._feeds, self._ties, self._interrupt = size, feeds or {}, ties, interrupt
+        self._networks = networks
+        self._wanted = [network.wanted for network in networks]
+        self._each = [
+            -(-(network.wanted + sum(spot.held for spot in network.spots)) // max(size, 1))
+            for network in networks
+        ]
+        self._known: dict[tuple[int, tuple[_Member, ...], int, int], _Ways] = {}
+        self._above: dict[int, tuple[str, ...]] = {}
+        self._homes: dict[str, int] = {}
+        self._followers: list[_Member] | None = None
+
+    def best(self, leaders: Sequence[Spot]) -> Match:
+        """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
+        way = self.best_way(leaders)
+        worth, fed = divmod(_total(way) // _FED, _BASE)
+        return Match(worth, fed, Counter(way.taken))
+
+    def best_way(self, leaders: Sequence[Spot]) -> _Way:
+        if self._followers is None:
+            # A plugin may publish a device without a NUMA node that its neighbor has.
+            spots = (*leaders, *(spot for network in self._networks for spot in network.spots))
+            self._homes = {spot.port.site[GPUDIRECT]: spot.port.mask for spot in spots if spot.port.mask}
+            self._homes.pop("", None)
+            self._followers = list(self._members())
+        members = tuple(_Member(self._route(port), held, free, port) for port, held, free in leaders)
+        count = min(self._size - sum(one.held for one in members), sum(one.free for one in members))
+        return max(self._area(0, members, self._followers, least=count, most=count)[count], key=_total)
+
+    def _route(self, port: Port) -> tuple[str, ...]:
+        mask = port.mask or self._homes.get(port.site[GPUDIRECT], 0)
+        if mask not in self._above:
+            node = nodes_of(mask)[0] if mask else -1
+            self._above[mask] = (*self._neighborhoods.get(node, ("unknown",) * self._numa), str(node))
+        return (*self._above[mask], *port.site[Level.PHB :: -1], "")
+
+    def _members(self) -> Iterable[_Member]:
+        for number, network in enumerate(self._networks):
+            for position, (port, held, free) in enumerate(network.spots):
+                gains = [0] * min(free, network.wanted)
+                if ties := self._ties:
+                    gains = [ties.gain(port, position=position, before=held + k) for k in range(len(gains))]
+                if gains and not held:
+                    gains[0] += _LINK
+                yield _Member(self._route(port), held, free, port, number, tuple(gains))
+
+    def _area(
+        self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
+    ) -> _Ways:
+        """Return the ways to take ``least`` to ``most`` leaders, which share their areas above ``depth``."""
+        key = (depth, leaders, least, most)
+        if key in self._known:
+            return self._known[key]
+        self._interrupt()
+        # Areas with the same members are handled together.
+        routes = [one.route for one in (*leaders, *followers)]
+        first, last, split = min(routes), max(routes), depth
+        while first[split] and first[split] == last[split]:
+            split += 1
+        ways = self._inside(split, leaders, followers, least=least, most=most)
+        if split > depth:
+            held = sum(one.held for one in leaders)
+            for count, found in ways.items():
+                ways[count] = self._paired(found, range(depth, split), first, held + count, followers)
+        self._known[key] = ways
+        return ways
+
+    def _inside(
+        self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
+    ) -> _Ways:
+        """Combine the children of an area, which differ at ``depth``."""
+        children: dict[str, tuple[list[_Member], list[_Member]]] = {}
+        # Below a NUMA node, leaders without a follower in their area are all alike.
+        names = {one.route[depth] for one in (followers if depth > self._numa else leaders)}
+        for leader in leaders:
+            name = leader.route[depth]
+            children.setdefault(name if name in names else "", ([], []))[0].append(leader)
+        gains: list[list[int]] = [[] for _ in self._wanted]
+        links = 0
+        for follower in followers:
+            if (name := follower.route[depth]) and name in children:
+                children[name][1].append(follower)
+            else:
+                gains[follower.network] += follower.gains
+                links += bool(follower.held)
+        some, _ = children.pop("", ([], []))
+        ports = tuple([leader.port for leader in some for _ in range(min(leader.free, most))][:most])
+        own = self._largest(gains)
+        ways = {count: [_Way(_LINK * links, own, ports[:count])] for count in range(len(ports) + 1)}
+        everywhere = sum([leader.free for leader in leaders])
+        later = everywhere - sum([leader.free for leader in some])
+        for some, theirs in children.values():
+            free = sum([leader.free for leader in some])
+            later -= free
+            fewest = max(0, least - (everywhere - free))
+            child = self._area(depth, tuple(some), theirs, least=fewest, most=min(most, free))
+            ways = self._joined(ways, child, least=least - later, most=most)
+        return ways
+
+    def _largest(self, gains: Iterable[Iterable[int]]) -> tuple[tuple[int, ...], ...]:
+        return tuple(
+            [
+                tuple(sorted(some, reverse=True)[:wanted])
+                for some, wanted in zip(gains, self._wanted, strict=True)
+            ]
+        )
+
+    def _joined(self, earlier: _Ways, later: _Ways, *, least: int, most: int) -> _Ways:
+        joined: _Ways = {}
+        for before in sorted(earlier, reverse=True):
+            self._interrupt()
+            for more, others in later.items():
+                if least <= before + more <= most:
+                    joined.setdefault(before + more, []).extend(
+                        _Way(
+                            one.worth + other.worth,
+                            self._largest(map(tuple.__add__, one.gains, other.gains)),
+                            one.taken + other.taken,
+                        )
+                        for one in earlier[before]
+                        for other in others
+                    )
+        return {count: _unbeaten(ways) for count, ways in joined.items()}
+
+    def _paired(
+        self,
+        ways: list[_Way],
+        levels: range,
+        route: Sequence[str],
+        leaders: int,
+        followers: Sequence[_Member],
+    ) -> list[_Way]:
+        """Add the worth of the pairs in an area with this number of leaders."""
+        if not leaders:
+            return ways
+        pair = sum(self._worths[levels.start : levels.stop])
+        worth = 0
+        if self._numa in levels:
+            worth += _FED * min(leaders, self._feeds.get(int(route[self._numa]), 0))
+        bonuses: list[list[int]] = []
+        for number, each in enumerate(self._each):
+            ports = [one for one in followers if one.network == number]
+            held = sum(one.held for one in ports)
+            # Each is (worth, how many devices can earn it, how many held ones do).
+            awards = [(pair, each * leaders, held)]
+            if self._root in levels:
+                in_use = sum(bool(one.held) for one in ports)
+                awards += [(_PORT, min(each * leaders, len(ports)), in_use), (_REACH * leaders, 1, held)]
+            bonus = [0] * len(ways[0].gains[number])
+            for award, room, filled in awards:
+                worth += award * min(room, filled)
+                for position in range(min(room - filled, len(bonus))):
+                    bonus[position] += award
+            bonuses.append(bonus)
+        return [
+            _Way(
+                way.worth + worth,
+                tuple([tuple(map(int.__add__, *both)) for both in zip(way.gains, bonuses, strict=True)]),
+                way.taken,
+            )
+            for way in ways
+        ]
+
+
+def _total(way: _Way) -> int:
+    return way.worth + sum(map(sum, way.gains))
+
+
+def _unbeaten(ways: list[_Way]) -> list[_Way]:
+    """Drop ways that are no better than another, however many devices each network takes in this area."""
+    if len(ways) == 1:
+        return ways
+    kept: dict[object, _Way] = {}
+    rivals: list[_Way] = []
+    for way in sorted(ways, key=_total, reverse=True):
+        if way.gains not in kept and not any(_beats(rival, way) for rival in rivals):
+            kept[way.gains] = way
+            rivals = [*rivals, way][:_RIVALS]
+    return list(kept.values())
+
+
+def _beats(one: _Way, other: _Way) -> bool:
+    lead = one.worth - other.worth
+    for mine, its in zip(one.gains, other.gains, strict=True):
+        lead += min(accumulate(map(sub, mine, its), initial=0))
+    return lead >= 0

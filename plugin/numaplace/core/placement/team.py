@@ -1,0 +1,54 @@
+"""The containers of a pod that count together, because one has the GPUs and another only their NICs.
+
+Multus's injector adds all VFs to a pod's first container, and the pod's containers share their network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.names import NO_IDS, ResourceName
+from numaplace.core.model.pairs import Closeness
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pod import Container, ContainerKind, Pod
+from numaplace.core.placement.call import DeviceRequest, NodeFacts
+
+
+def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
+    """Return the request as if its container also had, and requested, the devices of its team."""
+    if request.pod is None or request.container is None:
+        return request
+    closeness = node.resources[request.resource].settings.closeness
+    held, rest = dict(request.held), dict(request.asker.rest)
+    for container, name in _team_of(request.pod, request.container, closeness, kinds_of(node.located)):
+        if ids := request.pod_held.get(container.name, {}).get(name):
+            held[name] = held.get(name, NO_IDS) | ids
+        elif name != request.resource:
+            rest[name] = rest.get(name, 0) + container.limits[name]
+    return replace(request, held=held, asker=replace(request.asker, rest=rest))
+
+
+def _team_of(
+    pod: Pod, container: str, closeness: Closeness, kinds: Mapping[ResourceName, DeviceKind]
+) -> list[tuple[Container, ResourceName]]:
+    """Return the other containers of a container's team, each with its paired resources.
+
+    The team consists of the lasting containers that request a resource without its partner, while another
+    such container requests that partner.
+    """
+    if len(pod.in_order) == 1:
+        return []
+    lone = [
+        (one, name)
+        for one in pod.in_order
+        if one.kind is not ContainerKind.INIT
+        for requested in [{name for name, amount in one.limits.items() if amount and name in kinds}]
+        for name in sorted(requested)
+        if requested.isdisjoint(closeness.partners_of(name, kinds))
+    ]
+    names = {name for _, name in lone}
+    team = [(one, name) for one, name in lone if not names.isdisjoint(closeness.partners_of(name, kinds))]
+    others = [(one, name) for one, name in team if one.name != container]
+    return others if len(others) < len(team) else []

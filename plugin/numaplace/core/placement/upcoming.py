@@ -1,0 +1,118 @@
+"""Predicts the kubelet's calls for a container's other resources, which it makes in random order."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.located import NOT_LOCATED, kinds_of
+from numaplace.core.model.mask import union_of
+from numaplace.core.model.names import (
+    NO_IDS,
+    DeviceId,
+    Ids,
+    ResourceName,
+)
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.placement.call import DeviceRequest, NodeFacts
+from numaplace.core.placement.partners import free_devices
+from numaplace.core.placement.reasons import Asker
+
+
+def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
+    """Return the container's resource that a vendor's plugin may put anywhere; of several, the GPUs."""
+    if request.asker.requested is None:
+        return None
+
+    def rank(name: ResourceName) -> tuple[bool, ResourceName]:
+        return node.located.get(name, NOT_LOCATED).kind is not DeviceKind.GPU, name
+
+    names = (request.asker.requested | request.asker.rest.keys()) & node.resources.keys()
+    return min((name for name in names if node.resources[name].leads), key=rank, default=None)
+
+
+def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
+    """Return a resource that is still to come, and leads the request's."""
+    closeness, kinds = node.resources[request.resource].settings.closeness, kinds_of(node.located)
+    upcoming = closeness.partners_of(request.resource, kinds).keys() & request.asker.rest.keys()
+    return min((name for name in upcoming if closeness.leads(name, request.resource, kinds)), default=None)
+
+
+def upcoming_request(
+    request: DeviceRequest, node: NodeFacts, resource: ResourceName | None
+) -> DeviceRequest | None:
+    """Predict the kubelet's call for another resource; ``None`` if no such call can still come."""
+    asker = request.asker
+    if resource is None or resource not in asker.rest:
+        return None
+    size = asker.rest[resource]
+    forced, offered = predicted_offer(request, node, resource, size)
+    if len(forced) + len(offered) < size:
+        return None
+    rest = {name: amount for name, amount in asker.rest.items() if name != resource}
+    asker, name = replace(asker, rest={**rest, request.resource: request.size}), request.container
+    if request.pod is not None and asker.requested is not None and resource not in asker.requested:
+        # Another container of the team requests it, with its own CPUs.
+        other = [one for one in request.pod.in_order if resource in one.limits][-1]
+        own = amounts_of(request.pod, other)
+        rest = {one: amount for one, amount in asker.rest.items() if one in node.located} | own
+        del rest[resource]
+        asker, name = Asker(rest=rest, requested=frozenset(own)), other.name
+    return replace(
+        request,
+        resource=resource,
+        container=name,
+        offered=offered,
+        must_include=tuple(sorted(forced)),
+        size=size,
+        asker=asker,
+        fitting=None,
+    )
+
+
+def predicted_offer(
+    request: DeviceRequest, node: NodeFacts, resource: ResourceName, size: int
+) -> tuple[Ids, Ids]:
+    """Return the devices of another resource that the kubelet will take in any case, and those it will offer.
+
+    It follows ``core.managers.devices``: devices of init containers first, then those of the Topology
+    Manager's NUMA nodes, which this call's offer reveals if it leaves out the free devices of others.
+    """
+    forced = frozenset(sorted(request.reusable.get(resource, NO_IDS))[:size])
+    if len(forced) == size:
+        return forced, NO_IDS
+    free = free_devices(node.snapshot, resource) - forced
+    nodes = request.within or _affinity(request, node)
+    if not nodes:
+        return forced, free
+    aligned = on_nodes(free, nodes, node.masks(resource))
+    return (forced, aligned) if len(forced) + len(aligned) >= size else (forced | aligned, free - aligned)
+
+
+def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
+    """Return the NUMA nodes to which the kubelet has confined the request; 0 if it has not."""
+    masks = node.masks(request.resource)
+    aligned = frozenset(request.must_include) - request.reusable.get(request.resource, NO_IDS)
+    others = free_devices(node.snapshot, request.resource) - (aligned or request.offered)
+    if not others:
+        return 0
+    nodes = union_of({masks.get(device, 0) for device in aligned or request.offered})
+    return nodes if any(masks.get(device, 0) & ~nodes for device in others) else 0
+
+
+def beside(
+    request: DeviceRequest, leader: ResourceName, ids: Sequence[DeviceId], node: NodeFacts
+) -> DeviceRequest:
+    """Return the request as if the container already held the devices chosen in advance."""
+    chosen = {leader: request.held.get(leader, NO_IDS).union(ids)}
+    asker = replace(
+        request.asker,
+        held=request.asker.held | node.mask_of(chosen),
+        rest={name: amount for name, amount in request.asker.rest.items() if name != leader},
+    )
+    return replace(request, asker=asker, held={**request.held, **chosen})
+
+
+def on_nodes(ids: Ids, mask: int, masks: Mapping[DeviceId, int]) -> Ids:
+    return frozenset(device for device in ids if masks.get(device, 0) & mask)
