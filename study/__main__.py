@@ -46,7 +46,7 @@ def main(argv: Sequence[str] | None = None, *, quick: Effort = QUICK) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m study", description=__doc__)
     parser.add_argument("-o", "--output", choices=("table", "markdown", "json"), default="table")
-    parser.add_argument("--seeds", type=_positive, help=f"traces per world ({Effort().seeds})")
+    parser.add_argument("--seeds", type=positive, help=f"traces per world ({Effort().seeds})")
     parser.add_argument(
         "--quick", action="store_true", help="few seeds and short traces: seconds, wide intervals"
     )
@@ -57,13 +57,13 @@ def _parser() -> argparse.ArgumentParser:
         help="only this one; may be given several times",
     )
     parser.add_argument(
-        "--processes", type=_positive, default=os.cpu_count() or 1, help="default: one per CPU"
+        "--processes", type=positive, default=os.cpu_count() or 1, help="default: one per CPU"
     )
     parser.add_argument("--svg", type=Path, metavar="FILE", help="also write the plot of the documentation")
     return parser
 
 
-def _positive(text: str) -> int:
+def positive(text: str) -> int:
     number = int(text)
     if number < 1:
         raise argparse.ArgumentTypeError("at least 1")

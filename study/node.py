@@ -30,6 +30,10 @@ class Books:
         self._node_of_device = {one.id: one.nodes[0] for found in machine.devices.values() for one in found}
         self._located = {name: locate(name, found) for name, found in machine.devices.items()}
 
+    @property
+    def state(self) -> tuple[int, ...]:
+        return tuple(self._free.values())
+
     def held(self, created: Created) -> Held:
         held: Counter[tuple[int, ResourceName]] = Counter()
         for container in created.containers:

@@ -71,13 +71,7 @@ class _Player:
         self._world = world
         self._arm = arm
         self._warm_up = warm_up
-        self._simulator = Simulator(
-            scenario_of(world, arm),
-            answer=_answer(world, arm, f"{world.name} {seed}"),
-            vendors={GPU: best_linked_vendor(gpu_nodes(world))}
-            if GPU in world.capacity and not arm.first
-            else {},
-        )
+        self._simulator = simulator_of(world, arm, f"{world.name} {seed}")
         self._books = Books(world)
         self._held: dict[int, Held] = {}
         self._now = 0.0
@@ -124,6 +118,12 @@ class _Player:
     def _next(self) -> int:
         self._step += 1
         return self._step
+
+
+def simulator_of(world: World, arm: Arm, seed: str) -> Simulator:
+    """Return an empty node of the world."""
+    vendors = {GPU: best_linked_vendor(gpu_nodes(world))} if GPU in world.capacity and not arm.first else {}
+    return Simulator(scenario_of(world, arm), answer=_answer(world, arm, seed), vendors=vendors)
 
 
 def _answer(world: World, arm: Arm, seed: str) -> Answer:

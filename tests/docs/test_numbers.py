@@ -20,14 +20,10 @@ def row(text: str, name: str) -> list[float]:
     return [float(mean) for mean in re.findall(r"([\d.]+) ±", found[1])]
 
 
-def test_split_gpu_jobs_among_the_admitted() -> None:
-    text = section("GPU jobs of several sizes")
-    (admitted,) = re.findall(r"every row admits ([\d.]+) %", text)
-    random, nvidia, packed = (
-        100 * row(text, name)[1] / float(admitted)
-        for name in ("kubelet alone (random)", "NVIDIA's plugin", "numaplace most-allocated")
-    )
-    assert f"| {nvidia:.1f} % with NVIDIA's plugin, {random:.0f} % at random | **{packed:.1f} %**" in README
+def test_split_gpu_jobs_in_clusters() -> None:
+    large, small = (row(section("Clusters"), f"default, {name} %") for name in ("64, 85", "8, 95"))
+    assert f"64 nodes at 85 % load | {large[0]} % with NVIDIA's plugin | **{large[2]} %**" in README
+    assert f"8 nodes at 95 %, where the gain is small | {small[0]} % | {small[2]} % |" in README
 
 
 def test_close_pairs() -> None:

@@ -1,0 +1,41 @@
+"""The study's clusters, on traces whose results can be worked out by hand."""
+
+from __future__ import annotations
+
+import pytest
+
+from study.cluster import Scoring, Setup, play_cluster
+from study.clusters import COLUMNS, ROWS, Row, main, measure
+from study.traces import Job
+from study.worlds import GPU, WORLDS
+
+_, PACKED, _, STRICT, _ = (column.arm for column in COLUMNS["gpu-2x4"])
+
+
+def play(sizes, arm, *, labels, scoring=Scoring.DEFAULT):
+    trace = [Job(number / 100, 9.0, {GPU: size}) for number, size in enumerate(sizes)]
+    return play_cluster(Setup(WORLDS[0], 2, scoring, arm, labels), trace, seed=0, warm_up=0)
+
+
+@pytest.mark.parametrize(("arm", "fate"), [(PACKED, "split"), (STRICT, "denied")])
+def test_labels_avoid_the_fuller_node_that_cannot_align_a_job(arm, fate):
+    """The first two jobs leave one GPU on each NUMA node of a node."""
+    results = [play([3, 3, 2], arm, labels=on, scoring=Scoring.MOST_ALLOCATED) for on in (False, True)]
+    assert [round(one[fate]) for one in results] == [33, 0]
+
+
+def test_labels_gain_against_the_default_scoring():
+    row = Row("gpu-2x4", Scoring.DEFAULT, 16, 0.7)
+    packed, labelled = (measure(row, column, 0, 200) for column in COLUMNS[row.world][1:3])
+    assert 4 * labelled < packed
+
+
+def test_labels_cannot_help_where_no_numa_node_has_room():
+    assert [play([3, 3, 3, 3, 2], PACKED, labels=on)["split"] for on in (False, True)] == [20, 20]
+
+
+def test_the_tables_have_a_cell_for_each_column(capsys):
+    rows = [Row(world, Scoring.DEFAULT, 1, 0.5) for world in dict.fromkeys(row.world for row in ROWS)]
+    assert main(["--seeds", "2", "--jobs", "10", "--processes", "1"], rows=rows) == 0
+    lines = [line for line in capsys.readouterr().out.splitlines() if line.startswith("| default, 1, 50 % |")]
+    assert [line.count("±") for line in lines] == [5, 2]
