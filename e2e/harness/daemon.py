@@ -45,7 +45,7 @@ class Daemon:
         host: str = "127.0.0.1",
     ) -> None:
         self.config_file = folder / "numaplace.yaml"
-        self._env = dict(env or {})
+        self.env = dict(env or {})
         self._host = host
         self._port = free_ports(1)[0]
         self._process: Process | None = None
@@ -64,7 +64,7 @@ class Daemon:
     def start(self) -> None:
         # Our own variables, and those of whoever runs the tests, would be taken as settings.
         env = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
-        env |= self._env
+        env |= self.env
         self._process = Process([str(COMMAND), "run", "--config", str(self.config_file)], self.log, env=env)
 
     def kill(self) -> None:

@@ -20,7 +20,7 @@ VALUES = {
             {"name": "amd.com/gpu", "relay": {}},
         ],
         "nri": {"mode": "exclusive"},
-        "cluster": {"nodeResourceTopology": True},
+        "cluster": {"nodeResourceTopology": True, "fitLabels": True},
         "kubelet": {"configFile": "/etc/kubelet.yaml"},
         "host": {"topologyFile": "/opt/topology.xml"},
     },

@@ -45,6 +45,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- include "numaplace.problems.workload" . }}
 {{- include "numaplace.problems.gate" . }}
 {{- include "numaplace.problems.marker" . }}
+{{- include "numaplace.problems.fitLabels" . }}
 {{- include "numaplace.problems.vendors" . }}
 {{- end -}}
 

@@ -41,6 +41,7 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 {{- define "numaplace.effectiveConfig" -}}
 {{- $config := include "numaplace.gate.config" . | fromJson -}}
 {{- $config = include "numaplace.goal.config" (list (index . 0) $config) | fromJson -}}
+{{- $config = include "numaplace.fitLabels.config" (list (index . 0) $config) | fromJson -}}
 {{- $config = include "numaplace.vendors.config" (list (index . 0) $config) | fromJson -}}
 {{- if and (include "numaplace.oldKubernetes" (index . 0)) (not ($config.kubelet).liveList) -}}
 {{- $_ := set $config "kubelet" (set ($config.kubelet | default dict) "liveList" false) -}}

@@ -40,6 +40,12 @@ rules:
     resources: [events]
     verbs: [create]
   {{- end }}
+  {{- if include "numaplace.fitLabels" . }}
+  # A ValidatingAdmissionPolicy limits this to the fit labels of the daemon's own node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
+  {{- end }}
   {{- if include "numaplace.anyNodeResourceTopology" . }}
   - apiGroups: [topology.node.k8s.io]
     resources: [noderesourcetopologies]

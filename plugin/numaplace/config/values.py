@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from numaplace.config.fields import fields_of
 from numaplace.config.schema import Config
-from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null
+from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null, text_at
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import BOOL, matching
 from numaplace.core.model.names import Strategy
@@ -53,6 +53,7 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
     def effective(config: Section) -> Section:
         if strategy is not None and is_null(config.entries.get("strategy")):
             config = _merged(config, Section(config.where, {"strategy": Scalar(top.place("goal"), strategy)}))
+        config = config if strategy is None else _with_fit_labels(config)
         return _with_vendors(_with_gate(config, gate), vendors)
 
     yield "config", effective(common)
@@ -86,6 +87,16 @@ def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:
     added = (Scalar(config.where, one) for name in vendors for one in VENDORS[name] if one not in written)
     section = Section(config.where, {"accept": Items(config.where, (*given, *added))})
     return _merged(config, Section(config.where, {"relay": section}))
+
+
+def _with_fit_labels(config: Section) -> Section:
+    """Follow ``numaplace.fitLabels.config``."""
+    own = config.entries.get("cluster")
+    unset = is_null(own) or (isinstance(own, Section) and is_null(own.entries.get("fitLabels")))
+    if not unset or text_at(own, "enabled") in ("false", "off"):
+        return config
+    section = Section(config.where, {"fitLabels": Scalar(config.where, "true", "bool")})
+    return _merged(config, Section(config.where, {"cluster": section}))
 
 
 def _with_gate(config: Section, settings: dict[str, Node]) -> Section:

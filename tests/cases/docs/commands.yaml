@@ -88,6 +88,7 @@
 - {command: kubectl apply -f docs/examples/test-pod.yaml, cluster: literally}
 - {command: kubectl wait --for=condition=Ready pod/numaplace-try, cluster: literally}
 - {command: kubectl describe pod numaplace-try, cluster: literally}
+- {command: kubectl numaplace affinity -f docs/examples/dpdk.yaml --goal spread, cluster: literally}
 - {command: kubectl describe pod train, cluster: literally}
 - {command: kubectl numaplace explain train, cluster: literally}
 - {command: kubectl numaplace logs worker-1 --since 10m, cluster: literally}

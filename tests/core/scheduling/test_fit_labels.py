@@ -69,7 +69,13 @@ def test_unhealthy_devices_are_not_free():
 
 
 def test_devices_without_a_numa_node_fit_everywhere():
-    assert room(fit_labels(view((1, 0), hardware={GPU: devices(4, ((), ()))}))) == (7, 0)
+    assert room(fit_labels(view((1, 0), hardware={GPU: devices(4, ((0,), ()))}))) == (7, 7)
+
+
+def test_a_resource_without_numa_nodes_has_labels_only_on_a_machine_with_one():
+    hardware = {GPU: devices(4, ((),))}
+    assert FREE not in fit_labels(view(hardware=hardware))
+    assert fit_labels(NodeView.of(NumaTopology((0,)), Allocatable(), devices=hardware))[FREE] == "4"
 
 
 def test_plentiful_devices_cause_no_change():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from numaplace.core.model.mask import nodes_of
@@ -62,18 +62,20 @@ def fit_labels(view: NodeView, arrivals: Sequence[Arrival] = (), *, pack: bool =
 
 
 def unlabelled_resources(snapshot: Snapshot) -> tuple[ResourceName, ...]:
-    """Return the device resources with NUMA nodes that have no labels, for their number or their name."""
-    others = snapshot.device_states.keys() - _labelled_resources(snapshot) - {MARKER}
-    return tuple(sorted(name for name in others if _is_located(snapshot, name)))
+    """Return the resources that lack labels only for their number or their name."""
+    return tuple(sorted({*_located_resources(snapshot)} - {*_labelled_resources(snapshot), MARKER}))
 
 
 def _labelled_resources(snapshot: Snapshot) -> list[ResourceName]:
-    names = filter(has_labels, snapshot.device_states)
-    return sorted(names, key=lambda name: (not _is_located(snapshot, name), name))[:MAX_RESOURCES]
+    return sorted(filter(has_labels, _located_resources(snapshot)))[:MAX_RESOURCES]
 
 
-def _is_located(snapshot: Snapshot, resource: ResourceName) -> bool:
-    return snapshot.usage(resource, snapshot.topology.mask).allocatable > 0
+def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:
+    """Labels for a resource without NUMA nodes, such as /dev/kvm, would only draw its pods to this node."""
+    topology = snapshot.topology
+    for name in snapshot.device_states:
+        if len(topology.nodes) == 1 or snapshot.usage(name, topology.mask).allocatable:
+            yield name
 
 
 class _Room:

@@ -1,0 +1,179 @@
+"""The fit labels and the chart's policies, with the real API server, scheduler and kubelets."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+from affinity_cases import CASES, expected, manifest
+from cluster.api import Api, ApiError
+from cluster.fit_chart import admitted, fit_labels, node_kubeconfig, policies
+from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
+from harness.hardware import NVIDIA, VF
+from harness.pods import Pod
+
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+ZONE = {"matchExpressions": [{"key": "zone", "operator": "Exists"}]}
+NEIGHBOURS = [{"weight": 1, "podAffinityTerm": {"topologyKey": "zone"}}]
+FREE_VFS = "free.intel.com.numaplace.io/sriov_vf"
+
+
+@pytest.fixture(scope="module")
+def packing(gated_session: GatedCluster) -> Iterator[GatedCluster]:
+    with policies(gated_session, "pack"):
+        yield gated_session
+
+
+def _gpu_pod(**spec: object) -> dict:
+    pod = manifest(CASES[0])
+    pod["spec"] |= spec
+    return pod
+
+
+def _labels(cluster: GatedCluster, worker: Worker) -> dict[str, str]:
+    return fit_labels(cluster.api.get(f"/api/v1/nodes/{worker.name}"))
+
+
+@contextlib.contextmanager
+def _labelling(cluster: GatedCluster) -> Iterator[None]:
+    """Restart the daemons with the labels and their pods' tokens. Turning the labels off removes them."""
+    for worker in cluster.workers:
+        worker.daemon.terminate()
+        worker.daemon.env["KUBECONFIG"] = node_kubeconfig(cluster, worker.name)
+        config = yaml.safe_load(worker.daemon.config_file.read_text())
+        worker.daemon.configure(config | {"cluster": {"enabled": True, "fitLabels": True}})
+        worker.daemon.start()
+    try:
+        for worker in cluster.workers:
+            cluster.wait(lambda one=worker: int(_labels(cluster, one).get(FREE_VFS, 0)), "the labels")
+        cluster.wait_for_gate()
+        yield
+    finally:
+        for worker in cluster.workers:
+            worker.reload(cluster={"enabled": True})
+    assert [_labels(cluster, worker) for worker in cluster.workers] == [{}] * len(cluster.workers)
+
+
+@pytest.mark.skipif(POLICY != "single-numa-node", reason="expects denials")
+def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
+    """Without the labels, the scheduler prefers n1 for its free CPUs, and insists."""
+    n1, n2 = gated.workers[:2]
+    for number in range(NUMA_NODES):
+        gated.create(f"vfs-{number}", {VF: 5}, node="n1")
+        gated.create(f"cpus-{number}", {"cpu": 8, "memory": "1Gi", VF: 1}, node="n2")
+    gated.wait_running(2 * NUMA_NODES)
+    gated.create("twin", {VF: 4})
+    gated.wait(lambda: "node n1 would reject" in denial_of(gated.pods()["twin"]), "a denial")
+    gated.api.delete(f"{PODS}/twin", grace_seconds=0)
+    with policies(gated, "spread"), _labelling(gated):
+        gated.create("wide", {VF: 4})
+        gated.wait_running(2 * NUMA_NODES + 1)
+        assert len(n2.numa_nodes()["wide"]) == 1
+        # Both nodes have a VF, and n1 no longer has the CPUs beside it.
+        gated.clear()
+        for number in range(NUMA_NODES):
+            limits = {"cpu": 10, "memory": "64Mi", VF: 1} if number else {VF: 8}
+            gated.create(f"first-{number}", limits, node="n1")
+            gated.wait_running(number + 1)
+        gated.api.create(PODS, _burstable("load", cpus=48, node="n2"))
+        gated.wait_running(NUMA_NODES + 1)
+        beside = "cpus-1.intel.com.numaplace.io/sriov_vf"
+        gated.wait(lambda: _labels(gated, n1)[beside] == "6", "the label", detail=lambda: _labels(gated, n1))
+        gated.create("pinned", {"cpu": 8, "memory": "64Mi", VF: 1})
+        gated.wait_running(NUMA_NODES + 2)
+        assert len(n2.numa_nodes()["pinned"]) == 1
+        denied = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=FailedScheduling")
+        assert not {one["involvedObject"]["name"] for one in denied} & {"wide", "pinned"}
+
+
+def _burstable(name: str, *, cpus: int, node: str) -> dict:
+    pod = Pod.of(name, {"cpu": cpus}).manifest()
+    pod["spec"]["nodeName"] = node
+    return pod
+
+
+def test_the_spreading_policy_only_asks_for_room(gated_session: GatedCluster) -> None:
+    with policies(gated_session, "spread"):
+        for case in CASES:
+            assert admitted(gated_session, manifest(case)).get("affinity") == expected(case, "spread"), case[
+                "id"
+            ]
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case["id"])
+def test_the_packing_policy_gives_the_commands_affinity(packing: GatedCluster, case: dict) -> None:
+    assert admitted(packing, manifest(case)).get("affinity") == expected(case, "pack")
+
+
+def test_the_terms_of_an_earlier_invocation_are_replaced(packing: GatedCluster) -> None:
+    pod = _gpu_pod(affinity=expected(CASES[4], "pack"))
+    assert admitted(packing, pod)["affinity"] == expected(CASES[0], "pack")
+
+
+def test_requirements_stay(packing: GatedCluster) -> None:
+    required, apart = {REQUIRED: {"nodeSelectorTerms": [ZONE]}}, {REQUIRED: [{"topologyKey": "zone"}]}
+    affinity = admitted(packing, _gpu_pod(affinity={"nodeAffinity": required, "podAntiAffinity": apart}))
+    added = expected(CASES[0], "pack")["nodeAffinity"]
+    assert affinity["affinity"] == {"nodeAffinity": required | added, "podAntiAffinity": apart}
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"nodeName": "n1"},
+        {"affinity": {"nodeAffinity": {PREFERRED: [{"weight": 1, "preference": ZONE}]}}},
+        {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [ZONE, ZONE]}}}},
+        {"affinity": {"podAffinity": {PREFERRED: NEIGHBOURS}}},
+        {"affinity": {"podAntiAffinity": {PREFERRED: NEIGHBOURS}}},
+    ],
+)
+def test_a_pods_own_choice_is_left_alone(packing: GatedCluster, spec: dict) -> None:
+    assert admitted(packing, _gpu_pod(**spec)).get("affinity") == spec.get("affinity")
+
+
+def test_a_daemon_set_is_left_alone(packing: GatedCluster) -> None:
+    pod = _gpu_pod()
+    pod["metadata"]["ownerReferences"] = [
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "d"}
+    ]
+    assert "affinity" not in admitted(packing, pod)
+
+
+def test_a_pod_with_many_containers_is_within_the_cost_limit(packing: GatedCluster) -> None:
+    limits = {NVIDIA: 1, VF: 1, "a.io/x": 1, "b.io/x": 1, "cpu": 1, "memory": "1Gi"}
+    affinity = admitted(packing, manifest({"id": "many", "containers": [limits] * 32}))["affinity"]
+    assert len(affinity["nodeAffinity"][PREFERRED]) == 8
+
+
+def test_a_daemon_may_change_only_the_fit_labels_of_its_node(packing: GatedCluster) -> None:
+    def patch(api: Api, node: str, body: dict) -> str:
+        try:
+            api.patch(f"/api/v1/nodes/{node}?dryRun=All", body)
+        except ApiError as error:
+            return str(error)
+        return ""
+
+    def labels(changes: dict) -> dict:
+        return {"metadata": {"labels": changes}}
+
+    daemon, own = Api(Path(node_kubeconfig(packing, "n1"))), labels({FREE_VFS: "1"})
+    packing.wait(lambda: "only its own node" in patch(daemon, "n2", own), "the policy to act")
+    assert patch(daemon, "n1", own) == ""
+    assert "only its own node" in patch(Api(Path(packing.kubeconfig("DaemonSet"))), "n1", own)
+    for body in (
+        labels({"numaplace.io/enabled": "true"}),
+        labels({"kubernetes.io/hostname": None}),
+        labels({"kubernetes.io/os": "windows"}),
+        {"metadata": {"annotations": {"a": "b"}}},
+        {"metadata": {"finalizers": ["example.com/a"]}},
+        {"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "a", "uid": "a"}]}},
+        {"spec": {"unschedulable": True}},
+    ):
+        assert "only the fit labels" in patch(daemon, "n1", body), body
+    for changes in ({FREE_VFS: "many"}, {f"{FREE_VFS}{number}": "1" for number in range(42)}):
+        assert "at most 41 fit labels" in patch(daemon, "n1", labels(changes))
+    assert patch(packing.api, "n1", {"spec": {"unschedulable": True}}) == ""

@@ -1,0 +1,96 @@
+"""A goal turns the fit labels on, and ``patch`` of nodes never comes without the policy that confines it."""
+
+from __future__ import annotations
+
+import pytest
+from chart_tools import CHART, HelmError, load, render
+from numaplace.core.scheduling import keys
+from numaplace.core.scheduling.affinity import MAX_POD_RESOURCES
+
+IMAGE = {"image": {"repository": "example.com/numaplace"}}
+OFF = {"config": {"cluster": {"fitLabels": False}}}
+ON = {"config": {"cluster": {"fitLabels": True}}}
+BETA = "--api-versions=admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy"
+POOL = {"name": "pool", "nodeLabel": {"example.com/pool": "a"}}
+
+
+def parts(chart) -> tuple[bool, bool, bool]:
+    """Return whether there are the permission, the validating policy and the affinity's policy."""
+    rules = [rule for role in chart.of("ClusterRole").values() for rule in role["rules"]]
+    found = [any("nodes" in rule["resources"] and "patch" in rule["verbs"] for rule in rules)]
+    for kind, name in (("Validating", "fit-labels"), ("Mutating", "affinity")):
+        both = {
+            f"numa-np-numaplace-{name}" in chart.of(f"{kind}AdmissionPolicy{end}") for end in ("", "Binding")
+        }
+        assert len(both) == 1
+        found += both
+    return tuple(found)
+
+
+@pytest.mark.parametrize(
+    ("values", "arguments", "labels", "affinity"),
+    [
+        ({}, (), False, False),
+        ({"goal": "observe"}, (), False, False),
+        ({"goal": "pack"}, (), True, True),
+        ({"goal": "spread"}, (), True, True),
+        ({"goal": "pack", **OFF}, (), False, False),
+        (
+            {"goal": "pack", "gate": {"enabled": False}, "config": {"cluster": {"enabled": False}}},
+            (),
+            False,
+            False,
+        ),
+        (ON, (), True, True),
+        ({"goal": "pack"}, ("--kube-version=1.35.0",), True, False),
+        ({"goal": "pack"}, ("--kube-version=1.34.0", BETA), True, True),
+        ({"goal": "pack"}, ("--kube-version=1.29.0",), False, False),
+    ],
+    ids=str,
+)
+def test_the_labels_come_with_their_policies(values, arguments, labels, affinity, tmp_path):
+    chart = render(IMAGE | values, tmp_path, *arguments)
+    assert load(chart.one("ConfigMap"), tmp_path).config.cluster.fit_labels == labels
+    assert parts(chart) == (labels, labels, affinity)
+
+
+def test_one_pool_with_labels_is_enough(tmp_path):
+    chart = render(IMAGE | {"goal": "pack", **OFF, "nodeConfigs": [POOL | ON]}, tmp_path)
+    assert parts(chart) == (True, True, True)
+
+
+def test_a_cluster_that_cannot_confine_the_daemons_gets_no_labels(tmp_path):
+    with pytest.raises(HelmError, match=r"config.cluster.fitLabels: needs Kubernetes 1.30"):
+        render(IMAGE | ON, tmp_path, "--kube-version=1.29.0")
+
+
+@pytest.mark.parametrize(
+    ("values", "packs"),
+    [
+        ({"goal": "pack"}, True),
+        ({"goal": "spread"}, False),
+        ({"goal": "pack", "config": {"strategy": "least-allocated"}}, False),
+        ({"goal": "spread", "nodeConfigs": [POOL | {"config": {"strategy": "most-allocated"}}]}, True),
+    ],
+    ids=str,
+)
+def test_only_packing_prefers_leftovers(values, packs, tmp_path):
+    policy = render(IMAGE | values, tmp_path).of("MutatingAdmissionPolicy")["numa-np-numaplace-affinity"]
+    (terms,) = (one["expression"] for one in policy["spec"]["variables"] if one["name"] == "terms")
+    assert (keys.LEFTOVER in terms) == packs
+
+
+def test_the_policy_confines_the_daemons_own_account(tmp_path):
+    values = {"goal": "pack", "rbac": {"create": False}, "serviceAccount": {"create": False, "name": "own"}}
+    policy = render(IMAGE | values, tmp_path).of("ValidatingAdmissionPolicy")["numa-np-numaplace-fit-labels"]
+    (condition,) = policy["spec"]["matchConditions"]
+    assert condition["expression"] == 'request.userInfo.username == "system:serviceaccount:numa:own"'
+
+
+def test_the_policies_have_the_limits_of_the_daemon():
+    text = "".join(
+        (CHART / "templates" / f"{name}-policy.yaml").read_text() for name in ("affinity", "fit-labels")
+    )
+    most_labels = 1 + keys.MAX_RESOURCES * (2 + len(keys.CPUS_BESIDE))
+    for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", f"until {MAX_POD_RESOURCES}"):
+        assert limit in text
