@@ -84,5 +84,8 @@ def install(host: FakeHost, numa_nodes: list[str], *, vfs: int) -> dict[str, Fun
         if one.letter == "G":
             found[host.gpu("nvidia", one.path[-1], numa=one.numa)] = one
         else:
-            found |= dict.fromkeys(host.pf(one.path[-1], f"ens{one.name}", numa=one.numa, vfs=vfs), one)
+            found |= dict.fromkeys(
+                host.pf(one.path[-1], f"ens{one.name}", numa=one.numa, vfs=vfs, vf_offset=0x80, vf_stride=2),
+                one,
+            )
     return found

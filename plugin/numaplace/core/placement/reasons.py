@@ -123,5 +123,11 @@ class Placement:
         return self.choice.mask if self.moved_to is None else self.moved_to or None
 
     @property
+    def chose_nodes(self) -> bool:
+        """Whether NUMA nodes were chosen, rather than taken from the container's other devices."""
+        follows = self.asker.held or self.asker.near is Near.PARTNERS
+        return self.outcome is PlacementOutcome.PLACED and not follows
+
+    @property
     def score_decided(self) -> bool:
         return self.moved_to is None and self.choice.score_decided

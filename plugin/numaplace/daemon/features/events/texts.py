@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import replace
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.core.model.mask import union_of
@@ -67,13 +68,8 @@ def notes_of(
             continue
         masks = [mask for block in blocks for mask in _masks(block, snapshot)]
         split = bool(masks) and not _common(masks)
-        reasons = [
-            f"{block.resource}: {_why(block, snapshot, answers=answers, steered=steered)}"
-            for block in blocks
-            if block.resource in ours
-        ]
-        if pairs := pairs_of(container):
-            reasons.append(pairs_text(pairs))
+        own = [block for block in blocks if block.resource in ours]
+        reasons = _reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered)
         where = ", ".join(_where(block, snapshot) for block in blocks)
         several = " (devices of one container on several NUMA nodes)" if split else ""
         yield Note(
@@ -133,12 +129,33 @@ def _where(block: DeviceBlock, snapshot: Snapshot) -> str:
     return f"{len(block.ids)} {block.resource} ({shown}{more}) {place}"
 
 
-def _why(block: DeviceBlock, snapshot: Snapshot, *, answers: Answers, steered: Steered) -> str:
-    """Return why; what steering did comes first, because it left the rest to choose from."""
-    placement = answers.take(block.resource, block.ids)
-    by_steering = steered(block.resource, block.ids, union_of(_masks(block, snapshot)))
-    if by_steering:
-        return by_steering
+def _reasons(
+    blocks: Sequence[DeviceBlock],
+    pairs: Sequence[Pair],
+    snapshot: Snapshot,
+    *,
+    answers: Answers,
+    steered: Steered,
+) -> list[str]:
+    """Return a sentence for each resource. Paired resources share the sentence of the one that decided."""
+    paired = {one for pair in pairs for one in pair.ids}
+    sentences, of_pairs = [], []
+    for block in blocks:
+        placement = answers.take(block.resource, block.ids)
+        # Steering left the rest to choose from, so it comes first.
+        by_steering = steered(block.resource, block.ids, union_of(_masks(block, snapshot)))
+        if paired.isdisjoint(block.ids):
+            sentences.append(f"{block.resource}: {by_steering or _why(placement)}")
+        else:
+            reason = by_steering or _why(placement and replace(placement, near=None))
+            rank = (not by_steering, placement is None or not placement.chose_nodes)
+            of_pairs.append((rank, f"{block.resource}: {reason}; "))
+    if pairs:
+        sentences.append(f"{min(of_pairs)[1] if of_pairs else ''}matched {pairs_text(pairs)}")
+    return sentences
+
+
+def _why(placement: Placement | None) -> str:
     if placement is None:
         return "chosen by the kubelet"
     sentence = why(placement)

@@ -1,0 +1,150 @@
+"""The daemon on servers with PCIe switches: what only its specs, its relay, its Events and NRI show."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+import servers
+from cluster_site import connected, created, known, settled
+from daemon_site import GPU, MACHINE, VF, Site, http_anywhere, pod, until
+from doubles.runtime import FakeRuntime
+from nri_site import Node
+from numaplace.adapters.host.host import parse_cpulist
+from numaplace.adapters.nri.values import Resources
+from numaplace.core.model.device import Device
+from numaplace.daemon.preference import decider
+from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
+from numaplace.demo.host.tree import FakeHost
+from personas import SRIOV
+from relay_site import relay_site
+
+ORDERS = pytest.mark.parametrize("order", [(VF, GPU), (GPU, VF)], ids=["NICs first", "GPUs first"])
+
+
+class Server(Site):
+    """Two NUMA nodes of 8 CPUs, and a kubelet that pins nothing."""
+
+    async def registered(self, *resources):
+        counts = Counter(GPU if one.letter == "G" else VF for one in self.functions.values())
+        for name in resources:
+            await self.kubelet.wait_registered(name, count=counts[name], timeout_seconds=30.0)
+
+    def got(self, admission, container="main"):
+        held = admission.containers[container].values()
+        return " ".join(sorted(self.functions[one].name for ids in held for one in ids))
+
+
+@asynccontextmanager
+async def server(root, numa_nodes):
+    host = FakeHost(root / "host")
+    for node in (0, 1):
+        host.numa_node(node, cpus=f"{node * 8}-{node * 8 + 7}", memory_bytes=32 << 30)
+    functions = servers.install(host, numa_nodes, vfs=4)
+    machine = replace(MACHINE, static_cpus=False, static_memory=False)
+    async with KubeletEmulator(root, machine, seed=7) as kubelet:
+        site = Server(root, host, kubelet, {id_: one.numa for id_, one in functions.items()})
+        site.functions = functions
+        yield site
+
+
+@ORDERS
+@pytest.mark.parametrize(
+    ("numa_nodes", "reason"),
+    [
+        (["G N", "(GN)"], "NUMA 1"),
+        (["(GN) (GN)", "(GN) (GN)"], "lowest id: NUMA 0, all candidates score 1 (strategy least-allocated)"),
+    ],
+)
+async def test_the_event_has_one_sentence_for_gpus_and_nics(root, api, numa_nodes, reason, order):
+    async with server(root, numa_nodes) as site, connected(site, api) as served:
+        created(api, "p", {GPU: 1, VF: 1})
+        await known(served, "p")
+        held = (await site.admit("p", {GPU: 1, VF: 1}, resource_order=order)).containers["main"]
+        await settled(served)
+        await until(lambda: served.count("numaplace_events_total", result="sent") == 1)
+    (event,) = api.events.values()
+    _, sentence = event["message"].split(". ")
+    assert reason in sentence
+    assert sentence.endswith(f"; matched {held[GPU][0]} with {held[VF][0]}: PIX")
+
+
+@pytest.mark.parametrize("first", ["net", "gpu"])
+async def test_the_containers_of_a_pod_count_together(root, first):
+    containers = [ContainerSpec("net", {VF: 2}), ContainerSpec("gpu", {GPU: 2})]
+    containers.sort(key=lambda one: one.name != first)
+    async with server(root, ["N", "G (GN) (GN)"]) as site:
+        site.pods_api = True
+        async with site.serving():
+            admission = await site.kubelet.admit(pod("p", containers=tuple(containers)))
+    assert (site.got(admission, "gpu"), site.got(admission, "net")) == ("G1 G2", "N1 N2")
+
+
+async def test_without_specs_a_vf_follows_the_gpu_that_its_container_has(root):
+    """Earlier containers suggest that a GPU is still to come, but this container has it already."""
+    async with server(root, ["(GGGN) (GGGN)", ""]) as site, site.serving():
+        for number in range(6):
+            admission = await site.admit(f"p{number}", {GPU: 1, VF: 1}, resource_order=(GPU, VF))
+            gpu, port = site.got(admission).split()
+            assert int(gpu[1:]) // 3 == int(port[1:])
+
+
+async def test_relayed_vfs_are_spread_over_their_ports(root):
+    async with server(root, ["Nn", "Nn"]) as site, relay_site(site) as relay:
+        devices = [Device(id_, (one.numa,)) for id_, one in site.functions.items()]
+        async with relay.serving(SRIOV, http=http_anywhere()) as served:
+            await relay.vendor(SRIOV, devices=devices)
+            await relay.at_kubelet(SRIOV.resource, len(devices))
+
+            async def located():
+                return json.loads((await served.page("/topology"))[1]).get("devices")
+
+            await until(located)
+            ports = [site.got(await site.admit(f"p{number}", {SRIOV.resource: 1})) for number in range(4)]
+    assert sorted(ports) == ["N0", "N1", "N2", "N3"]
+
+
+async def test_a_search_that_exceeds_the_deadline_fails_no_pod(root, monkeypatch):
+    seconds = iter(range(0, 10_000, 100))
+    monkeypatch.setattr(decider, "thread_time", lambda: next(seconds))
+    async with server(root, servers.XE9680) as site:
+        site.pods_api = True
+        async with site.serving() as served:
+            assert (await site.admit("p", {GPU: 2, VF: 2}, resource_order=(VF, GPU))).admitted
+            assert served.count("numaplace_fallbacks_total", reason="deadline") == 2
+
+
+@asynccontextmanager
+async def pinning(root, numa_nodes, mode):
+    runtime = FakeRuntime(root / "nri.sock")
+    async with server(root, numa_nodes) as site, runtime.running():
+        site.pods_api = True
+        node = Node(site, runtime)
+        async with node.serving(mode, strategy="most-allocated"):
+            yield node
+
+
+@pytest.mark.parametrize("mode", ["follow", "exclusive"])
+async def test_shared_cpus_are_beside_the_gpu_and_not_the_nic(root, mode):
+    async with pinning(root, ["N", "G"], mode) as node:
+        container = await node.run("p", {GPU: 1, VF: 1}, cores=1)
+        assert node.now(container).cpus == "8-15"
+
+
+async def test_in_a_burst_cpus_are_reserved_beside_the_chosen_devices(root):
+    """The merge of hints alone would reserve all four CPUs of the first pod on NUMA node 0."""
+    sizes = {"train": ({GPU: 2}, 4), "dpdk": ({}, 7), "more": ({}, 3)}
+    async with pinning(root, ["G N", "G N"], "exclusive") as node:
+        specs = {
+            name: pod(name, containers=(ContainerSpec("main", devices, cpus=cpus, memory_bytes=1 << 30),))
+            for name, (devices, cpus) in sizes.items()
+        }
+        admissions = {name: await node.site.kubelet.admit(spec) for name, spec in specs.items()}
+        for name in ("dpdk", "more", "train"):
+            quota = {"cpu_quota": sizes[name][1] * 100_000, "cpu_period": 100_000}
+            limits = Resources(cpu_shares=1024 * sizes[name][1], memory_limit_bytes=1 << 30, **quota)
+            container = await node.start(node.sandbox(specs[name], admissions[name]), "main", limits)
+        assert Counter(cpu // 8 for cpu in parse_cpulist(node.now(container).cpus)) == {0: 2, 1: 2}
