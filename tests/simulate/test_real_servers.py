@@ -104,6 +104,12 @@ def test_gpus_go_beside_the_rails_that_the_container_requests(server):
     assert [got(one) for one in found] == ["G6 N6", "G1 G3 N1 N3"]
 
 
+def test_gpus_of_two_resources_stay_together(server):
+    """On two NUMA nodes, they would have more ports."""
+    (found,) = server.run(["G G N", "G G N"], {"G": 1, "G1": 1, "N": 2}, rails=["G1", "G3"])
+    assert got(found) == "G0 G1 N0 N0"
+
+
 def test_a_nic_of_the_same_socket_is_nearer(server):
     found = server.run(["N", "G", "G", "N"], {"G": 1, "N": 1}, {"G": 1, "N": 1}, per_socket=2)
     assert [got(one) for one in found] == ["G0 N0", "G1 N1"]
@@ -117,6 +123,13 @@ def test_devices_without_pci_paths_are_matched_by_numa_node(server):
     ]
     (found,) = server.run(["", ""], {"G": 4, "N": 4}, node={"devices": devices})
     assert found.devices[server.resource("N")].ids == ("n-0-0", "n-0-1", "n-1-0", "n-1-1")
+
+
+def test_a_gpu_without_any_position_does_not_lead(server):
+    devices = node_section(["N", "N"], {"N": server.resource("N")})["devices"]
+    gpu = {"resource": GPU, "numa": None, "ids": ["G0"]}
+    (found,) = server.run(["", ""], {"G": 1, "N": 2}, node={"devices": [gpu, *devices]})
+    assert got(found) == "G0 N0 N0"
 
 
 def test_a_gpu_without_a_numa_node_is_matched_by_its_switch(server):

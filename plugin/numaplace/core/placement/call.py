@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from numaplace.core.model.located import LocatedResources
-from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import (
     Chooser,
     DeviceId,
@@ -57,9 +56,6 @@ class NodeFacts:
             return self.resources[resource].index.mask
         state = None if self.snapshot is None else self.snapshot.device_states.get(resource)
         return {} if state is None else state.table.healthy
-
-    def mask_of(self, held: IdsByResource) -> int:
-        return union_of(self.masks(name).get(device, 0) for name, ids in held.items() for device in ids)
 
 
 @dataclass(frozen=True, slots=True)

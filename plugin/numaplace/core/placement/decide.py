@@ -18,7 +18,7 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.leading import LocalCpus
-from numaplace.core.placement.partners import Leads, role_of
+from numaplace.core.placement.partners import role_of
 from numaplace.core.placement.place import PlacementRequest, place
 from numaplace.core.placement.reasons import Placement, PlacementOutcome
 from numaplace.core.placement.team import with_team
@@ -114,10 +114,6 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
         snapshot=node.snapshot,
         spares=asker.requested is not None and options.strategy is not Strategy.NONE,
     )
-    if isinstance(role, Leads) and role.required:
-        # The match has judged the followers, wherever they are.
-        others = {name: ids for name, ids in held.items() if name not in role.followers}
-        asker = replace(asker, held=node.mask_of(others))
     if own.kind is DeviceKind.NIC and own.port_of and not index.grouped:
         # A vendor's plugin does not say which VFs share a PF.
         index = replace(index, group=own.port_of, grouped=True)

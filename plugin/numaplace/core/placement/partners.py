@@ -7,9 +7,10 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from numaplace.core.model.located import Located, LocatedResources, kinds_of
+from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import NO_IDS, Amounts, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pairs import Closeness
-from numaplace.core.model.pci import GPUDIRECT, Site
+from numaplace.core.model.pci import GPUDIRECT, NOWHERE, Site
 from numaplace.core.placement.matching import Network, Spot
 from numaplace.core.placement.sparing import Sites
 from numaplace.core.state.snapshot import Snapshot
@@ -22,12 +23,14 @@ Offer = Callable[[ResourceName, int], tuple[Ids, Ids]]
 class Leads:
     """The devices are to allow the best ``networks``, which the resources ``followers`` form.
 
-    ``fellows`` are the container's other leading devices. ``required``: the match outranks the strategy.
+    ``fellows`` are the container's other leading devices. ``beside`` is the mask of all its devices but the
+    followers. ``required``: the match outranks the strategy.
     """
 
     networks: Sequence[Network] = ()
     followers: Collection[ResourceName] = ()
     fellows: Sequence[Spot] = ()
+    beside: int = 0
     required: bool = False
 
 
@@ -76,7 +79,7 @@ def role_of(
     def peers(of: Collection[ResourceName]) -> list[ResourceName]:
         return [name for name in held if name in located and closeness.partners_of(name, kinds).keys() & of]
 
-    if leaders := _held(leading, held, located):
+    if leaders := [spot for spot in _held(leading, held, located) if spot.port.site != NOWHERE]:
         has = {spot.port.site[GPUDIRECT] for spot in _held(peers(leading), held, located)}
         return Follows(
             leaders,
@@ -88,10 +91,12 @@ def role_of(
         networks = [
             _network(located[name], held.get(name, NO_IDS), name, wanted, offer) for name in followers
         ]
+        others = [name for name in held if name in located and name not in followers]
         return Leads(
             _with_rails(networks, [located[name] for name in followers]),
             followers,
             _held(peers(followers), held, located),
+            union_of(spot.port.mask for spot in _held(others, held, located)),
             required=any(partners[name] for name in followers),
         )
     if spares and located[resource].sites and not partners.keys() & wanted.keys():

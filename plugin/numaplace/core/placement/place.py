@@ -21,7 +21,7 @@ from numaplace.core.placement.matching import Network, Spot, Ties, best_follower
 from numaplace.core.placement.partners import Follows, Leads, Role, Spares
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order
 from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
-from numaplace.core.placement.together import highest, keep_together
+from numaplace.core.placement.together import Merit, keep_together
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
@@ -84,7 +84,7 @@ def place(
         return placer.following(role)
     if is_open and (isinstance(role, Leads) or request.cpus):
         return placer.leading(role if isinstance(role, Leads) else Leads(), interrupt)
-    choice, asker = placer.choose_mask()
+    choice, asker = placer.choose_mask(request.asker)
     return placer.placement(choice, asker, placer.pick(choice))
 
 
@@ -125,7 +125,16 @@ class _Placer:
         )
         is_waiting = any(name in request.asker.rest for name in role.followers)
         aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
-        choice, asker = self.choose_mask(search, aim if role.required else None)
+        merits: list[Merit] = []
+        asker = request.asker
+        if role.required:
+            # The match judges the followers, wherever they are.
+            merits.append((aim, lambda mask: (is_subset(mask, request.within), search.worth(mask))))
+            rest = {name: amount for name, amount in asker.rest.items() if name not in role.followers}
+            asker = replace(asker, held=role.beside, rest=rest)
+        if request.cpus:
+            merits.append((Near.CPUS, search.local_cpus))
+        choice, asker = self.choose_mask(asker, merits)
         picked = self.pick(choice)
         if better := search.better_than(picked.ids, choice.mask or 0):
             picked = pick_at(better.elements(), pools, index=self._index, freed_at=request.freed_at)
@@ -137,7 +146,7 @@ class _Placer:
 
     def following(self, role: Follows) -> Placement:
         request, index = self._request, self._index
-        choice, asker = self.choose_mask()
+        choice, asker = self.choose_mask(request.asker)
         pools = self._pools(self._filling_order(choice.mask or 0))
         aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
         if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
@@ -161,23 +170,12 @@ class _Placer:
             picked = replace(picked, near=Near.PARTNERS)
         return self.placement(choice, asker, picked)
 
-    def choose_mask(
-        self, search: Leading | None = None, matched: Near | None = None
-    ) -> tuple[MaskChoice, Asker]:
-        """Compare the narrowest masks. With ``matched``, the best match with the partners comes first."""
-        masks, asker, scorer = self._fitting.masks, self._request.asker, self._scorer
+    def choose_mask(self, asker: Asker, merits: Sequence[Merit] = ()) -> tuple[MaskChoice, Asker]:
+        """Compare the narrowest masks, and return the reasons for which some of them lost."""
+        masks, scorer = self._fitting.masks, self._scorer
         if not masks:
             return MaskChoice(), replace(asker, rest={}, cpus=0)
-        best: Sequence[int] = masks
-        role = self._request.role
-        if search and matched and isinstance(role, Leads):
-            within = self._request.within
-            best = highest(masks, lambda mask: (is_subset(mask, within), search.worth(mask)))
-            asker = replace(
-                asker, rest={name: n for name, n in asker.rest.items() if name not in role.followers}
-            )
-        local_cpus = search.local_cpus if search and self._request.cpus else None
-        together = keep_together(best, asker, snapshot=self._snapshot, local_cpus=local_cpus)
+        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)
@@ -191,10 +189,9 @@ class _Placer:
         )
         assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
         chosen, structural = selection.chosen.mask, selection.structural.mask
-        near = matched if len(best) < len(masks) else Near.CPUS if together.local_cpus else None
         return (
             MaskChoice(chosen, structural, selection.rule, tuple(candidates), self._fitting.offered),
-            Asker(asker.held, together.rest, asker.requested, together.cpus, near),
+            Asker(asker.held, together.rest, asker.requested, together.cpus, together.near),
         )
 
     def pick(self, choice: MaskChoice) -> Picked:
@@ -228,9 +225,8 @@ class _Placer:
 def _alike(ports: Collection[Port], networks: Sequence[Network]) -> bool:
     """Return whether no partner is nearer to one of these ports of a NUMA node than to another."""
     bridges = {spot.port.site[Level.PHB] for network in networks for spot in network.spots} - {""}
-    return len({port.site for port in ports}) < 2 or bridges.isdisjoint(
-        port.site[Level.PHB] for port in ports
-    )
+    sites = {port.site for port in ports}
+    return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
 
 
 class _Scorer:

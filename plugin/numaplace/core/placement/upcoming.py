@@ -8,12 +8,7 @@ from dataclasses import replace
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.located import NOT_LOCATED, kinds_of
 from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import (
-    NO_IDS,
-    DeviceId,
-    Ids,
-    ResourceName,
-)
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.partners import free_devices
@@ -105,10 +100,11 @@ def beside(
     request: DeviceRequest, leader: ResourceName, ids: Sequence[DeviceId], node: NodeFacts
 ) -> DeviceRequest:
     """Return the request as if the container already held the devices chosen in advance."""
+    masks = node.masks(leader)
     chosen = {leader: request.held.get(leader, NO_IDS).union(ids)}
     asker = replace(
         request.asker,
-        held=request.asker.held | node.mask_of(chosen),
+        held=request.asker.held | union_of(masks.get(device, 0) for device in ids),
         rest={name: amount for name, amount in request.asker.rest.items() if name != leader},
     )
     return replace(request, asker=asker, held={**request.held, **chosen})

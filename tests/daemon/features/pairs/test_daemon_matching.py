@@ -84,7 +84,6 @@ async def test_the_containers_of_a_pod_count_together(root, first):
 
 
 async def test_without_specs_a_vf_follows_the_gpu_that_its_container_has(root):
-    """Earlier containers suggest that a GPU is still to come, but this container has it already."""
     async with server(root, ["(GGGN) (GGGN)", ""]) as site, site.serving():
         for number in range(6):
             admission = await site.admit(f"p{number}", {GPU: 1, VF: 1}, resource_order=(GPU, VF))
