@@ -46,6 +46,14 @@ def test_an_older_list_does_not_tell_who_asks():
     assert question(see(START, pod("a")), fresh=False).requester is None
 
 
+@pytest.mark.parametrize(("has_nic", "rest"), [(False, {"example.com/nic": 1}), (True, {})])
+def test_a_usual_companion_that_the_container_has_is_not_expected_again(has_nic, rest):
+    nics = [DeviceBlock("example.com/nic", (f"n{number}",)) for number in range(2)]
+    earlier = PodUse("default", "a", (ContainerUse("main", (DeviceBlock(GPU, ("g0",)), nics[0])),))
+    asking = PodUse("default", "b", (ContainerUse("main", (nics[1],) if has_nic else ()),))
+    assert question(see(see(START, earlier), earlier, asking, at=2.0)).rest == rest
+
+
 def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
     state = see(START, pod("a"), at=1.0)
     requester = question(state).requester

@@ -83,14 +83,6 @@ async def test_the_containers_of_a_pod_count_together(root, first):
     assert (site.got(admission, "gpu"), site.got(admission, "net")) == ("G1 G2", "N1 N2")
 
 
-async def test_without_specs_a_vf_follows_the_gpu_that_its_container_has(root):
-    async with server(root, ["(GGGN) (GGGN)", ""]) as site, site.serving():
-        for number in range(6):
-            admission = await site.admit(f"p{number}", {GPU: 1, VF: 1}, resource_order=(GPU, VF))
-            gpu, port = site.got(admission).split()
-            assert int(gpu[1:]) // 3 == int(port[1:])
-
-
 async def test_relayed_vfs_are_spread_over_their_ports(root):
     async with server(root, ["Nn", "Nn"]) as site, relay_site(site) as relay:
         devices = [Device(id_, (one.numa,)) for id_, one in site.functions.items()]
