@@ -110,6 +110,11 @@ def test_gpus_of_two_resources_stay_together(server):
     assert got(found) == "G0 G1 N0 N0"
 
 
+def test_within_the_strategys_numa_node_gpus_go_to_an_idle_port(server):
+    found = server.run(["(GGN) (GGN)"] * 2, *[{"G": 1, "N": 1}] * 3)
+    assert [got(one) for one in found] == ["G0 N0", "G2 N1", "G1 N0"]
+
+
 def test_a_nic_of_the_same_socket_is_nearer(server):
     found = server.run(["N", "G", "G", "N"], {"G": 1, "N": 1}, {"G": 1, "N": 1}, per_socket=2)
     assert [got(one) for one in found] == ["G0 N0", "G1 N1"]

@@ -66,7 +66,7 @@ class DeviceRequest:
     ``pod_held`` those of the pod's containers by name, and ``reusable`` those left by its init containers.
     ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``free_cpus``
     count by NUMA node, if exclusive CPUs follow the devices. ``fitting`` is the result of ``fitting_masks``,
-    if the caller has it.
+    if the caller has it. A predicted call has the Topology Manager's ``affinity`` of the real one.
     """
 
     resource: ResourceName
@@ -80,5 +80,6 @@ class DeviceRequest:
     pod_held: Mapping[str, IdsByResource] = field(default_factory=dict)
     reusable: IdsByResource = field(default_factory=dict)
     within: int = 0
+    affinity: int | None = None
     free_cpus: Mapping[int, int] = field(default_factory=dict)
     fitting: Fitting | None = None

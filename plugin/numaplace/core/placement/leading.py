@@ -70,7 +70,8 @@ class Leading:
         if {spot.port: spot.held for spot in spots} == best.taken:
             return None
         theirs = self._matcher.best([*self._held, *spots])
-        return best.taken if (theirs.worth, theirs.fed) < (best.worth, best.fed) else None
+        is_better = (best.worth, best.fed, best.idle) > (theirs.worth, theirs.fed, theirs.idle)
+        return best.taken if is_better else None
 
     def _match(self, mask: int) -> Match:
         if mask not in self._best:

@@ -7,7 +7,8 @@ A network is a set of ports from which a container gets some devices. Its worth 
 2. its distinct ports there;
 3. the pairs in each area down to the root port: an area has as many as it has of the scarcer kind;
 4. its distinct ports anywhere;
-5. the pairs in each switch and card.
+5. the pairs in each switch and card;
+6. the idleness of its ports.
 
 For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
 are its children's, sorted, and the largest gains are the best devices (K. Murota, "Discrete Convex Analysis",
@@ -18,8 +19,8 @@ that no other way beats whatever is taken elsewhere. Both are exact, and tested 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import accumulate
 from operator import sub
 from typing import NamedTuple
@@ -32,21 +33,25 @@ from numaplace.util.deadline import Interrupt, never
 
 _DIGIT_BITS = 24
 _BASE = 1 << _DIGIT_BITS
-_POSITION, _BALANCE, _PENALTY, _SHARED, _FED, _SWITCH, _LINK, _AREA, _PORT, _REACH = (
+_POSITION, _BALANCE, _IDLE, _SHARED, _FED, _SWITCH, _LINK, _AREA, _PORT, _REACH = (
     1 << _DIGIT_BITS * digit for digit in range(10)
 )
 """A worth is one integer with a digit for each criterion, so that worths add up and compare in order."""
+
+_MOST_USED = 1023
+"""Fuller ports count as equally used, so that the sum over a request's devices fits one digit."""
 
 _RIVALS = 4
 """A way is compared with the most promising ways only. Keeping a beaten way costs time, not exactness."""
 
 
 class Spot(NamedTuple):
-    """A port's devices that the container ``holds``, and those that it may get."""
+    """Counts a port's devices: ``held`` by the container, ``free`` for it, and ``used`` by others."""
 
     port: Port
     held: int
     free: int = 0
+    used: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +63,15 @@ class Network:
 
 
 class Match(NamedTuple):
-    """The ``worth`` of the best networks, the leaders that are ``fed`` with CPUs, and the leaders' ports."""
+    """The leaders' ports, and their merits in order.
+
+    These are the ``worth`` of the best networks, the leaders that are ``fed`` with CPUs, and how ``idle`` the
+    networks' ports are.
+    """
 
     worth: int
     fed: int
+    idle: int
     taken: Counter[Port]
 
 
@@ -91,29 +101,16 @@ _Ways = dict[int, list[_Way]]
 """By the number of leaders taken; among equals, the way with the earlier leaders first."""
 
 
-@dataclass(frozen=True, slots=True)
-class Ties:
-    """Decides between equally near devices: a root port that ``lacks`` a NIC, then the least used port."""
-
-    used: Mapping[Port, int] = field(default_factory=dict)
-    lacks: frozenset[str] = frozenset()
-
-    def gain(self, port: Port, *, position: int, before: int) -> int:
-        """Return the gain of a device of which port the container has ``before`` devices already."""
-        return (
-            _SHARED * (not before and port.site[GPUDIRECT] in self.lacks)
-            + _PENALTY * (_BASE - 1 - self.used.get(port, 0))
-            + _BALANCE * (_BASE - 1 - before)
-            + _POSITION * (_BASE - 1 - position)
-        )
-
-
 def best_followers(
-    topology: NumaTopology, leaders: Sequence[Spot], network: Network, ties: Ties
+    topology: NumaTopology, leaders: Sequence[Spot], network: Network, *, lacking: Collection[str]
 ) -> list[Port]:
-    """Return the port of each wanted device, the best first. Of equal ports, the earlier one is taken."""
+    """Return the port of each wanted device, the best first.
+
+    Among equally near ports, one below a root port that is ``lacking`` a NIC wins, then the least used, then
+    that of which the container has the fewest devices, then the earlier one.
+    """
     size = sum(leader.held for leader in leaders)
-    (gains,) = Matcher(topology, [network], size=size, ties=ties).best_way(leaders).gains
+    (gains,) = Matcher(topology, [network], size=size, lacking=lacking).best_way(leaders).gains
     return [network.spots[_BASE - 1 - gain % _BASE].port for gain in gains]
 
 
@@ -121,7 +118,7 @@ class Matcher:
     """Finds the best leaders for a container that has ``size`` of them in the end.
 
     ``feeds`` has the number of leaders for which each NUMA node has CPUs. One instance serves all candidate
-    masks of a request, and computes their common areas once.
+    masks of a request, and computes their common areas once. ``lacking`` is for ``best_followers``.
     """
 
     def __init__(
@@ -131,14 +128,14 @@ class Matcher:
         *,
         size: int,
         feeds: Mapping[int, int] | None = None,
-        ties: Ties | None = None,
+        lacking: Collection[str] | None = None,
         interrupt: Interrupt = never,
     ) -> None:
         self._neighborhoods = topology.neighborhoods
         self._numa = len(next(iter(self._neighborhoods.values()), ()))
         self._root = self._numa + Level.NODE - GPUDIRECT
         self._worths = (*[_AREA] * (self._root + 1), *[_SWITCH] * GPUDIRECT)
-        self._size, self._feeds, self._ties, self._interrupt = size, feeds or {}, ties, interrupt
+        self._size, self._feeds, self._lacking, self._interrupt = size, feeds or {}, lacking, interrupt
         self._networks = networks
         self._wanted = [network.wanted for network in networks]
         self._each = [
@@ -153,8 +150,8 @@ class Matcher:
     def best(self, leaders: Sequence[Spot]) -> Match:
         """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
         way = self.best_way(leaders)
-        worth, fed = divmod(_total(way) // _FED, _BASE)
-        return Match(worth, fed, Counter(way.taken))
+        total = _total(way)
+        return Match(total // _SWITCH, total // _FED % _BASE, total // _IDLE % _BASE, Counter(way.taken))
 
     def best_way(self, leaders: Sequence[Spot]) -> _Way:
         if self._followers is None:
@@ -163,7 +160,7 @@ class Matcher:
             self._homes = {spot.port.site[GPUDIRECT]: spot.port.mask for spot in spots if spot.port.mask}
             self._homes.pop("", None)
             self._followers = list(self._members())
-        members = tuple(_Member(self._route(port), held, free, port) for port, held, free in leaders)
+        members = tuple(_Member(self._route(port), held, free, port) for port, held, free, _ in leaders)
         count = min(self._size - sum(one.held for one in members), sum(one.free for one in members))
         return max(self._area(0, members, self._followers, least=count, most=count)[count], key=_total)
 
@@ -176,10 +173,13 @@ class Matcher:
 
     def _members(self) -> Iterable[_Member]:
         for number, network in enumerate(self._networks):
-            for position, (port, held, free) in enumerate(network.spots):
-                gains = [0] * min(free, network.wanted)
-                if ties := self._ties:
-                    gains = [ties.gain(port, position=position, before=held + k) for k in range(len(gains))]
+            for position, (port, held, free, used) in enumerate(network.spots):
+                gains = [_IDLE * max(0, _MOST_USED - used)] * min(free, network.wanted)
+                if self._lacking is not None and gains:
+                    # The lowest digit also identifies the port.
+                    last = _POSITION * (_BASE - 1 - position) + _BALANCE * (_BASE - 1 - held)
+                    gains = [gain + last - _BALANCE * turn for turn, gain in enumerate(gains)]
+                    gains[0] += _SHARED * (not held and port.site[GPUDIRECT] in self._lacking)
                 if gains and not held:
                     gains[0] += _LINK
                 yield _Member(self._route(port), held, free, port, number, tuple(gains))

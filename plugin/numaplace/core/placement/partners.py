@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from numaplace.core.model.located import Located, LocatedResources, kinds_of
+from numaplace.core.model.located import Located, LocatedResources, Port, kinds_of
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import NO_IDS, Amounts, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pairs import Closeness
@@ -105,9 +105,15 @@ def role_of(
     return None
 
 
-def spots_of(there: Located, held: Ids, free: Ids = NO_IDS) -> list[Spot]:
-    has, may = there.by_port(held), there.by_port(free)
-    return [Spot(port, len(has.get(port, ())), len(may.get(port, ()))) for port in {**may, **has}]
+def spots_of(there: Located, held: Ids, free: Mapping[Port, Ids] | None = None) -> list[Spot]:
+    """Return the ports with devices that are ``free``, in that order, or ``held``."""
+    has, may = there.by_port(held), free or {}
+    spots = []
+    for port in {**may, **has}:
+        counts = len(has.get(port, ())), len(may.get(port, ()))
+        # Devices without a port's name share no link that numaplace knows of.
+        spots.append(Spot(port, *counts, max(0, len(there.ports[port]) - sum(counts)) if port.name else 0))
+    return spots
 
 
 def free_devices(snapshot: Snapshot | None, resource: ResourceName) -> Ids:
@@ -122,7 +128,9 @@ def _held(names: Iterable[ResourceName], held: IdsByResource, located: LocatedRe
 def _network(there: Located, held: Ids, name: ResourceName, wanted: Amounts, offer: Offer) -> Network:
     amount = wanted.get(name, 0)
     forced, offered = offer(name, amount) if amount else (NO_IDS, NO_IDS)
-    return Network(spots_of(there, held | forced, offered), min(amount - len(forced), len(offered)))
+    return Network(
+        spots_of(there, held | forced, there.by_port(offered)), min(amount - len(forced), len(offered))
+    )
 
 
 def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list[Network]:
@@ -133,9 +141,9 @@ def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list
         if len({port.site for port in there.ports}) > 1:
             found.append(network)
             continue
-        turns = sorted((held + turn, port) for port, held, free in network.spots for turn in range(free))
+        turns = sorted((held + turn, port) for port, held, free, _ in network.spots for turn in range(free))
         taken = Counter(port for _, port in turns[: network.wanted])
-        rails += [Spot(port, held + taken[port]) for port, held, _ in network.spots if held or taken[port]]
+        rails += [Spot(port, held + taken[port]) for port, held, *_ in network.spots if held or taken[port]]
     return [*found, Network(rails)] if rails else found
 
 

@@ -17,8 +17,8 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.candidates import Fitting, fitting_masks
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import Leading, LocalCpus
-from numaplace.core.placement.matching import Network, Spot, Ties, best_followers
-from numaplace.core.placement.partners import Follows, Leads, Role, Spares
+from numaplace.core.placement.matching import Network, best_followers
+from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spots_of
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order
 from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
 from numaplace.core.placement.together import Merit, keep_together
@@ -151,15 +151,10 @@ class _Placer:
         aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
         if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
             pools = aligned
-        held = {port: len(ids) for port, ids in request.own.by_port(role.fellows.union(self._musts)).items()}
-        ports = sorted({**pools, **held}, key=lambda port: port.site[GPUDIRECT] in role.promised)
-        spots = [Spot(port, held.get(port, 0), len(pools.get(port, ()))) for port in ports]
-        # Devices without a port's name share no link that numaplace knows of.
-        used = {
-            port: max(0, len(request.own.ports[port]) - has - free) for port, has, free in spots if port.name
-        }
+        spots = spots_of(request.own, role.fellows.union(self._musts), pools)
+        spots.sort(key=lambda spot: spot.port.site[GPUDIRECT] in role.promised)
         network = Network(spots, request.size - len(self._musts))
-        best = best_followers(self._topology, role.leaders, network, Ties(used, role.lacking))
+        best = best_followers(self._topology, role.leaders, network, lacking=role.lacking)
         picked = pick_at(best, pools, index=index, freed_at=request.freed_at)
         mask = union_of(index.mask.get(one, 0) for one in (*self._musts, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):

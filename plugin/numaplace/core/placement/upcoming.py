@@ -62,6 +62,7 @@ def upcoming_request(
         must_include=tuple(sorted(forced)),
         size=size,
         asker=asker,
+        affinity=_affinity(request, node),
         fitting=None,
     )
 
@@ -87,6 +88,8 @@ def predicted_offer(
 
 def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
     """Return the NUMA nodes to which the kubelet has confined the request; 0 if it has not."""
+    if request.affinity is not None:
+        return request.affinity
     masks = node.masks(request.resource)
     aligned = frozenset(request.must_include) - request.reusable.get(request.resource, NO_IDS)
     others = free_devices(node.snapshot, request.resource) - (aligned or request.offered)
