@@ -166,6 +166,8 @@ RELAY = Row(
             {
                 "{{resource}}: connected": f"sum by (resource) ({CONNECTED})",
                 "{{resource}}: relayed": f"count by (resource) ({CONNECTED})",
+                "{{resource}}: attached": f"sum by (resource) (numaplace_vendor_attached{{{OURS}}})",
+                "stranded": f"sum(numaplace_vendor_stranded{{{HERE}}})",
             },
             decimals=0,
         ),

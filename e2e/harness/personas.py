@@ -86,7 +86,21 @@ class PersonaSite:
     node: SimulatedNode
     hardware: Hardware
     daemon: Daemon
+    config: Mapping[str, object]
     personas: dict[str, PersonaProcess] = field(default_factory=dict)
+
+    def wait_attached(self, *, times: int = 1) -> None:
+        """Wait until the daemon's log has so many registrations of each resource, and they hold."""
+
+        def attached() -> bool:
+            log, metrics = self.daemon.log.read_text().splitlines(), self.daemon.metrics()
+            return all(
+                sum('"registered"' in line and resource in line for line in log) >= times
+                and f'numaplace_vendor_attached{{resource="{resource}"}} 1' in metrics
+                for resource in (one.vendor.resource for one in self.personas.values())
+            )
+
+        until(attached, "numaplace to attach", detail=self.daemon.tail)
 
     def counts(self) -> dict[str, int]:
         """Healthy devices at the kubelet; none while it does not answer. Personas that ended are started."""
@@ -154,11 +168,12 @@ def persona_site(
     options: KubeletOptions,
     strategy: str = "least-allocated",
     relayed: bool = True,
+    attach: bool = False,
     vendors: Collection[Vendor] = tuple(VENDORS.values()),
 ) -> Iterator[PersonaSite]:
     """Start a node, numaplace with a relay, and the personas.
 
-    Without ``relayed`` there is no numaplace, and the personas register with the kubelet.
+    Without ``relayed`` the personas register with the kubelet, and numaplace runs only to ``attach``.
     """
     topology = SimulatedTopology.uniform(NUMA_NODES)
     with contextlib.ExitStack() as stack:
@@ -168,26 +183,28 @@ def persona_site(
         hardware = install(node.folder / "host", topology)
         root = hardware.root
         directory = node.folder / "np/device-plugins" if relayed else node.kubelet.device_plugins
+        # The daemon learns the kubelet's version from its process.
+        procfs = "/proc" if attach else str(root / "proc")
         config = {
             "strategy": strategy,
             "resources": [],
-            "relay": {"directory": str(directory), "accept": ["*"]},
+            "relay": {"attach": True} if attach else {"directory": str(directory), "accept": ["*"]},
             "cluster": {"enabled": False},
             "steering": {"mode": "off"},
             "kubelet": {
                 "devicePluginDirectory": str(node.kubelet.device_plugins),
                 "podResourcesSocket": str(node.kubelet.pod_resources_socket),
             },
-            "host": {"sysfs": str(root / "sys"), "devfs": str(root / "dev"), "procfs": str(root / "proc")},
+            "host": {"sysfs": str(root / "sys"), "devfs": str(root / "dev"), "procfs": procfs},
         }
         daemon = Daemon(node.folder / "daemon", config)
         daemon.log.touch()
-        if relayed:
+        if relayed or attach:
             stack.enter_context(logs.watching("numaplace", daemon.log))
             stack.callback(daemon.kill)
             daemon.start()
             until((directory / "kubelet.sock").exists, "numaplace to listen", detail=daemon.tail)
-        site = PersonaSite(node, hardware, daemon)
+        site = PersonaSite(node, hardware, daemon, config)
         for vendor in vendors:
             persona = PersonaProcess(vendor, directory, node.folder)
             stack.callback(persona.kill)

@@ -93,6 +93,8 @@ def work(metrics: Metrics) -> None:
     metrics.steering.count_turn(TurnEnd.ADMITTED, interrupted=False)
     metrics.vendor_registered(GPU, VendorRegistrationResult.ACCEPTED)
     metrics.set_vendor_connected(GPU, connected=True)
+    metrics.set_attached({GPU: True})
+    metrics.set_stranded(without_relay=0)
     metrics.vendor_chose(GPU, VendorChoice.TAKEN)
     metrics.steering.count_decision(SteeringDecision({GPU: 0b1}), duration_seconds=0.002)
     metrics.steering.count_list(GPU)

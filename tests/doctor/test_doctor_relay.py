@@ -8,21 +8,31 @@ import pytest
 from demo.emulator.smallplugin import SmallPlugin, device
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
-from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin, VendorWarning
+from numaplace.api.relay import (
+    IgnoredRegistration,
+    RelayStatus,
+    UnattachedResource,
+    VendorPlugin,
+    VendorWarning,
+)
 from numaplace.core.model.names import ResourceName
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Level
+from numaplace.metrics.parse import parse_samples
 
 DIRECTORY = "/var/lib/numaplace/device-plugins"
 RELAYED = [{"name": "nvidia.com/gpu", "relay": {}}]
+ACCEPTED = {"resources": [], "relay": {"accept": ["nvidia.com/*"]}}
+ATTACH = {"resources": [], "relay": {"attach": True}}
 
 
-async def examined(patient: Patient, page: RelayStatus | None, **changes) -> Report:
+async def examined(
+    patient: Patient, page: RelayStatus | None, *, version="", samples=(), **changes
+) -> Report:
     facts = await patient.facts(**{"resources": RELAYED, **changes})
-    return Report(
-        examine(replace(facts, daemon=DaemonFact("http://127.0.0.1:9477", 200, "ready", relay=page)))
-    )
+    daemon = DaemonFact("http://127.0.0.1:9477", 200, "ready", samples, relay=page)
+    return Report(examine(replace(facts, daemon=daemon, node_name="worker-1", kubelet_program=version)))
 
 
 @pytest.mark.parametrize(
@@ -58,12 +68,61 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         left = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "away", 12.0, 8, 0)
         gone_back = await examined(running, RelayStatus(DIRECTORY, listening=True, resources=(left,)))
         empty = RelayStatus(DIRECTORY, listening=True)
-        accepted = await examined(running, empty, resources=[], relay={"accept": ["nvidia.com/*"]})
-    assert "KUBELET_SOCKET" in accepted.warning("relay", "plugin-not-redirected", "nvidia.com/gpu").advice
+        accepted = await examined(running, empty, **ACCEPTED)
+        remembered = RelayStatus(DIRECTORY, True, (VendorPlugin("nvidia.com/gpu", "", "away", 14.0, 8, 0),))
+        reinstalled = [await examined(running, remembered, **one) for one in ({}, ACCEPTED)]
+        old = await examined(running, empty, version="v1.35.4", **ACCEPTED)
+    command = "kubectl numaplace restart-plugins worker-1 --vendor nvidia"
+    for one in (accepted, *reinstalled):
+        assert one.problem("relay", "plugin-not-redirected", "nvidia.com/gpu").advice.startswith(command)
     gone_back.warning("relay", "plugin-left-relay")
-    advice = report.problem("other-plugins", "socket-conflict", "the NVIDIA device plugin").advice
-    assert advice.index("numaplace.io/relay-nvidia=true") < advice.index("KUBELET_SOCKET")
+    assert report.problem("other-plugins", "socket-conflict", "the NVIDIA device plugin").advice.startswith(
+        command
+    )
+    advice = old.problem("relay", "plugin-not-redirected").advice
     assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice
+
+
+@pytest.mark.parametrize(
+    ("code", "endpoint", "advice"),
+    [
+        ("kubelet-too-old", "nvidia-gpu.sock", "add nvidia to the chart's relay.vendors"),
+        ("kubelet-too-old", "nvidiaGPU-17.sock", "nri.mode"),
+        ("socket-unknown", "", "{name: nvidia.com/gpu, relay: {socket: NAME}}"),
+        ("a-later-code", "", "relay.exclude"),
+    ],
+)
+async def test_what_to_set_where_numaplace_cannot_attach(running, code, endpoint, advice):
+    page = RelayStatus(unattached=(UnattachedResource("nvidia.com/gpu", code, "the reason", endpoint),))
+    report = await examined(running, page, **ATTACH)
+    assert advice in report.warning("relay", "not-attached", "nvidia.com/gpu").advice
+
+
+async def test_an_attached_plugin_belongs_at_the_kubelet(running):
+    folder = running.kubelet.device_plugins_dir
+    async with SmallPlugin(
+        folder, "nvidia.com/gpu", [device("GPU-1", [0])], endpoint="nvidia-gpu.sock"
+    ) as plugin:
+        await plugin.register()
+        await running.kubelet.wait_registered(ResourceName("nvidia.com/gpu"), count=1)
+        one = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "serving", 12.0, 1, 1, attached=True)
+        for resources in ([], RELAYED):
+            page = RelayStatus(listening=bool(resources), resources=(one,))
+            report = await examined(running, page, resources=resources, relay={"attach": True})
+            report.one("relay", Level.OK, "plugin-attached")
+            checks = {one.check for one in report.findings if one.level in (Level.WARNING, Level.PROBLEM)}
+            assert not checks & {"relay", "other-plugins"}
+        forgotten = await examined(
+            running, RelayStatus(listening=True), resources=[], relay={"accept": ["intel.com/*"]}
+        )
+    forgotten.warning("relay", "resource-not-relayed", "nvidia.com/gpu")
+
+
+async def test_a_redirected_plugin_beside_a_daemon_without_a_relay(running):
+    samples = tuple(parse_samples('numaplace_vendor_stranded{reason="no-relay"} 1\n'))
+    report = await examined(running, None, samples=samples, resources=[])
+    advice = report.problem("relay", "plugin-stranded").advice
+    assert advice.startswith("kubectl numaplace restart-plugins worker-1 (")
 
 
 async def test_many_parked_registrations_and_faults(running: Patient) -> None:

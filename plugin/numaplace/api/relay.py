@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import ClassVar
 
 from numaplace.api.codec import Endpoint, Record
@@ -9,7 +10,10 @@ from numaplace.core.model.names import ResourceName
 
 
 class VendorPlugin(Record, frozen=True):
-    """``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``, and has lasted ``for_seconds``."""
+    """``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``, and has lasted ``for_seconds``.
+
+    ``attached``: the plugin has registered with the kubelet, not with numaplace.
+    """
 
     resource: ResourceName
     endpoint: str = ""
@@ -20,6 +24,28 @@ class VendorPlugin(Record, frozen=True):
     pre_start: bool = False
     preferred: bool = False
     reason: str = ""
+    attached: bool = False
+
+
+class NotAttached(StrEnum):
+    """The values of ``UnattachedResource.code``."""
+
+    KUBELET_TOO_OLD = "kubelet-too-old"
+    KUBELET_UNKNOWN = "kubelet-unknown"
+    SOCKET_UNKNOWN = "socket-unknown"
+    SOCKET_UNCERTAIN = "socket-uncertain"
+    UNREACHABLE = "unreachable"
+    NEEDS_REDIRECTION = "needs-redirection"
+    LIMIT = "limit"
+
+
+class UnattachedResource(Record, frozen=True):
+    """A resource that its plugin serves alone, in spite of ``relay.attach``."""
+
+    resource: ResourceName
+    code: str = ""
+    reason: str = ""
+    endpoint: str = ""
 
 
 class IgnoredRegistration(Record, frozen=True):
@@ -49,3 +75,4 @@ class RelayStatus(Endpoint, frozen=True):
     resources: tuple[VendorPlugin, ...] = ()
     parked: tuple[IgnoredRegistration, ...] = ()
     troubles: tuple[VendorWarning, ...] = ()
+    unattached: tuple[UnattachedResource, ...] = ()

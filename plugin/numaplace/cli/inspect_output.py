@@ -8,6 +8,7 @@ from typing import Any
 
 from msgspec import to_builtins
 
+from numaplace.adapters.kubelet.plugin_names import title_at
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
@@ -32,7 +33,6 @@ from numaplace.core.model.ranges import ranges
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.usage import NO_USAGE, Usage
-from numaplace.doctor.vendors import usual_owner
 
 NOWHERE = "none"
 _NAME_WIDTH = 26
@@ -74,7 +74,7 @@ def relay_document(relay: RelayStatus) -> list[dict[str, Any]]:
     return [
         {
             "resource": plugin.resource,
-            "plugin": usual_owner(plugin.endpoint, plugin.resource) or None,
+            "plugin": title_at(plugin.endpoint, plugin.resource) or None,
             "endpoint": plugin.endpoint or None,
             "state": plugin.state,
         }
@@ -179,7 +179,7 @@ def relay_section(relay: RelayStatus, *, colour: bool = False) -> str:
     rows = [
         (
             plugin.resource,
-            usual_owner(plugin.endpoint, plugin.resource).removeprefix("the ") or NOTHING,
+            title_at(plugin.endpoint, plugin.resource).removeprefix("the ") or NOTHING,
             plugin.endpoint or NOTHING,
             plugin.state,
         )

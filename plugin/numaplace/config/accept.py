@@ -1,10 +1,11 @@
-"""Which resources ``relay.accept`` lets register."""
+"""Which resources the relay takes without an entry in ``resources``."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
+from numaplace.config.schema import RelayDirectoryConfig
 from numaplace.config.yamlfile.names import RESOURCE_NAME
 from numaplace.core.model.names import ResourceName
 
@@ -23,4 +24,11 @@ def accepted(patterns: Sequence[str], name: ResourceName) -> bool:
         pattern == "*" or (fnmatchcase(domain, left) and fnmatchcase(own, right))
         for pattern in patterns
         for left, _, right in (pattern.partition("/"),)
+    )
+
+
+def may_relay(relay: RelayDirectoryConfig, name: ResourceName) -> bool:
+    """Return whether the resource's plugin may register with numaplace, or numaplace may attach to it."""
+    return accepted(relay.accept, name) or (
+        relay.attach and "/" in name and not accepted(relay.exclude, name)
     )

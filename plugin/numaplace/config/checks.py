@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from numaplace.config.accept import accepted
+from numaplace.config.accept import may_relay
 from numaplace.config.dump import as_document
 from numaplace.config.schema import (
     ClusterMode,
@@ -174,10 +174,14 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
         place = where(top, "cluster", "nodeResourceTopology")
         yield f"{place}: cluster.nodeResourceTopology: has no effect with cluster.enabled: false"
     yield from _without_effect(config, top)
+    for number, resource in enumerate(config.resources):
+        if resource.relay and resource.relay.socket and not config.relay.attach:
+            place = where(top, "resources", number, "relay", "socket")
+            yield f"{place}: resources[{number}].relay.socket: has no effect without relay.attach"
     yield from _live_list(config, top)
     yield from _unsteered(config, top)
     yield from _unpaired(config, top)
-    if config.relay != RelayDirectoryConfig() and not config.relays:
+    if config.relay.directory != RelayDirectoryConfig().directory and not config.relays:
         yield (
             f"{where(top, 'relay', 'directory')}: relay.directory: has no effect: "
             "no resource has relay as its source, and relay.accept is empty"
@@ -213,6 +217,7 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
         ),
         (not config.gate.service_account, "without the gate", ["gate.marker"]),
         (config.nri.mode is NriMode.OFF, "without nri.mode", ["nri.memory", "nri.socket"]),
+        (not config.relay.attach, "without relay.attach", ["relay.exclude"]),
         (not exclusive, "without nri.mode: exclusive", ["nri.requireExclusiveCPUs"]),
         (
             config.cluster.enabled is ClusterMode.OFF,
@@ -250,7 +255,7 @@ def _unpaired(config: Config, top: Section) -> Iterator[str]:
     """Yield the pairs of which numaplace chooses neither device."""
     ours = {resource.name for resource in config.resources}
     for number, pair in enumerate(config.closeness.stated or ()):
-        if not any(name in ours or accepted(config.relay.accept, name) for name in pair.resources):
+        if not any(name in ours or may_relay(config.relay, name) for name in pair.resources):
             place = where(top, "closeness", number)
             yield f"{place}: closeness[{number}]: has no effect: names none of the resources"
 
@@ -260,7 +265,7 @@ def _unsteered(config: Config, top: Section) -> Iterator[str]:
     ours = {resource.name for resource in config.resources}
     for number, request in enumerate(config.steering.requests):
         wanted = [name for name, amount in request.items() if amount]
-        if not any(name in ours or accepted(config.relay.accept, name) for name in wanted):
+        if not any(name in ours or may_relay(config.relay, name) for name in wanted):
             key = f"steering.requests[{number}]"
             place = where(top, "steering", "requests", number)
             yield f"{place}: {key}: names none of the resources: no pod of it is steered"

@@ -108,6 +108,7 @@ _DRIVER = matching(r"[A-Za-z0-9_-]{1,63}", "a driver's name, such as vfio-pci")
 _ACCOUNT = matching(
     r"(([a-z0-9][-a-z0-9]{0,62}/)?[a-z0-9][-a-z0-9.]{0,252})?", "NAME or NAMESPACE/NAME of a service account"
 )
+_SOCKET_NAME = matching(r"[^/\x00]{0,107}", "a file name or pattern without /, such as gdp-*.sock")
 _MINOR_VERSION = replace(matching(r"1\.[0-9]{2}", 'a minor version such as "1.38"'), quoted=True)
 _SOCKET: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES)
 _OPTIONAL_SOCKET: Kind[Path | None] = path(empty=True, longest_bytes=MAX_SOCKET_PATH_BYTES)
@@ -167,6 +168,9 @@ class RelayConfig(msgspec.Struct, frozen=True, kw_only=True):
     chooser: Annotated[
         Chooser, Leaf(choice(Chooser), "the party that chooses the devices; the other party only breaks ties")
     ] = Chooser.VENDOR
+    socket: Annotated[
+        str, Leaf(_SOCKET_NAME, "with relay.attach, the file name or pattern of the plugin's socket")
+    ] = ""
     numa_from: Annotated[
         NumaFrom | None,
         Leaf(
@@ -210,6 +214,12 @@ class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
     accept: Annotated[
         tuple[str, ...],
         ListOf(NAME_PATTERN, "name patterns of further resources that may register with the relay"),
+    ] = ()
+    attach: Annotated[
+        bool, Leaf(BOOL, "whether numaplace attaches to plugins that serve the kubelet (kubelet 1.37)")
+    ] = False
+    exclude: Annotated[
+        tuple[str, ...], ListOf(NAME_PATTERN, "name patterns of resources that numaplace does not attach to")
     ] = ()
 
 
@@ -431,17 +441,22 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def strategies(self) -> frozenset[Strategy]:
-        """Those in use: of each resource, and the top one for ``relay.accept`` and the gate's pods."""
+        """Those in use: of each resource, and the top one for unlisted resources and the gate's pods."""
         found = {self.strategy if one.strategy is None else one.strategy for one in self.resources}
-        top_counts = not found or self.relay.accept or self.gate.service_account
+        top_counts = not found or self.relay.accept or self.relay.attach or self.gate.service_account
         return frozenset(found | ({self.strategy} if top_counts else set()))
 
     @property
     def serves(self) -> bool:
         """Whether the daemon registers any resource with the kubelet."""
-        return bool(self.resources or self.relay.accept or self.gate.marker)
+        return bool(self.resources or self.has_relay or self.gate.marker)
 
     @property
     def relays(self) -> bool:
         """Whether vendors' plugins may register with numaplace."""
         return bool(self.relay.accept) or any(one.relay is not None for one in self.resources)
+
+    @property
+    def has_relay(self) -> bool:
+        """Whether the daemon forwards calls to vendors' plugins, redirected or attached."""
+        return self.relays or self.relay.attach

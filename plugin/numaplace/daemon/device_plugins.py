@@ -23,6 +23,7 @@ from numaplace.daemon import handover
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.reload_plan import new_resources, relay_rules_of, resource_settings_of, with_accepted
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
+from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.daemon.resources.in_service import ResourcesInService
 from numaplace.daemon.resources.marker import MarkerSupply
 from numaplace.daemon.resources.sources import check_source
@@ -45,6 +46,7 @@ class Attachment:
     context: ResourceContext
     relay: Relay | None
     on_changed: Callable[[Config], None]
+    kubelet: KubeletFacts
 
 
 def check(config: Config) -> None:
@@ -94,7 +96,7 @@ class DevicePlugins:
 
     def relay_for(self, config: Config) -> Relay | None:
         """Return the relay that a configuration needs: the running one, or one that is not started yet."""
-        if not config.relays:
+        if not config.has_relay:
             return None
         # Imported with its first use (see ``feature_table``).
         from numaplace.daemon.features.relay.relay import Relay, RelayContext
@@ -106,6 +108,7 @@ class DevicePlugins:
             self._log,
             self._clock,
             self.handover.owned,
+            lambda: self._attachment.kubelet,
             self._relay_times,
         )
         return self._relay or Relay(relay_rules_of(config), context, on_names=self._new_names.set)
@@ -136,7 +139,7 @@ class DevicePlugins:
         await self.resources.retire()
         await self.handover.pass_on()
         await self.resources.idle(handover.CALLS_SECONDS)
-        relayed = self.relayed()
+        relayed = self.relayed() - self.resources.attached
         await self._relay_running.aclose()
         self.handover.close()
         if relayed:

@@ -126,6 +126,8 @@ class NodeEndpoints:
             self._services.metrics.set_served_elsewhere(name, elsewhere=name in elsewhere)
         cluster = self._services.cluster
         self._services.metrics.set_dropped("pods", cluster.dropped if cluster else 0)
+        stranded = cluster.redirected if cluster and not self._services.config().relays else 0
+        self._services.metrics.set_stranded(without_relay=stranded)
         for feature in self._features:
             feature.refresh_metrics()
 

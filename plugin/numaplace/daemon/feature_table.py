@@ -48,7 +48,7 @@ PINNING: Row[PinningFeature] = Row(
     {"claims": CLAIMS},
 )
 STEERING: Row[SteeringFeature] = Row(f"{_IN}.steering.feature:SteeringFeature", needs={"pinning": PINNING})
-RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda config: config.relays)
+RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda config: config.has_relay)
 
 FEATURES: tuple[Row[Any], ...] = (
     RELAY,

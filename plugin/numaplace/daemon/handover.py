@@ -63,7 +63,7 @@ class _Parts:
     def of(cls, config: Config) -> _Parts:
         resources = [*(one.name for one in config.resources), *([MARKER] if config.gate.marker else [])]
         used = {
-            "relay-": config.relays,
+            "relay-": config.has_relay,
             "nri-": config.nri.mode is not NriMode.OFF,
             "fit-labels-": config.cluster.fit_labels,
             "node-resource-topology-": config.cluster.node_resource_topology,

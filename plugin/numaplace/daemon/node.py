@@ -33,6 +33,7 @@ from numaplace.daemon.reload_plan import (
     resource_settings_of,
 )
 from numaplace.daemon.resources.context import ResourceContext
+from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.daemon.view import node_at_moment, node_view
 from numaplace.metrics.metrics import Metrics
@@ -215,7 +216,8 @@ class Node:
     async def _start(self, attached: AsyncExitStack) -> None:
         async with self._starting:
             self._acts = True
-            attachment = Attachment(self._context, self._relay, self._changed)
+            kubelet = KubeletFacts(self._poller, self._kubelet_version, lambda: self._probe.aligns)
+            attachment = Attachment(self._context, self._relay, self._changed, kubelet)
             await attached.enter_async_context(self._plugins.attached(self._config, attachment))
             for feature in self.features:
                 self._acting += self._supervise(feature.acting_tasks())
@@ -276,16 +278,23 @@ class Node:
     def _after_list(self, state: NodeState) -> None:
         # Without a registration, only its socket shows that another kubelet has started.
         if not any(self.resources.registered.values()):
-            kubelet = self._plugins.watch.kubelet()
-            if kubelet not in (None, self._probed):
-                self._probed = kubelet
-                self._probe.kubelet_restarted()
+            self._probe_another_kubelet()
         # Each by itself, so that a failure of one does not keep the List from the others.
         soon = asyncio.get_running_loop().call_soon
         if self._acts:
             soon(self.resources.listed, state.unasked)
         for feature in self.features:
             soon(feature.after_list, state)
+
+    def _probe_another_kubelet(self) -> None:
+        kubelet = self._plugins.watch.kubelet()
+        if kubelet not in (None, self._probed):
+            self._probed = kubelet
+            self._probe.kubelet_restarted()
+
+    def _kubelet_version(self) -> str:
+        self._probe_another_kubelet()
+        return self._probe.known.version
 
     def _decided(self, resource: ResourceName, placement: Placement) -> None:
         for feature in self.features:

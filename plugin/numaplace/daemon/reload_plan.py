@@ -22,7 +22,7 @@ def fixed_parts(config: Config) -> tuple[object, ...]:
         config.nri,
         _allocation_parts(config),
         config.poll_interval_seconds,
-        config.relays,
+        config.has_relay,
     )
 
 
@@ -42,6 +42,14 @@ def relay_rules_of(config: Config) -> RelayRules:
         named=frozenset(one.name for one in config.resources if one.relay is not None),
         accept=config.relay.accept,
         served=frozenset(one.name for one in config.resources if one.relay is None),
+        attach=config.relay.attach,
+        exclude=config.relay.exclude,
+        sockets={one.name: one.relay.socket for one in config.resources if one.relay and one.relay.socket},
+        own_topology=frozenset(
+            one.name
+            for one in config.resources
+            if one.exclude_topology or (one.relay and one.relay.numa_from)
+        ),
     )
 
 
@@ -52,7 +60,7 @@ def new_resources(config: Config, *, before: Config | None = None) -> Sequence[R
 
 
 def with_accepted(config: Config, names: Collection[ResourceName]) -> Config:
-    """Return the configuration with the resources that have come by ``relay.accept``."""
+    """Return the configuration with the resources that have come by ``relay.accept`` or ``relay.attach``."""
     given = {one.name for one in config.resources}
     more = (ResourceConfig(name=name, relay=RelayConfig()) for name in sorted(names) if name not in given)
     return msgspec.structs.replace(config, resources=(*config.resources, *more))

@@ -115,6 +115,7 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         pod_resources=pod_resources,
         pods_api=await _pods_api(options),
         kubelet=kubelet,
+        node_name=env.get("NODE_NAME", ""),
         kubelet_differences=differing,
         topology=topology,
         state_files=await in_thread(partial(_state_files, config), name="kubelet state files"),

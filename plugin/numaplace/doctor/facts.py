@@ -169,6 +169,7 @@ class Facts:
     kubelet_differences: str = ""
     """Where the running kubelet contradicts its file; ``kubelet`` is then from configz."""
     kubelet_program: str = ""
+    node_name: str = ""
     state_files: StateFiles | None = None
     pods_api: PodsApiFact | None = None
     cpu_topology: CpuTopology | None = None
@@ -193,6 +194,14 @@ class Facts:
     def from_configz(self) -> bool:
         """Whether ``kubelet`` is the running kubelet's own report."""
         return any(source.startswith("configz ") for source in self.kubelet.sources)
+
+    @property
+    def policy(self) -> str:
+        """The Topology Manager policy as doctor or the daemon knows it; empty if neither does."""
+        if self.kubelet.settings is not None:
+            return self.kubelet.settings.policy
+        seen = self.daemon.steering if self.daemon else None
+        return (seen.kubelet.policy or "") if seen else ""
 
     @property
     def kubelet_version(self) -> str:

@@ -1,79 +1,61 @@
-"""Socket names of other device plugins."""
+"""Names vendors' device plugins, and advises how to redirect them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from fnmatch import fnmatchcase
+from collections.abc import Mapping
 
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
-from numaplace.config.schema import Config, RelayDirectoryConfig
+from numaplace.adapters.kubelet.plugin_names import KnownPlugin, plugin_at
+from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.core.model.names import ResourceName
+from numaplace.doctor.facts import Facts
 
-SOCKET_NAMES: Mapping[str, Callable[[str, str], str]] = {
-    # k8s-device-plugin hard-codes nvidia-<name>.sock; HAMi's plugin takes the same name.
-    "the NVIDIA device plugin": lambda prefix, name: f"nvidia-{name}*.sock" if prefix == "nvidia.com" else "",
-    # sriov-network-device-plugin, pkg/resources/server.go
-    "the SR-IOV network device plugin": lambda prefix, name: f"{prefix}_{name}.sock",
-    # kubevirt/device-plugin-manager, pkg/dpm/plugin.go: ROCm's plugin is built on it
-    "the ROCm device plugin, or another one built like it": lambda prefix, name: f"{prefix}_{name}",
-    # intel-device-plugins-for-kubernetes, pkg/deviceplugin/server.go
-    "an Intel device plugin": lambda prefix, name: f"{prefix}-{name}.sock",
-}
-"""By plugin: the pattern of its socket's name for the resource ``prefix/name``; empty: not served."""
-
+POLICY_FROM_MINOR = 36
+"""From this Kubernetes on, the chart can redirect plugins with a MutatingAdmissionPolicy."""
+WITHOUT_REDIRECTION = "use the marker or nri.mode instead (docs/relay.md, Limits)"
 
 _FOLDER = "/var/lib/kubelet/device-plugins"
-_POLICY = (
-    "on this node only: apply docs/examples/redirect-vendor-plugins.yaml{edit}, {label}, and delete the "
-    "plugin's pod"
-)
 _EVERYWHERE = (
-    ". Before Kubernetes 1.36, see docs/relay.md. Or on all nodes, but only after numaplace runs on every "
-    "node with this plugin (the others would lose their devices): "
+    "on all nodes, but only after numaplace runs on every node with this plugin (the others would lose "
+    "their devices): "
 )
 _VOLUME = "in its DaemonSet, give the volume that is mounted at " + _FOLDER + " the hostPath {directory}"
-_CHANGES: Mapping[str, tuple[str, str]] = {
-    "the NVIDIA device plugin": (
-        "nvidia",
-        "set its environment variable KUBELET_SOCKET to {socket} (version 0.17 or newer); under the GPU "
-        "operator that is spec.devicePlugin.env in the ClusterPolicy",
-    ),
-    "the SR-IOV network device plugin": (
-        "sriov",
-        _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or remove "
-        "that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
-    ),
-    "the ROCm device plugin, or another one built like it": (
-        "amd",
-        _VOLUME + "; under AMD's GPU operator (1.5 or newer), set spec.devicePlugin.kubeletSocketPath in the "
-        "DeviceConfig to {directory}",
-    ),
-    "an Intel device plugin": (
-        "intel",
-        _VOLUME + ", which is called kubeletsockets. Intel's operator leaves that change alone for as long "
-        "as the DaemonSet exists",
-    ),
+_CHANGES: Mapping[str, str] = {
+    "nvidia": "set its environment variable KUBELET_SOCKET to {socket} (version 0.17 or newer); under the "
+    "GPU operator that is spec.devicePlugin.env in the ClusterPolicy",
+    "sriov": _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or "
+    "remove that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
+    "amd": _VOLUME + "; under AMD's GPU operator (1.5 or newer), set spec.devicePlugin.kubeletSocketPath in "
+    "the DeviceConfig to {directory}",
+    "intel": _VOLUME + ", which is called kubeletsockets. Intel's operator leaves that change alone for as "
+    "long as the DaemonSet exists",
 }
-"""By plugin: its name in the policy's node labels, and the change that redirects it on all nodes."""
+"""By vendor: the change that redirects its plugin on all nodes."""
 
 
-def change_for(plugin: str, config: Config) -> str:
-    """Return how to make the plugin register with the relay, on this node or on all."""
-    directory = config.relay.directory
-    vendor, everywhere = _CHANGES.get(plugin, ("", _VOLUME))
-    return (_POLICY + _EVERYWHERE + everywhere).format(
-        edit="" if directory == RelayDirectoryConfig().directory else f" with the directory {directory}",
-        label=f"label the node numaplace.io/relay-{vendor}=true"
-        if vendor
-        else "give the node the labels of the plugin's binding in that file",
+def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
+    vendor = f" --vendor {plugin.vendor}" if plugin else ""
+    return f"kubectl numaplace restart-plugins {facts.node_name or 'NODE'}{vendor}"
+
+
+def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
+    """Return how to make the plugin register with the relay."""
+    if plugin is not None and not plugin.vendor:
+        return f"the chart cannot redirect this plugin: {WITHOUT_REDIRECTION}"
+    if plugin is not None and not 0 < minor_number(facts.kubelet_version) < POLICY_FROM_MINOR:
+        return (
+            f"{restart_command(facts, plugin)} (the chart's relay.vendors redirects only new pods of the "
+            "plugin; for other installations see docs/relay.md)"
+        )
+    directory = facts.config.relay.directory
+    return _EVERYWHERE + (_VOLUME if plugin is None else _CHANGES[plugin.vendor]).format(
         directory=directory,
         registry=directory.parent / "plugins_registry",
         socket=f"{_FOLDER}/{OWN_FOLDER}/{KUBELET_SOCKET}",
     )
 
 
-def usual_owner(socket: str, resource: ResourceName) -> str:
-    """Return the plugin that would serve the resource on a socket of that name; empty: none known."""
-    prefix, _, name = resource.partition("/")
-    patterns = ((plugin, pattern(prefix, name)) for plugin, pattern in SOCKET_NAMES.items())
-    return next((plugin for plugin, pattern in patterns if pattern and fnmatchcase(socket, pattern)), "")
+def likely_plugin(facts: Facts, resource: ResourceName) -> KnownPlugin | None:
+    """Return the known plugin that listens beside the kubelet at a socket named for the resource."""
+    sockets = (one for one in (*facts.folder.sockets, *facts.registry.sockets) if one.listening)
+    return next(filter(None, (plugin_at(one.path.name, resource) for one in sockets)), None)

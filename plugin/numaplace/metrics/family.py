@@ -44,6 +44,10 @@ class Family(Generic[M]):
             del self._children[values]
             self._metric.remove(*values)
 
+    def clear(self) -> None:
+        self._children.clear()
+        self._metric.clear()
+
 
 class Families:
     """Makes families in one registry, and keeps them."""

@@ -83,6 +83,14 @@ class Metrics:
         self._vendor_connected = families.gauge(
             "vendor_connected", "1 while the resource's vendor plugin is connected.", "resource"
         )
+        self._attached = families.gauge(
+            "vendor_attached",
+            "1 while numaplace is attached to the resource's plugin; 0 if it cannot attach.",
+            "resource",
+        )
+        self._stranded = families.gauge(
+            "vendor_stranded", "Device plugins that are redirected to numaplace, and not relayed.", "reason"
+        )
         self._vendor_outages = families.counter(
             "vendor_outages", "Disconnections of a vendor plugin.", "resource"
         )
@@ -199,6 +207,18 @@ class Metrics:
 
     def set_vendor_connected(self, resource: ResourceName, *, connected: bool) -> None:
         self._vendor_connected.at(resource).set(int(connected))
+
+    def forget_vendor_connected(self, resource: ResourceName) -> None:
+        self._vendor_connected.forget(resource)
+
+    def set_attached(self, attached: Mapping[ResourceName, bool]) -> None:
+        self._attached.clear()
+        for resource, is_attached in attached.items():
+            self._attached.at(resource).set(int(is_attached))
+
+    def set_stranded(self, *, without_relay: int, parked: int = 0) -> None:
+        self._stranded.at("no-relay").set(without_relay)
+        self._stranded.at("parked").set(parked)
 
     def vendor_went(self, resource: ResourceName) -> None:
         self._vendor_outages.at(resource).inc()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import sysconfig
@@ -12,8 +13,11 @@ _MENTION = re.compile(r"(?<![\w/.-])docs/[\w/-]+\.\w+")
 
 
 def with_installed_paths(text: str) -> str:
-    """Replace each ``docs/...`` with its installed file, as a shell word. A checkout keeps its own paths."""
-    if (_CHECKOUT_DOCS / "examples").is_dir():
+    """Replace each ``docs/...`` with its installed file, as a shell word.
+
+    A checkout keeps its own paths. So does a pod, whose output is read on another machine.
+    """
+    if (_CHECKOUT_DOCS / "examples").is_dir() or "KUBERNETES_SERVICE_HOST" in os.environ:
         return text
     share = Path(sysconfig.get_path("data"), "share/numaplace")
     return _MENTION.sub(lambda m: shlex.quote(str(share / m[0])) if (share / m[0]).is_file() else m[0], text)

@@ -141,7 +141,7 @@
       - {name: amd.com/gpu, relay: {numaFrom: pciaddress, directory: /x}}
   problems:
     - 'FILE:2: resources[0].relay.numaFrom: invalid value "pciaddress": must be one of pciAddress, gpuUuid, parentId, file (did you mean "pciAddress"?)'
-    - 'FILE:2: resources[0].relay: unknown key "directory": expected one of chooser, numaFrom, numaFile'
+    - 'FILE:2: resources[0].relay: unknown key "directory": expected one of chooser, socket, numaFrom, numaFile'
 - id: a file of NUMA nodes that is not named, or not asked for
   text: |
     resources:

@@ -8,6 +8,7 @@ of a pod that has ended nothing counts but its name.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -49,6 +50,8 @@ T = TypeVar("T")
 Quantities = dict[str, str | int | float] | None
 _Text = Annotated[str, msgspec.Meta(min_length=1)]
 _NOTHING = msgspec.Raw(b"{}")
+
+_REDIRECTION = re.compile(rb'numaplace/(device-plugins/?|kubelet\.sock)"')
 
 
 class _ListMeta(msgspec.Struct, rename="camel"):
@@ -119,6 +122,18 @@ class _Spec(msgspec.Struct, rename="camel"):
     resources: msgspec.Raw = _NOTHING
     overhead: msgspec.Raw = _NOTHING
     resource_claims: list[_PodClaim] | None = None
+
+
+class _HostPath(msgspec.Struct):
+    path: str = ""
+
+
+class _Volume(msgspec.Struct, rename="camel"):
+    host_path: _HostPath | None = None
+
+
+class _Volumes(msgspec.Struct):
+    volumes: list[_Volume] | None = None
 
 
 class _Condition(msgspec.Struct):
@@ -224,6 +239,19 @@ class KnownPod:
             allocated = status.container_statuses, status.init_container_statuses, status.allocated_resources
             digest.update(msgspec.json.encode(allocated))
         return digest.digest()
+
+    @property
+    def redirected(self) -> bool:
+        """Whether it is a device plugin that registers with numaplace, by a hostPath or KUBELET_SOCKET."""
+        if not _REDIRECTION.search(memoryview(self.spec)):
+            return False
+        try:
+            volumes = decode(self.spec, _Volumes).volumes or ()
+        except ValueError:
+            return False
+        return any(
+            one.host_path and one.host_path.path.rstrip("/").endswith("/device-plugins") for one in volumes
+        )
 
     def read(self) -> Pod | None:
         """Return the pod; ``None`` if its spec is malformed, oversized or has an invalid quantity."""

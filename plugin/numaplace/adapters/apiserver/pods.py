@@ -41,6 +41,7 @@ class _Seen:
     marks: dict[PodKey, tuple[PodUid, bytes]] = field(default_factory=dict)
     pods: dict[PodKey, Pod] = field(default_factory=dict)
     initialized: set[PodKey] = field(default_factory=set)
+    redirected: set[PodKey] = field(default_factory=set)
     ended: dict[PodKey, PodUid] = field(default_factory=dict)
     bound: dict[PodKey, BoundPod] = field(default_factory=dict)
     entries: Budget = field(default_factory=Budget)
@@ -76,6 +77,8 @@ class _Seen:
             self.ended[key] = known.uid
             return
         self.marks[key] = mark
+        if known.redirected:
+            self.redirected.add(key)
         if pod is None:
             self.specs.drop(key)
         elif self.specs.take(key, Share.of_spec(size := size_bytes(pod)), size):
@@ -98,6 +101,7 @@ class _Seen:
         for kept in (self.marks, self.ended, self.bound):
             kept.pop(key, None)
         self.initialized.discard(key)
+        self.redirected.discard(key)
         self.entries.release(key)
         self.specs.release(key)
 
@@ -153,6 +157,11 @@ class PodStore:
     def bound(self) -> Mapping[PodKey, BoundPod]:
         """All pods that are bound to the node; empty without ``on_bound``."""
         return self._seen.bound
+
+    @property
+    def redirected(self) -> int:
+        """The number of device plugins' pods that register with numaplace."""
+        return len(self._seen.redirected)
 
     @property
     def dropped(self) -> int:

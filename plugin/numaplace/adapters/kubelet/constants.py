@@ -9,5 +9,7 @@ CHECKPOINT = "kubelet_internal_checkpoint"
 KUBELET_SOCKET = "kubelet.sock"
 OWN_FOLDER = "numaplace"
 """Ours in the kubelet's device-plugin directory: a starting kubelet removes sockets there, but no folders."""
+ATTACH_FROM_MINOR = 37
+"""From this kubelet on, an older endpoint serves again when a newer one disconnects."""
 LIST_LIMIT_BYTES = 4 * 1024 * 1024
 """The kubelet receives with gRPC's default limit; a larger list ends the stream for good."""

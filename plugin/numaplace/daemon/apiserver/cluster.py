@@ -138,6 +138,10 @@ class Cluster:
         return self._store.phases
 
     @property
+    def redirected(self) -> int:
+        return self._store.redirected
+
+    @property
     def dropped(self) -> int:
         return self._store.dropped
 

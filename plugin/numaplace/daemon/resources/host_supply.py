@@ -79,6 +79,10 @@ class HostSupply:
         return False
 
     @property
+    def front(self) -> None:
+        return None
+
+    @property
     def unusable(self) -> Ids:
         return frozenset(self._never_seen)
 

@@ -59,8 +59,17 @@ class ResourcesInService:
 
     @property
     def steerable(self) -> Mapping[ResourceName, PublishedTopology]:
-        """Without those whose vendor's plugin has gone: a list of ours might overwrite that plugin's own."""
-        return {name: shown for name, shown in self.topologies.items() if not self._running[name].supply.away}
+        """Without those whose plugin may serve the kubelet: a list of ours would overwrite its own."""
+        return {
+            name: shown
+            for name, shown in self.topologies.items()
+            if not (self._running[name].supply.away or self._running[name].attached)
+        }
+
+    @property
+    def attached(self) -> frozenset[ResourceName]:
+        """The resources whose plugins also serve their pods without the daemon."""
+        return frozenset(name for name, one in self._running.items() if one.attached)
 
     @property
     def served_elsewhere(self) -> Collection[ResourceName]:

@@ -35,7 +35,7 @@ class MarkerSupply:
     external = True
     awaited = away = False
     unusable = NO_IDS
-    choose = None
+    choose = front = None
 
     @property
     def options(self) -> pb.DevicePluginOptions:

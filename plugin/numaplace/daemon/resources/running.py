@@ -14,6 +14,7 @@ from numaplace.adapters.kubelet.signals import Signal
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.resources.context import ResourceContext
+from numaplace.daemon.resources.front import Front
 from numaplace.daemon.resources.other_plugin import Rival, Vacancy
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import Supply
@@ -68,6 +69,7 @@ class RunningResource:
         self._looked = asyncio.Event()
         self._shown = asyncio.Event()
         self._offered = False
+        self._front: Front | None = None
         self._offer_changed = Signal()
         self._before: Sequence[RunningResource] = ()
         self._scan: asyncio.Task[None] | None = None
@@ -89,7 +91,13 @@ class RunningResource:
     @property
     def awaited(self) -> bool:
         """Whether there is nothing to register yet, and another process has to come first."""
-        return self._supply.awaited
+        # Until the registration in front of a plugin, that plugin serves the pods.
+        return self._supply.awaited or (self.attached and not self.registered)
+
+    @property
+    def attached(self) -> bool:
+        """Whether the devices are those of a plugin that serves the kubelet itself."""
+        return self._supply.front is not None
 
     @property
     def served_elsewhere(self) -> bool:
@@ -98,7 +106,10 @@ class RunningResource:
 
     def listed(self, unasked: int) -> None:
         """Take ``NodeState.unasked`` of a new List."""
-        if self._rival.listed(unasked):
+        if self._front is not None:
+            if self.registered:
+                self._front.listed(unasked)
+        elif self._rival.listed(unasked):
             self._served_elsewhere_changed()
 
     def attach(self, context: ResourceContext) -> None:
@@ -126,6 +137,8 @@ class RunningResource:
     async def change_supply(self, supply: Supply, *, after: Sequence[RunningResource]) -> None:
         """Have the devices from elsewhere; what was offered stays until the new supply has looked."""
         await _end(self._scan)
+        if self._front is not None and supply.front is not self._front:
+            self._front.end("the configuration has changed")
         self._supply = supply
         self._after = _before_in_turn(supply, after)
         self._looked.clear()
@@ -165,7 +178,7 @@ class RunningResource:
             self._metrics.forget_registered(self._service.resource)
         else:
             self._service.put(devices)
-        self._offered = devices is not None
+        self._offered, self._front = devices is not None, self._supply.front
         self._offer_changed.notify()
         self._looked.set()
         if self._registrar.registered:
@@ -189,15 +202,35 @@ class RunningResource:
                     await one.shown()
         self._before = ()
         while True:
-            await self._offer_changed.until(lambda: self._offered or None)
-            await self._register_until_withdrawn()
+            await self._offer_changed.until(
+                lambda: (self._offered and not (self._front and self._front.ended)) or None
+            )
+            if self._front is None:
+                await self._register_until_withdrawn()
+            else:
+                await self._register_in_front(self._front)
+
+    async def _register_in_front(self, front: Front) -> None:
+        with front.used():
+            self._service.in_front = True
+            registering = asyncio.ensure_future(
+                self._registrar.run_in_front(front.kubelet, at_once=lambda: front.at_once)
+            )
+            registering.add_done_callback(lambda _: front.changed.notify())
+            try:
+                await front.changed.until(lambda: registering.done() or front.ended or None)
+                if registering.done():
+                    registering.result()
+            finally:
+                await _end(registering)
+                self._service.in_front = False
 
     async def _register_until_withdrawn(self) -> None:
         """Stay registered, then end the stream without a list: to the kubelet, the plugin has exited."""
         registering = asyncio.ensure_future(self._registrar.run())
         registering.add_done_callback(lambda _: self._offer_changed.notify())
         try:
-            await self._offer_changed.until(lambda: registering.done() or not self._offered or None)
+            await self._offer_changed.until(lambda: registering.done() or not self._offered or self._front)
             if registering.done():
                 registering.result()
         finally:

@@ -35,6 +35,8 @@ class ResourceService:
         self._former: Supply | None = None
         self._settings: PlacementSettings = settings.decision
         self._index = index_devices(())
+        self.in_front = False
+        """Whether the kubelet has another endpoint's list. Steering then counts it as another plugin's."""
         self.attach(context)
 
     def attach(self, context: ResourceContext) -> None:
@@ -90,7 +92,11 @@ class ResourceService:
     def withdraw(self) -> None:
         """Treat the resource as another plugin's until the next ``put``. No list is sent."""
         self._decider.serves(self.resource, None)
+        located = self._node_state.now.located.get(self.resource)
         self._node_state.set_devices(self.resource, None)
+        if located is not None:
+            # PCI paths are only looked up for new devices, and these may return.
+            self._node_state.with_places({self.resource: located})
         self._steering.reset()
 
     def served_elsewhere(self, *, elsewhere: bool) -> None:
@@ -109,12 +115,12 @@ class ResourceService:
             with self.board.following() as follower:
                 yield follower
         finally:
-            if not self.board.followed:
+            if not (self.board.followed or self.in_front):
                 self._node_state.kubelet_lost()
                 self._steering.kubelet_lost()
 
     def begin_preference(self) -> Prefer:
-        needs_list = self._steering.preference_requested(self.resource)
+        needs_list = self.in_front or self._steering.preference_requested(self.resource)
         return partial(self._preferred, self._decider.begin(self.resource, needs_list=needs_list))
 
     async def _preferred(
@@ -130,7 +136,8 @@ class ResourceService:
             available = usable if len(usable) >= size else available
         request = PreferredRequest(self.resource, available, must_include, size, self, call)
         ids = await self._decider.decide(request)
-        self._steering.preferred(self.resource, ids)
+        if not self.in_front:
+            self._steering.preferred(self.resource, ids)
         return ids
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
@@ -140,7 +147,9 @@ class ResourceService:
         """
         reply = await self._allocated(request)
         ids = allocated_ids(request)
-        if self._steering.acts:
+        if self.in_front:
+            asyncio.get_running_loop().call_soon(self._node_state.granted, self.resource, ids)
+        elif self._steering.acts:
             since_seconds = self._node_state.granted(self.resource, ids)
             await self._steering.deliver_next(self.resource, ids, since_seconds=since_seconds)
         else:

@@ -14,6 +14,7 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, Ids
 from numaplace.daemon.preference.request import Choose
 from numaplace.daemon.resources.context import ResourceSettings
+from numaplace.daemon.resources.front import Front
 
 UNKNOWN_DEVICE = "NOT_FOUND"
 """``PeerError.code`` of an Allocate for a device that the supply has never had."""
@@ -36,6 +37,10 @@ class Supply(Protocol):
     @property
     def away(self) -> bool:
         """Whether that process has gone: it may have registered with the kubelet instead."""
+
+    @property
+    def front(self) -> Front | None:
+        """Set while that process serves the kubelet itself, and the daemon only stands in front of it."""
 
     @property
     def unusable(self) -> Ids:

@@ -9,6 +9,7 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import Ids
 from numaplace.daemon.preference.request import Choose
 from numaplace.daemon.resources.context import ResourceSettings
+from numaplace.daemon.resources.front import Front
 from numaplace.daemon.resources.supply import PutDevices, Supply
 
 
@@ -29,6 +30,10 @@ class WithoutTopology:
     @property
     def away(self) -> bool:
         return self._supply.away
+
+    @property
+    def front(self) -> Front | None:
+        return self._supply.front
 
     @property
     def unusable(self) -> Ids:

@@ -14,6 +14,7 @@ from numaplace.doctor.findings import Finding
 def configuration(facts: Facts) -> Iterator[Finding]:
     config = facts.config
     names = [*(resource.name for resource in config.resources), *config.relay.accept]
+    names += ["those of attached plugins"] if config.relay.attach else []
     names += [MARKER] if config.gate.marker else []
     if any(warning.endswith(NO_RESOURCES) for warning in facts.config_warnings):
         yield Finding.warning(

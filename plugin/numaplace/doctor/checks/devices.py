@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from numaplace.adapters.host.places import Place
 from numaplace.adapters.host.sriov.selectors import NOT_REQUESTED
-from numaplace.config.accept import accepted
+from numaplace.config.accept import may_relay
 from numaplace.core.model.device import natural_key
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pairs import usual_kind
@@ -217,7 +217,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     config, resources = facts.config, _places_by_resource(facts)
     kinds = {resource: _kind_of(resource, places) for resource, places in resources.items()}
     configured = {resource.name for resource in config.resources}
-    served = {name for name in resources if name in configured or accepted(config.relay.accept, name)}
+    served = {name for name in resources if name in configured or may_relay(config.relay, name)}
     for resource, places in resources.items():
         ids = sorted((id_ for id_, place in places.items() if not place.path), key=natural_key)
         # Intel's plugin has resources such as i915_monitoring, whose one device stands for all GPUs.

@@ -10,14 +10,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_names import KnownPlugin, plugin_at
 from numaplace.adapters.kubelet.sockets import socket_prefix
+from numaplace.config.accept import accepted
+from numaplace.config.schema import ResourceConfig
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.text import listed
 from numaplace.doctor.checks.devices import allocatable_ids
 from numaplace.doctor.facts import Facts, SocketFact
 from numaplace.doctor.findings import Finding
-from numaplace.doctor.vendors import change_for, usual_owner
+from numaplace.doctor.vendors import change_for
 
 _OURS = "numaplace-"
 _ADVICE = (
@@ -28,13 +31,19 @@ _ADVICE = (
 
 
 def other_plugins(facts: Facts) -> Iterator[Finding]:
-    for resource in (one.name for one in facts.config.resources):
+    for resource in (one.name for one in facts.config.resources if not _may_attach(facts, one)):
         ours = facts.folder.listeners(socket_prefix(resource))
         yield from _twice(resource, ours)
         yield from _named_like(facts, resource)
         yield from _by_devices(facts, resource, serving=bool(ours))
     yield from _leftovers(facts)
     yield _others(facts)
+
+
+def _may_attach(facts: Facts, resource: ResourceConfig) -> bool:
+    """Return whether its plugin belongs at the kubelet. The check ``relay`` reports on such resources."""
+    relay = facts.config.relay
+    return relay.attach and resource.relay is not None and not accepted(relay.exclude, resource.name)
 
 
 def _twice(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Finding]:
@@ -52,20 +61,20 @@ def _named_like(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
     page = facts.daemon.relay if facts.daemon is not None else None
     relayed = {one.endpoint for one in page.resources if one.resource == resource} if page else set()
     for socket in (*facts.folder.sockets, *facts.registry.sockets):
-        owner = usual_owner(socket.path.name, resource)
+        owner = plugin_at(socket.path.name, resource)
         # With KUBELET_SOCKET, NVIDIA's plugin keeps its own socket beside the kubelet's.
         if owner and socket.listening and socket.path.name not in relayed:
             yield Finding.problem(
                 "socket-conflict",
-                f"{resource}: another plugin seems to serve it: {owner}",
+                f"{resource}: another plugin seems to serve it: {owner.title}",
                 f"{_who(socket)} listens on {socket.path}, the name that this plugin uses",
                 _advice(facts, resource, owner),
             )
 
 
-def _advice(facts: Facts, resource: ResourceName, owner: str = "") -> str:
+def _advice(facts: Facts, resource: ResourceName, owner: KnownPlugin | None = None) -> str:
     relayed = any(one.name == resource and one.relay is not None for one in facts.config.resources)
-    return change_for(owner, facts.config) if relayed else _ADVICE
+    return change_for(owner, facts) if relayed else _ADVICE
 
 
 def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Iterator[Finding]:

@@ -4,20 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from numaplace.api.relay import RelayStatus, VendorPlugin
+from numaplace.adapters.kubelet.plugin_names import plugin_at, title_at
+from numaplace.api.relay import NotAttached, RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.config.accept import accepted
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import ids_by_resource
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
-from numaplace.doctor.findings import Finding
-from numaplace.doctor.vendors import change_for, usual_owner
+from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.vendors import WITHOUT_REDIRECTION, change_for, likely_plugin, restart_command
 
 MAX_SHOWN = 10
 """Of registrations that are not used, and of troubles: a plugin may make up names."""
 
 
 def relay(facts: Facts) -> Iterator[Finding]:
-    if not facts.config.relays:
+    yield from _stranded(facts)
+    if not facts.config.has_relay:
         yield Finding.ok("not-configured", "no vendor plugin is configured to register with numaplace")
         return
     if facts.daemon is None or not facts.daemon.status:
@@ -31,7 +34,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
             "reload or restart it, or name the configuration that it runs with",
         )
         return
-    if not page.listening:
+    if facts.config.relays and not page.listening:
         yield Finding.problem(
             "socket-not-listening",
             "vendor plugins cannot register with numaplace",
@@ -40,7 +43,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
         )
     for one in page.resources:
         # What has registered and cannot be used is among the troubles.
-        if one.state != "waiting" or not one.reason:
+        if (one.state != "waiting" or not one.reason) and not _explained_elsewhere(facts, page, one):
             yield _resource(facts, page, one)
     yield from _at_the_kubelet(facts, page)
     for trouble in page.troubles[:MAX_SHOWN]:
@@ -67,22 +70,53 @@ def relay(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def _stranded(facts: Facts) -> Iterator[Finding]:
+    samples = () if facts.daemon is None else facts.daemon.values("numaplace_vendor_stranded")
+    for sample in (one for one in samples if one.value):
+        no_relay = sample.labels.get("reason") == "no-relay"
+        yield Finding.problem(
+            "plugin-stranded",
+            "a device plugin is redirected to numaplace, which does not relay it: the node lacks its devices",
+            "the daemon's configuration has no relay" if no_relay else "its registration is parked",
+            restart_command(facts)
+            + " (if the plugin is still redirected then, undo that: docs/relay.md, Turn it off)"
+            + ("" if no_relay else ". Or add its resource to relay.accept"),
+        )
+
+
+def _explained_elsewhere(facts: Facts, page: RelayStatus, one: VendorPlugin) -> bool:
+    """Return whether no plugin is connected for the resource, and another finding says why."""
+    if one.endpoint:
+        return False
+    if one.resource in _kubelets_resources(facts):
+        return one.resource not in _named(facts) or any(one.resource == to.resource for to in page.unattached)
+    # Only an attached plugin, which has gone, has put it there.
+    return one.resource not in _named(facts) and not accepted(facts.config.relay.accept, one.resource)
+
+
+def _named(facts: Facts) -> set[ResourceName]:
+    return {one.name for one in facts.config.resources}
+
+
 def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
-    owner = usual_owner(one.endpoint, ResourceName(one.resource)) or "a device plugin"
+    owner = title_at(one.endpoint, one.resource) or "a device plugin"
     match one.state:
         case "waiting":
             return Finding.warning(
                 "plugin-not-registered",
                 f"{one.resource}: no device plugin has registered with numaplace yet",
                 f"numaplace listens in {page.directory}",
-                change_for(_likely_owner(facts, one.resource), facts.config),
+                change_for(likely_plugin(facts, one.resource), facts),
             )
         case "serving":
             return Finding.ok(
-                "plugin-serving",
-                f"{one.resource}: {owner} supplies {one.devices} devices, {one.healthy} healthy",
+                "plugin-attached" if one.attached else "plugin-serving",
+                f"{one.resource}: {owner} supplies {one.devices} devices, {one.healthy} healthy"
+                + ("; numaplace is attached" if one.attached else ""),
                 f"{one.endpoint}, for {one.for_seconds:.0f} s",
             )
+        case "away" if not one.endpoint and one.resource in _kubelets_resources(facts):
+            return _not_redirected(facts, one.resource)
         case "away" if not one.healthy and one.resource in _kubelets_resources(facts):
             return Finding.warning(
                 "plugin-left-relay",
@@ -101,26 +135,61 @@ def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
 
 
 def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
-    """Find what `relay.accept` would take, and what registers with the kubelet instead."""
-    known = {one.name for one in facts.config.resources} | {one.resource for one in page.resources}
-    for resource in sorted(_kubelets_resources(facts) - known):
-        if accepted(facts.config.relay.accept, resource):
-            owner = _likely_owner(facts, resource)
+    """Find the resources whose plugins serve the kubelet without numaplace."""
+    config, unattached = facts.config, {one.resource: one for one in page.unattached}
+    known = {one.resource for one in page.resources if one.endpoint} | (_named(facts) - unattached.keys())
+    blocks = () if facts.pod_resources.capacity is None else facts.pod_resources.capacity.devices
+    with_numa = {block.resource for block in blocks if block.nodes}
+    for resource in sorted((_kubelets_resources(facts) | unattached.keys()) - known):
+        expected = accepted(config.relay.accept, resource) or resource in _named(facts)
+        if expected and (resource not in unattached or unattached[resource].code.startswith("kubelet-")):
+            yield _not_redirected(facts, resource)
+        elif resource in unattached:
+            yield _not_attached(facts, unattached[resource])
+        elif resource in with_numa and facts.policy == PolicyName.NONE and not config.relay.attach:
             yield Finding.warning(
-                "plugin-not-redirected",
-                f"{resource}: {owner or 'a device plugin'} registers with the kubelet, not with numaplace",
-                "the kubelet has its devices, and relay.accept names the resource",
-                change_for(owner, facts.config),
+                "resource-not-relayed",
+                f"{resource}: numaplace does not choose these devices, so their pods may be split",
+                "its plugin registers with the kubelet",
+                "set relay.attach (kubelet 1.37), or add the vendor to the chart's relay.vendors",
             )
+
+
+def _not_redirected(facts: Facts, resource: ResourceName) -> Finding:
+    plugin = likely_plugin(facts, resource)
+    # A pattern such as "*" also matches plugins that nobody meant to redirect.
+    meant = plugin is not None and accepted(
+        [one for one in facts.config.relay.accept if one != "*"], resource
+    )
+    return Finding(
+        Level.PROBLEM if meant or resource in _named(facts) else Level.WARNING,
+        "plugin-not-redirected",
+        f"{resource}: {plugin.title if plugin else 'a device plugin'} registers with the kubelet, not with "
+        "numaplace",
+        "the kubelet has its devices, and the relay's configuration names the resource",
+        change_for(plugin, facts),
+    )
+
+
+def _not_attached(facts: Facts, one: UnattachedResource) -> Finding:
+    plugin = plugin_at(one.endpoint, one.resource)
+    name_it = f"name its socket: resources: [{{name: {one.resource}, relay: {{socket: NAME}}}}]"
+    redirect = f"add {plugin and plugin.vendor} to the chart's relay.vendors, and follow Helm's notes"
+    advice: dict[str, str] = {
+        NotAttached.KUBELET_TOO_OLD: redirect if plugin and plugin.vendor else WITHOUT_REDIRECTION,
+        NotAttached.KUBELET_UNKNOWN: "let the daemon read its Node (cluster.enabled), or run it as a service",
+        NotAttached.SOCKET_UNKNOWN: name_it,
+        NotAttached.SOCKET_UNCERTAIN: f"stop the second plugin, or {name_it}",
+        NotAttached.NEEDS_REDIRECTION: "redirect the plugin (docs/relay.md)",
+    }
+    summary = f"{one.resource}: numaplace is not attached to its plugin, and does not choose these devices"
+    if facts.policy not in ("", PolicyName.NONE):
+        return Finding.ok("not-attached", f"{summary}; the kubelet aligns them", one.reason)
+    remedy = advice.get(one.code, "see the plugin's log")
+    return Finding.warning("not-attached", summary, one.reason, f"{remedy}; or add it to relay.exclude")
 
 
 def _kubelets_resources(facts: Facts) -> set[ResourceName]:
     """Return the resources of which the kubelet has healthy devices."""
     capacity = facts.pod_resources.capacity
     return set(ids_by_resource(() if capacity is None else capacity.devices))
-
-
-def _likely_owner(facts: Facts, resource: str) -> str:
-    sockets = (*facts.folder.sockets, *facts.registry.sockets)
-    owners = (usual_owner(one.path.name, ResourceName(resource)) for one in sockets)
-    return next((owner for owner in owners if owner), "")

@@ -62,9 +62,9 @@ _DISABLING = (Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED, "turns-unavailable
 
 def steering(facts: Facts) -> Iterator[Finding]:
     """Yield the findings; those that disable a strategy which needs steering are problems."""
-    needed = facts.config.strategies - {Strategy.NONE} and _policy(facts) != PolicyName.NONE
+    needed = facts.config.strategies - {Strategy.NONE} and facts.policy != PolicyName.NONE
     # Under an unknown policy, only the gate shows that steering is expected.
-    expected = needed and (_policy(facts) or facts.config.gate.service_account)
+    expected = needed and (facts.policy or facts.config.gate.service_account)
     for finding in (*turns(facts), *_steering(facts)):
         disables = expected and finding.level is Level.WARNING and finding.code in _DISABLING
         yield dataclasses.replace(finding, level=Level.PROBLEM) if disables else finding
@@ -98,17 +98,9 @@ def _but(seen: Steering, *reasons: Reason) -> Steering:
     )
 
 
-def _policy(facts: Facts) -> str:
-    """Return the Topology Manager policy as doctor or the daemon knows it; empty if neither does."""
-    if facts.kubelet.settings is not None:
-        return facts.kubelet.settings.policy
-    seen = facts.daemon.steering if facts.daemon else None
-    return (seen.kubelet.policy or "") if seen else ""
-
-
 def _blocked(facts: Facts) -> Finding | None:
     """Return a problem with all missing settings, if the strategy cannot act with the present ones."""
-    config, policy = facts.config, _policy(facts)
+    config, policy = facts.config, facts.policy
     if policy in ("", PolicyName.NONE):
         return None
     seen = facts.daemon.steering if facts.daemon else None
@@ -135,10 +127,11 @@ def _off(facts: Facts) -> Finding | None:
         return Finding.ok("no-strategy", "steering has nothing to do: no strategy is set")
     if len(facts.topology.nodes) < 2:
         return Finding.ok("one-numa-node", "steering has nothing to do: there is one NUMA node")
-    gated = facts.config.gate.service_account and _policy(facts) != PolicyName.NONE
-    if not (gated or facts.config.resources or facts.config.relay.accept):
+    gated = facts.config.gate.service_account and facts.policy != PolicyName.NONE
+    attaches = facts.config.relay.attach and facts.policy in ("", PolicyName.NONE)
+    if not (gated or attaches or facts.config.resources or facts.config.relay.accept):
         return _no_resource(facts.config)
-    if _policy(facts) == PolicyName.NONE:
+    if facts.policy == PolicyName.NONE:
         return Finding.ok(
             "topology-manager-policy-none",
             "steering is not needed: under Topology Manager policy none numaplace decides directly",

@@ -37,7 +37,7 @@ def placement_section(config: Config | None, *, pins: bool) -> Section:
     document |= {key: given[key] for key in TOP_LEVEL_KEYS if given.get(key) not in (None, {}, [])}
     document |= given.get("placement", {})
     notes = ["numaplace's settings. It is simulated for all resources, including those of other plugins."]
-    if config.relays:
+    if config.has_relay:
         notes.append("Vendor plugins behind the relay are not simulated: they may choose other devices.")
     if config.nri.mode is not NriMode.OFF and not pins:
         notes.append(

@@ -107,6 +107,7 @@ def test_devices_of_other_plugins_count_for_a_split() -> None:
     (note,) = told(use((VF, ("vf-5",)), (NIC, ("nic-0",))), Answers(lambda: 0.0))
     assert note.reason == "NUMASplit"
     assert "1 vendor.com/nic (nic-0) on NUMA 0" in note.message
+    assert "numaplace does not choose vendor.com/nic" in note.message
     (note,) = told(use((VF, ("vf-5",)), (NIC, ("nic-1",))), Answers(lambda: 0.0))
     assert note.reason == "NUMAPlaced"
 

@@ -7,13 +7,14 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
+from attach_site import attach_site
 from daemon_site import GPU, MACHINE, VF, Served, Site, until
 from in_memory import short_folder
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId
 from numaplace.demo.emulator import KubeletEmulator
 from numaplace.demo.host.tree import FakeHost
-from personas import NVIDIA, Persona
+from personas import NVIDIA, SRIOV, Persona
 from relay_site import relay_site
 
 SWITCHES = 4
@@ -141,3 +142,26 @@ async def test_relayed_gpus_get_the_numa_nodes_of_the_topology_file(four_switche
         assert published == {"nvidia0": (1,), "42": ()}
         await served.shows(1, "numaplace_devices_without_pci_path", resource=GPU)
         await until(lambda: served.log.events("host.topologyFile does not describe this host"))
+
+
+async def test_attached_devices_keep_their_pci_paths_when_their_plugins_restart(
+    four_switches: Site, api
+) -> None:
+    site = four_switches
+    async with attach_site(site, api) as node, node.serving(strategy="most-allocated") as served:
+        plugins = []
+        for vendor in (NVIDIA, SRIOV):
+            ids = [one for one in site.truth if one.startswith("GPU-") == (vendor is NVIDIA)]
+            plugins.append(await node.vendor(vendor, [Device(one, (site.truth[one] // 2,)) for one in ids]))
+        for number in range(SWITCHES):
+            fronts = [await node.attached(plugin.resource) for plugin in plugins]
+            await until(
+                lambda: sum(len(one.sites) for one in served.node.services.state.now.located.values()) == 20
+            )
+            order = (GPU, SRIOV.resource)
+            assert len(await site.nodes(f"p{number}", dict.fromkeys(order, 1), resource_order=order)) == 1
+            if number == 1:
+                for plugin, front in zip(plugins, fronts, strict=True):
+                    await plugin.kill()
+                    plugin.start()
+                    await node.attached(plugin.resource, but=front)

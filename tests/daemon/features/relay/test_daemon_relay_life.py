@@ -11,7 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from daemon_site import GPU, http_anywhere, pod
+from cluster_site import NODE, connected, known
+from daemon_site import GPU, http_anywhere, pod, total
 from forked_daemon import forked_daemon
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.daemon.features.relay.times import RelayTimes
@@ -347,3 +348,45 @@ async def test_a_plugin_of_the_registry_is_remembered(relay):
     await soon(lambda: not endpoints(relay))
     async with relay.serving(SRIOV):
         await relay.at_kubelet(SRIOV.resource)
+
+
+async def test_a_plugin_with_kubelet_socket_whose_volume_is_redirected_as_well(relay):
+    socket = relay.directory / OWN_FOLDER / "kubelet.sock"
+    async with relay.serving(NVIDIA):
+        await soon(socket.is_socket)
+        await relay.vendor(NVIDIA, kubelet_socket=socket)
+        await relay.at_kubelet(GPU)
+
+
+async def test_a_parked_plugin_counts_as_stranded_while_it_runs(relay):
+    async with relay.serving(NVIDIA, http=http_anywhere()) as served:
+        await relay.listening()
+        plugin = await relay.vendor(SRIOV)
+        await served.shows(1, "numaplace_vendor_stranded", reason="parked")
+        await plugin.kill()
+        await served.shows(0, "numaplace_vendor_stranded")
+
+
+@pytest.mark.parametrize(
+    ("path", "socket", "stranded"),
+    [
+        ("/var/lib/numaplace/device-plugins", "", 1),
+        ("/var/lib/kubelet/device-plugins", "/var/lib/kubelet/device-plugins/numaplace/kubelet.sock", 1),
+        ("/var/lib/kubelet/device-plugins", "", 0),
+        ("/data", "/var/lib/numaplace/device-plugins", 0),
+    ],
+)
+async def test_a_daemon_without_a_relay_counts_the_redirected_plugins(site, api, path, socket, stranded):
+    container = {"name": "main", "env": [{"name": "KUBELET_SOCKET", "value": socket}]}
+    spec = {
+        "nodeName": NODE,
+        "containers": [container],
+        "volumes": [{"name": "a"}, {"hostPath": {"path": path}}],
+    }
+    plugin = {"metadata": {"namespace": "default", "name": "plugin", "uid": "u"}, "spec": spec}
+    api.put(plugin)
+    async with connected(site, api, resources=[], wait=False, http=http_anywhere()) as served:
+        await known(served, "plugin")
+        assert total(await served.scrape(), "numaplace_vendor_stranded") == stranded
+        api.put({**plugin, "status": {"phase": "Failed"}})
+        await served.shows(0, "numaplace_vendor_stranded")

@@ -115,6 +115,7 @@ class Registrar:
         self._registrations = 0
         self._retired = False
         self._hurried = False
+        self._silent = False
 
     @property
     def registered(self) -> bool:
@@ -154,13 +155,31 @@ class Registrar:
                 if not held:
                     await self._pause(kubelet, backoff.pause())
         finally:
-            self._registered = False
-            following, self._next = self._next, None
-            if following is not None:
-                await following.stop(0)
-            server, self._server = self._server, None
-            if server is not None:
-                await server.stop(self._times.stop_grace_seconds)
+            await self._stop(self._times.stop_grace_seconds)
+
+    async def run_in_front(self, kubelet: SocketIdentity, *, at_once: Callable[[], bool]) -> None:
+        """Register once with this kubelet, without a list; return when that has failed or is lost.
+
+        When cancelled, leave in a pause of the calls, unless ``at_once`` returns true.
+        """
+        self._silent = True
+        try:
+            if self._before_first is not None and not self._registrations:
+                await self._before_first()
+            if not self._retired and self._watch.kubelet() == kubelet:
+                await self._register_and_hold(kubelet)
+        finally:
+            self._silent = False
+            await self._stop(0 if at_once() else self._times.stop_grace_seconds)
+
+    async def _stop(self, grace_seconds: float) -> None:
+        self._registered = False
+        following, self._next = self._next, None
+        if following is not None:
+            await following.stop(0)
+        server, self._server = self._server, None
+        if server is not None:
+            await server.stop(grace_seconds)
 
     def retire(self) -> None:
         """Keep the present server, and do not register again: that would displace the next daemon."""
@@ -224,7 +243,11 @@ class Registrar:
             await former.stop(0)
         if self._next is None:
             server = PluginServer(
-                self._handler, self._watch.directory, on_error=self._on_error, on_streams=self._watch.notify
+                self._handler,
+                self._watch.directory,
+                on_error=self._on_error,
+                on_streams=self._watch.notify,
+                silent=self._silent,
             )
             if not await self._worked(server, server.start()):
                 return None

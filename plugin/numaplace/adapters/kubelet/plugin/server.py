@@ -35,7 +35,7 @@ class PluginServer:
     """Serves from ``start`` to ``stop``, once; at ``path`` from ``publish`` on.
 
     Until then its socket is where a kubelet that starts does not remove it. ``on_streams`` is called when a
-    stream opens or ends.
+    stream opens or ends. A ``silent`` server stands in front of another endpoint, and sends no list.
     """
 
     def __init__(
@@ -45,13 +45,15 @@ class PluginServer:
         *,
         on_error: ErrorCallback,
         on_streams: Callable[[], None],
+        silent: bool = False,
     ) -> None:
+        self._silent = silent
         self.path = socket_path(directory, handler.resource)
         self.options = handler.options
         self.streams = 0
         self.had_stream = False
         self._changed = on_streams
-        self._service = DevicePluginService(handler, on_error=on_error, on_streams=self._count)
+        self._service = DevicePluginService(handler, on_error=on_error, on_streams=self._count, silent=silent)
         self._server = new_server()
         self._socket: SocketIdentity | None = None
 
@@ -99,8 +101,13 @@ class PluginServer:
     async def _end(self, grace_seconds: float) -> None:
         # The streams end last: when one does, the kubelet closes the connection, and with it every call. And
         # grpcio cancels calls that have arrived and were not given to us yet.
-        await self.idle(grace_seconds)
-        self._service.drain()
+        if self._silent and self.streams and grace_seconds:
+            await self._service.drain_between_calls(grace_seconds)
+            # The kubelet calls here until it has seen the stream's end: a stopped server would fail those.
+            await self.idle(STREAMS_SECONDS)
+        else:
+            await self.idle(0 if self._silent else grace_seconds)
+            self._service.drain()
         await self._server.stop(min(grace_seconds, STREAMS_SECONDS))
 
     def _count(self, streams: int) -> None:

@@ -57,6 +57,8 @@ PREFERRED_LIMIT_SECONDS = 60.0
 
 QUIET_SECONDS = 0.1
 """A server is idle when no call has ended for so long: others may have arrived with that one."""
+NO_PODS_SECONDS = 1.0
+"""After so long without a call, no burst of pods is under way."""
 
 _SERVICE = pb.DESCRIPTOR.services_by_name["DevicePlugin"].full_name
 _LOG = logging.getLogger(__name__)
@@ -90,7 +92,10 @@ class PluginHandler(Protocol):
 
 
 class DevicePluginService:
-    """Serves one start of a resource's server. ``on_streams`` gets the number of open streams."""
+    """Serves one start of a resource's server. ``on_streams`` gets the number of open streams.
+
+    A ``silent`` server sends no list: the kubelet would take it in place of another endpoint's.
+    """
 
     def __init__(
         self,
@@ -99,7 +104,9 @@ class DevicePluginService:
         on_error: ErrorCallback,
         on_streams: Callable[[int], None] = lambda _: None,
         preferred_limit_seconds: float = PREFERRED_LIMIT_SECONDS,
+        silent: bool = False,
     ) -> None:
+        self._silent = silent
         self._handler = handler
         self._on_error = on_error
         self._on_streams = on_streams
@@ -107,7 +114,7 @@ class DevicePluginService:
         self._streams = 0
         self._rendered_last: tuple[DeviceList, pb.ListAndWatchResponse] | None = None
         self._calls = _CallsInFlight()
-        self._draining = False
+        self._leaving = self._draining = False
 
     def add_to(self, server: aio.Server) -> None:
         """Have the server answer with this service.
@@ -134,6 +141,20 @@ class DevicePluginService:
         """End all streams, and those that still open, without another message."""
         self._draining = True
         self._handler.board.wake()
+
+    async def drain_between_calls(self, timeout_seconds: float) -> None:
+        """End the streams when the kubelet is least likely to call, because it then cancels its calls.
+
+        While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A short
+        pause is no sign, because the next pod ends it.
+        """
+        clock, calls = asyncio.get_running_loop().time, self._calls
+        self._leaving, end = True, clock() + timeout_seconds
+        while not self._draining and (now := clock()) < end:
+            if not calls.number and now - calls.last_ended_at > NO_PODS_SECONDS:
+                break
+            await asyncio.sleep(QUIET_SECONDS / 4)
+        self.drain()
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call is in flight and none has come for a moment; after the time limit at last."""
@@ -168,7 +189,7 @@ class DevicePluginService:
                 except Exception as error:
                     self._report("ListAndWatch", error)
                     raise
-                if message != sent:
+                if message != sent and not self._silent:
                     sent = message
                     yield message
                 self._handler.board.written(follower, current.version)
@@ -201,6 +222,9 @@ class DevicePluginService:
         reply = replies[0] if replies else pb.AllocateResponse()
         for another in replies[1:]:
             reply.MergeFrom(another)
+        if self._leaving and not self._calls.number:
+            # The response is written in this step of the loop, the streams' ends in a later one.
+            self.drain()
         return reply
 
     async def PreStartContainer(  # noqa: N802

@@ -70,6 +70,8 @@ def notes_of(
         split = bool(masks) and not _common(masks)
         own = [block for block in blocks if block.resource in ours]
         reasons = _reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered)
+        if split and (others := [block.resource for block in blocks if _foreign(block, ours, snapshot)]):
+            reasons.append(f"numaplace does not choose {', '.join(others)}: see kubectl numaplace doctor")
         where = ", ".join(_where(block, snapshot) for block in blocks)
         several = " (devices of one container on several NUMA nodes)" if split else ""
         yield Note(
@@ -112,6 +114,10 @@ def _masks(block: DeviceBlock, snapshot: Snapshot) -> list[int]:
     """Return the NUMA masks of the devices that have one, by our own knowledge: List may lack it."""
     states = snapshot.devices(block.resource)
     return [state.mask for one in block.ids if (state := states.get(one)) is not None and state.mask]
+
+
+def _foreign(block: DeviceBlock, ours: Collection[ResourceName], snapshot: Snapshot) -> bool:
+    return block.resource not in ours and bool(_masks(block, snapshot))
 
 
 def _common(masks: Collection[int]) -> int:

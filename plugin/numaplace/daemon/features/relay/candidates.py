@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -55,3 +55,8 @@ class Candidates:
 
     def add(self, candidate: Candidate) -> None:
         self._by_socket.put(candidate.socket, candidate)
+
+    def keep(self, wanted: Callable[[Candidate], bool]) -> None:
+        for candidate in self:
+            if not wanted(candidate):
+                del self._by_socket[candidate.socket]

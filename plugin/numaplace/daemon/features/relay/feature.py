@@ -4,11 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from numaplace.api.relay import IgnoredRegistration, RelayStatus, VendorPlugin, VendorWarning
+from numaplace.api.relay import (
+    IgnoredRegistration,
+    RelayStatus,
+    UnattachedResource,
+    VendorPlugin,
+    VendorWarning,
+)
 from numaplace.api.state import InactiveFeature
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, ready_made
 from numaplace.daemon.features.relay.relay import Relay
 from numaplace.daemon.features.relay.relayed import RelayedResource
+from numaplace.daemon.features.relay.vendor import Vendor
 
 
 class RelayFeature(Feature):
@@ -17,21 +24,33 @@ class RelayFeature(Feature):
     def __init__(self, services: NodeServices, *, relay: Relay) -> None:
         super().__init__(services)
         self.relay = relay
+        services.probe.notify(relay.attacher.wake)
 
     def endpoints(self) -> Mapping[str, Endpoint]:
         clock = self.services.clock
         return {RelayStatus.PATH: lambda: ready_made(_status(self.relay, now_seconds=clock()))}
 
     def inactive(self) -> Iterator[InactiveFeature]:
+        obstacles = self.relay.attacher.obstacles
+        for name, obstacle in obstacles.items():
+            yield InactiveFeature("relay", f"not attached to the plugin of {name}: {obstacle.reason}")
         for name in self.services.resources.awaited:
-            yield InactiveFeature("relay", f"no device plugin has registered {name} yet")
+            if name not in obstacles:
+                yield InactiveFeature("relay", f"no device plugin has registered {name} yet")
+
+    def refresh_metrics(self) -> None:
+        resources = self.services.resources
+        attached = {name: resources.registered.get(name, False) for name in resources.attached}
+        self.services.metrics.set_attached(dict.fromkeys(self.relay.attacher.obstacles, False) | attached)
+        if self.relay.rules.listens:
+            self.services.metrics.set_stranded(without_relay=0, parked=self.relay.stranded)
 
 
 def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
     return RelayStatus(
         str(relay.directory),
         relay.listening,
-        tuple(_plugin(resource) for _, resource in sorted(relay.resources.items())),
+        tuple(_plugin(one, now_seconds=now_seconds) for _, one in sorted(relay.resources.items())),
         tuple(
             IgnoredRegistration(
                 parked.resource, parked.socket.name, parked.reason, round(now_seconds - parked.at_seconds, 1)
@@ -39,19 +58,32 @@ def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
             for parked in relay.parked
         ),
         tuple(VendorWarning(resource, trouble.value, detail) for resource, trouble, detail in relay.troubles),
+        tuple(UnattachedResource(name, *obstacle) for name, obstacle in relay.attacher.obstacles.items()),
     )
 
 
-def _plugin(resource: RelayedResource) -> VendorPlugin:
-    devices = resource.devices or ()
+def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
+    plugin = resource.attached or resource
+    devices = plugin.devices or ()
+    endpoint, state, for_seconds, reason = (
+        (resource.endpoint, resource.state, resource.for_seconds, resource.reason)
+        if resource.attached is None
+        else _attached(resource.attached.vendor, now_seconds=now_seconds)
+    )
     return VendorPlugin(
         resource=resource.name,
-        endpoint=resource.endpoint,
-        state=resource.state,
-        for_seconds=round(resource.for_seconds, 1),
+        endpoint=endpoint,
+        state=state,
+        for_seconds=round(for_seconds, 1),
         devices=len(devices),
         healthy=sum(device.healthy for device in devices),
-        pre_start=resource.options.pre_start_required,
-        preferred=resource.options.get_preferred_allocation_available,
-        reason=resource.reason,
+        pre_start=plugin.options.pre_start_required,
+        preferred=plugin.options.get_preferred_allocation_available,
+        reason=reason,
+        attached=resource.attached is not None,
     )
+
+
+def _attached(vendor: Vendor, *, now_seconds: float) -> tuple[str, str, float, str]:
+    state = "hanging" if vendor.hangs else "serving"
+    return vendor.socket.name, state, now_seconds - vendor.connected_at, vendor.trouble

@@ -13,14 +13,16 @@ from numaplace.adapters.host.vendor_numa import NumaLookup
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.adapters.kubelet.sockets import socket_identity
+from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.core.model.names import ResourceName
+from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
+from numaplace.daemon.features.relay.attach.attacher import AttachContext, Attacher
 from numaplace.daemon.features.relay.memory import Recalled, VendorMemory
 from numaplace.daemon.features.relay.parked import STANDBY, Parked, ParkedRegistrations
 from numaplace.daemon.features.relay.registry.watch import RegistryWatch
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport, Trouble
-from numaplace.daemon.features.relay.rules import RelayRules
+from numaplace.daemon.features.relay.rules import NOT_CONFIGURED, REGISTRY_FOLDER, RelayRules
 from numaplace.daemon.features.relay.supply import RelaySupply
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.relay.vendor import VendorContext
@@ -28,7 +30,9 @@ from numaplace.daemon.features.relay.vendors.registration_server import (
     OWN_PREFIX,
     RegistrationServer,
     VendorRegistration,
+    has_room_for_sockets,
 )
+from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
 from numaplace.util.supervise import end_tasks, supervise
@@ -36,9 +40,8 @@ from numaplace.util.threads import in_thread
 from numaplace.util.trouble_log import TroubleLog
 
 MAX_ACCEPTED = 64
-"""So many resources may come into being by ``relay.accept``."""
+"""So many resources may come into being by ``relay.accept`` and ``relay.attach``."""
 MEMORY_FILE = "relay.json"
-REGISTRY_FOLDER = "plugins_registry"
 MEMORY_PAUSE_SECONDS = 0.3
 
 
@@ -55,6 +58,7 @@ class RelayContext:
     log: EventLog
     clock: Callable[[], float]
     owned: asyncio.Event
+    kubelet: Callable[[], KubeletFacts]
     times: RelayTimes = field(default_factory=RelayTimes)
 
 
@@ -79,6 +83,10 @@ class Relay:
         self._listeners: list[asyncio.Task[None]] = []
         self._tasks: dict[ResourceName, asyncio.Task[None]] | None = None
         self._dropped: list[asyncio.Task[None]] = []
+        without_lists = VendorContext(context.known_nodes, context.clock, context.times)
+        self.attacher = Attacher(
+            self, AttachContext(context.kubelet, context.directories, without_lists, self._report)
+        )
         for name in rules.named:
             self._add(name)
 
@@ -119,6 +127,13 @@ class Relay:
         return (*waiting, *disallowed, *self._parked)
 
     @property
+    def stranded(self) -> int:
+        """The number of running plugins whose resource the configuration lacks."""
+        names = {name for name, resource in self._disallowed.items() if resource.connected}
+        names.update(one.resource for one in self._parked if not foreign_listener(one.socket))
+        return sum(self._rules.refusal(name) == NOT_CONFIGURED for name in names)
+
+    @property
     def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
         """What plugins do that they should not: resource, trouble, and what is known about it."""
         return self._report.troubles
@@ -126,6 +141,14 @@ class Relay:
     def supply(self, name: ResourceName, numa: NumaLookup | None) -> RelaySupply:
         """Return a supply of the resource; ``numa`` knows the nodes that the vendor does not publish."""
         return RelaySupply(self._add(name), numa, self._context.metrics, self._report)
+
+    def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
+        if not self._has_room(plugin.name):
+            return None
+        resource = self._add(plugin.name)
+        resource.attach(plugin)
+        self._on_names()
+        return resource
 
     async def change(self, rules: RelayRules) -> None:
         """Follow another configuration: park what is no longer allowed, use what was parked for it.
@@ -143,7 +166,8 @@ class Relay:
         self._on_names()
         for one in self._parked.take_all():
             self._consider(one.resource, one.socket, one.options)
-        if (former.directory, former.kubelet_directory) != (rules.directory, rules.kubelet_directory):
+        self.attacher.wake()
+        if len({(one.listens, one.directory, one.kubelet_directory) for one in (former, rules)}) > 1:
             await self._stop_listening(former.directory)
             self._listen(after=())
             self._memory_due.set()
@@ -164,19 +188,22 @@ class Relay:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """Serve plugins. Those that were connected at our last end are connected first."""
-        known = await self._recall()
+        known = await self._recall() if self._rules.listens else ()
         self._tasks = {}
         for resource in self._resources.values():
             self._start(resource)
         self._listen(after=known)
         remembering = self._supervised("relay-memory", self._remember)
+        attaching = self._supervised("relay-attach", self.attacher.run)
         try:
             yield
         finally:
-            running, self._tasks = (remembering, *self._tasks.values(), *self._dropped), None
+            running, self._tasks = (attaching, remembering, *self._tasks.values(), *self._dropped), None
             await asyncio.gather(end_tasks(running), self._stop_listening(self.directory))
 
     def _listen(self, *, after: Collection[RelayedResource]) -> None:
+        if not self._rules.listens:
+            return
         directory, kubelets, context = self.directory, self._rules.kubelet_directory, self._context
         server = self._server = self._registration(directory, sockets=directory)
         at_kubelet = self._registration(kubelets / OWN_FOLDER, sockets=kubelets)
@@ -196,6 +223,11 @@ class Relay:
             self._supervised("relay-registry", registry.run),
             self._supervised("relay-forgotten", self._remove_forgotten),
         ]
+        # For a plugin with KUBELET_SOCKET whose hostPath is redirected as well.
+        if has_room_for_sockets(directory / OWN_FOLDER):
+            both = self._registration(directory / OWN_FOLDER, sockets=directory)
+            task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
+            self._listeners.append(task)
 
     async def _stop_listening(self, directory: Path) -> None:
         self._context.directories.unfollow(directory, self._look_again)
@@ -313,10 +345,10 @@ class Relay:
             return resource
         vendors = VendorContext(
             context.known_nodes,
-            lambda reason: report.list_refused(name, reason),
-            lambda repairs: report.list_repaired(name, repairs),
             context.clock,
             context.times,
+            refused=lambda reason: report.list_refused(name, reason),
+            repaired=lambda repairs: report.list_repaired(name, repairs),
         )
         resource = RelayedResource(name, vendors, report, on_memorable=self._memory_due.set)
         self._resources[name] = resource
@@ -338,6 +370,8 @@ class Relay:
             await self._memory_due.wait()
             await asyncio.sleep(MEMORY_PAUSE_SECONDS)
             self._memory_due.clear()
+            if not self._rules.listens:
+                continue
             vendors = [known for one in self._resources.values() if (known := one.to_remember()) is not None]
             try:
                 await in_thread(partial(self._memory.write, vendors), name="relay memory")

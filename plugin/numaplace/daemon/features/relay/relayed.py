@@ -15,6 +15,7 @@ from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.candidates import Candidate, Candidates
 from numaplace.daemon.features.relay.grace import Grace
 from numaplace.daemon.features.relay.memory import Remembered
@@ -54,6 +55,8 @@ class RelayedResource:
         """After a change of anything that is public here."""
         self.tried = asyncio.Event()
         """Set once the plugins of our last run are connected, or cannot be."""
+        self.attached: AttachedPlugin | None = None
+        """A plugin that has registered with the kubelet instead. It supplies the resource meanwhile."""
         self._report = report
         self._context = context
         self._on_memorable = on_memorable
@@ -109,6 +112,11 @@ class RelayedResource:
         return self._current is not None and not self.away
 
     @property
+    def redirected(self) -> bool:
+        """Whether a plugin that has registered with numaplace is connected, or is waited for."""
+        return self.connected or self._in_grace
+
+    @property
     def away(self) -> bool:
         """Whether the plugin has gone, and no other is connected yet."""
         return self._away_at is not None
@@ -121,7 +129,7 @@ class RelayedResource:
     @property
     def expired(self) -> bool:
         """Whether no plugin has been connected, or has registered, for a long time, and none is listening."""
-        if self.connected:
+        if self.connected or self.attached:
             return False
         since = max(self._registered_at, self._away_at or -math.inf)
         if self._clock() - since < self._times.expiry:
@@ -169,6 +177,15 @@ class RelayedResource:
             self._report.parked(self.name, socket.name, STANDBY, new=new)
         self._candidates.add(Candidate(socket, options, identity, self._clock(), shared=shared))
         self._sought.set()
+
+    def attach(self, plugin: AttachedPlugin | None) -> None:
+        """Supply the resource from this plugin, or no longer. A redirected predecessor is forgotten."""
+        if plugin is not None:
+            self._current = self._known = self._before = self._away_at = None
+            self._refusal = ""
+            self._candidates.keep(lambda one: one.untried or not foreign_listener(one.socket))
+        self.attached, self._registered_at = plugin, self._clock()
+        self.changed.notify()
 
     def remembered(self, before: Remembered, *, shared: bool) -> None:
         """Go on from our last run, as if its plugin had gone just now."""
@@ -266,13 +283,7 @@ class RelayedResource:
         # AMD's plugin exits when it is asked about a device that it does not know.
         if vendor.hangs or not vendor.has(available) or not vendor.options.get_preferred_allocation_available:
             return None
-        try:
-            choice = await vendor.preferred(available, must_include, size)
-        except PeerError as error:
-            self._report.choice_failed(self.name, vendor.socket.name, error)
-            raise
-        self._report.chose(self.name)
-        return choice
+        return await self._report.choice(self.name, vendor, vendor.preferred(available, must_include, size))
 
     @property
     def _serves(self) -> bool:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from enum import Enum
 from pathlib import Path
+from typing import TypeVar
 
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.memory import Recalled
@@ -24,6 +25,8 @@ MAX_TROUBLES = 256
 MAX_NAME = 100
 MAX_ERROR = 300
 AGAIN = "a vendor's device plugin answers again"
+
+_T = TypeVar("_T")
 
 
 class Trouble(Enum):
@@ -187,18 +190,40 @@ class RelayReport:
             elif lasted and not lasts:
                 self.over(resource, trouble)
 
-    def choice_failed(self, resource: ResourceName, endpoint: str, error: PeerError) -> None:
-        """Report a late or failed GetPreferredAllocation, until the plugin next responds in time."""
+    def attached(self, resource: ResourceName, vendor: Vendor) -> None:
+        self._metrics.forget_vendor_connected(resource)
+        self.over(resource, Trouble.UNREACHABLE)
+        self._log.info(
+            "attaching to a vendor's device plugin", resource=resource, endpoint=vendor.socket.name
+        )
+
+    def detached(self, resource: ResourceName, reason: str) -> None:
+        for trouble in _PASSING:
+            self.over(resource, trouble)
+        self._log.info("detached from a vendor's device plugin", resource=resource, reason=reason)
+
+    def not_attached(self, resource: ResourceName, code: str, reason: str) -> None:
+        if not self._lines.take(self._clock()):
+            self._log.info("not attached to a device plugin", resource=resource, code=code, reason=reason)
+
+    async def choice(self, resource: ResourceName, vendor: Vendor, call: Awaitable[_T]) -> _T:
+        """Await GetPreferredAllocation; report a late or failed one until the plugin responds in time."""
+        try:
+            choice = await call
+        except PeerError as error:
+            self._choice_failed(resource, vendor.socket.name, error)
+            raise
+        for trouble in _CHOICE:
+            self.over(resource, trouble)
+        return choice
+
+    def _choice_failed(self, resource: ResourceName, endpoint: str, error: PeerError) -> None:
         trouble = Trouble.CHOICE_LATE if error.code == "DEADLINE_EXCEEDED" else Trouble.CHOICE_FAILED
         detail = (
             f"{cut(str(error), MAX_ERROR)}. Pods get devices without the plugin's preference, such as linked "
             "GPUs. Check the plugin's log, its CPU limit and the driver, then restart the plugin"
         )
         self.trouble(resource, trouble, detail, endpoint=endpoint)
-
-    def chose(self, resource: ResourceName) -> None:
-        for trouble in _CHOICE:
-            self.over(resource, trouble)
 
     def list_refused(self, resource: ResourceName, reason: str) -> None:
         self._metrics.vendor_list_refused(resource)

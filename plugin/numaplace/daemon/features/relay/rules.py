@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from numaplace.config.accept import accepted
-from numaplace.core.model.names import ResourceName, is_extended_resource
+from numaplace.core.model.names import MARKER, ResourceName, is_extended_resource
+
+REGISTRY_FOLDER = "plugins_registry"
+NOT_CONFIGURED = "not in the configuration: neither a resource with `relay: {}` nor matched by `relay.accept`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,6 +19,9 @@ class RelayRules:
 
     ``served`` are the resources that have another source of ours. ``directory`` is what plugins take for the
     kubelet's. A plugin that keeps its socket in ``kubelet_directory`` registers in a subdirectory there.
+
+    With ``attach``, ``sockets`` has the name patterns that users gave, and ``own_topology`` the resources
+    whose NUMA nodes numaplace changes.
     """
 
     directory: Path
@@ -23,6 +30,24 @@ class RelayRules:
     named: frozenset[ResourceName] = frozenset()
     accept: tuple[str, ...] = ()
     served: frozenset[ResourceName] = frozenset()
+    attach: bool = False
+    exclude: tuple[str, ...] = ()
+    sockets: Mapping[ResourceName, str] = field(default_factory=dict)
+    own_topology: frozenset[ResourceName] = frozenset()
+
+    @property
+    def listens(self) -> bool:
+        """Whether plugins can register with numaplace."""
+        return bool(self.named or self.accept)
+
+    @property
+    def kubelet_registry(self) -> Path:
+        return self.kubelet_directory.parent / REGISTRY_FOLDER
+
+    def attaches(self, name: ResourceName) -> bool:
+        """Return whether numaplace may attach to a plugin that has registered the name with the kubelet."""
+        others = name != MARKER and name not in self.served and is_extended_resource(name)
+        return self.attach and others and not accepted(self.exclude, name)
 
     def refusal(self, name: ResourceName) -> str:
         """Return why no plugin may supply the resource; empty if one may."""
@@ -32,6 +57,6 @@ class RelayRules:
             return "the kubelet does not accept this resource name"
         if name in self.served:
             return "numaplace serves this resource itself: its configuration gives it another source"
-        if accepted(self.accept, name):
+        if accepted(self.accept, name) or self.attaches(name):
             return ""
-        return "not in the configuration: neither a resource with `relay: {}` nor matched by `relay.accept`"
+        return NOT_CONFIGURED

@@ -12,10 +12,12 @@ from numaplace.adapters.host.vendor_numa import NumaLookup
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids
+from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.preference.request import Choose
 from numaplace.daemon.resources.context import ResourceSettings
+from numaplace.daemon.resources.front import Front
 from numaplace.daemon.resources.supply import PutDevices, allocated_ids
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.threads import in_thread
@@ -31,6 +33,10 @@ class _Offer(NamedTuple):
     devices: tuple[Device, ...]
     away: bool
     withdrawn: bool
+    front: Front | None = None
+
+
+_DETACHED = _Offer((), away=True, withdrawn=True)
 
 
 class RelaySupply:
@@ -42,7 +48,7 @@ class RelaySupply:
         self._relayed = relayed
         self._numa = numa
         self._found: dict[DeviceId, tuple[int, ...]] = {}
-        self._look_again = False
+        self._look_again = self._supplied = False
         self._metrics = metrics
         self._report = report
 
@@ -52,11 +58,19 @@ class RelaySupply:
 
     @property
     def awaited(self) -> bool:
-        return self._relayed.devices is None or self._relayed.withdrawn
+        return self._plugin.devices is None or self._plugin.withdrawn
 
     @property
     def away(self) -> bool:
-        return self._relayed.away
+        return self._plugin.away or (self._supplied and self._plugin.devices is None)
+
+    @property
+    def front(self) -> Front | None:
+        return None if self._relayed.attached is None else self._relayed.attached.front
+
+    @property
+    def _plugin(self) -> AttachedPlugin | RelayedResource:
+        return self._relayed.attached or self._relayed
 
     @property
     def unusable(self) -> Ids:
@@ -64,7 +78,7 @@ class RelaySupply:
 
     @property
     def options(self) -> pb.DevicePluginOptions:
-        return self._relayed.options
+        return self._plugin.options
 
     def reload(self, settings: ResourceSettings) -> None:
         """Nothing of a supply's settings is about plugins of vendors."""
@@ -77,9 +91,9 @@ class RelaySupply:
             now = given
             if self._numa is not None:
                 now = given._replace(devices=await self._located(given.devices, self._numa))
-            if now == shown:
+            if now == shown or now.front is not self.front:
                 continue
-            shown = now
+            shown, self._supplied = now, True
             healthy = sum(device.healthy for device in now.devices)
             self._metrics.set_devices(
                 self._relayed.name, healthy=healthy, unhealthy=len(now.devices) - healthy
@@ -90,9 +104,10 @@ class RelaySupply:
         """Return the next offer that differs; the same again when a file could not be read."""
 
         def changed() -> _Offer | None:
-            relayed = self._relayed
-            devices = relayed.devices
-            offer = None if devices is None else _Offer(devices, relayed.away, relayed.withdrawn)
+            plugin = self._plugin
+            if (devices := plugin.devices) is None:
+                return None if given in (None, _DETACHED) else _DETACHED
+            offer = _Offer(devices, plugin.away, plugin.withdrawn, self.front)
             return None if offer == given else offer
 
         if given is None or not self._look_again:
@@ -123,10 +138,10 @@ class RelaySupply:
 
     @property
     def choose(self) -> Choose:
-        return self._relayed.preferred
+        return self._plugin.preferred
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        return await self._relayed.call(
+        return await self._plugin.call(
             allocated_ids(request),
             lambda plugin: plugin.allocate(request, timeout_seconds=self._relayed.call_seconds),
             admission=True,
@@ -134,9 +149,9 @@ class RelaySupply:
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
         """Pass it on to a plugin that announces it: others fail it."""
-        if not self._relayed.options.pre_start_required:
+        if not self.options.pre_start_required:
             return pb.PreStartContainerResponse()
-        return await self._relayed.call(
+        return await self._plugin.call(
             cast(Sequence[DeviceId], request.devices_ids),
             lambda plugin: plugin.pre_start(request, timeout_seconds=self._relayed.call_seconds),
             admission=False,

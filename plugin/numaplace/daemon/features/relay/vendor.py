@@ -1,7 +1,7 @@
 """One process of a vendor's device plugin, as long as its ListAndWatch stream lives.
 
 There is one stream per process: to some plugins the end of a second one is the end of the process, and others
-send each list to one of them only.
+send each list to one of them only. So an attached plugin, whose stream the kubelet has, gets none.
 """
 
 from __future__ import annotations
@@ -14,11 +14,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.api.pluginregistration_pb2 import PluginInfo
 from numaplace.adapters.kubelet.constants import LIST_LIMIT_BYTES
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import SocketIdentity, foreign_listener, socket_identity
 from numaplace.core.model.device import Device
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
+from numaplace.daemon.features.relay.registry.info import refusal as info_refusal
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.relay.vendors.connection import VendorConnection
 from numaplace.daemon.features.relay.vendors.device_list import VendorLists
@@ -41,10 +43,10 @@ class VendorContext:
     """What all connections share. ``refused`` and ``repaired`` get texts about lists, for the log."""
 
     known_nodes: Callable[[], Collection[int]]
-    refused: Callable[[str], None]
-    repaired: Callable[[tuple[str, ...]], None]
     clock: Callable[[], float]
     times: RelayTimes
+    refused: Callable[[str], None] = lambda _: None
+    repaired: Callable[[tuple[str, ...]], None] = lambda _: None
 
 
 class Vendor:
@@ -103,19 +105,12 @@ class Vendor:
         ``before`` are the socket of our last run and its devices. If the process is still the same, it has
         them, and its next list may be long in coming.
         """
-        if refusal := foreign_listener(self.socket):
-            raise PeerError(f"{self.socket.name}: {refusal}", code="UNAVAILABLE")
-        # Before dialling: what is connected to may be newer than this, never older.
-        self.identity = socket_identity(self.socket)
+        connection = self._dial()
         try:
-            self._connection = VendorConnection(self.socket)
-        except OSError as error:
-            raise PeerError(f"{self.socket}: {error.strerror or error}", code="UNAVAILABLE") from error
-        try:
-            await self._ask_options(self._connection)
+            await self._ask_options(connection)
             if before is not None and before[0] == self.identity:
-                self._put(before[1])
-            self._start(self._follow(self._connection))
+                self.put(before[1])
+            self._start(self._follow(connection))
             async with asyncio.timeout(self._context.times.connect):
                 await self._changed.until(lambda: self.ended or self._lists or self.devices)
         except TimeoutError as error:
@@ -128,6 +123,43 @@ class Vendor:
             await self.close()
             raise PeerError(self.ended, code="UNAVAILABLE")
         self.connected_at = self._context.clock()
+
+    async def attach(self, *, registered_as: ResourceName | None) -> None:
+        """Connect without a stream; ``put`` supplies the devices. ``PeerError`` if it is no device plugin.
+
+        ``registered_as``: the socket is in ``plugins_registry``, and must name this resource as its own.
+        """
+        connection, limit_seconds = self._dial(), self._context.times.connect
+        try:
+            if registered_as is not None:
+                _require(await connection.info(timeout_seconds=limit_seconds), registered_as)
+            self.options = await connection.options(timeout_seconds=limit_seconds)
+        except BaseException:
+            await self.close()
+            raise
+        self._start(self._stay_connected(connection))
+
+    def _dial(self) -> VendorConnection:
+        if refusal := foreign_listener(self.socket):
+            raise PeerError(f"{self.socket.name}: {refusal}", code="UNAVAILABLE")
+        # Before dialling: what is connected to may be newer than this, never older.
+        self.identity = socket_identity(self.socket)
+        try:
+            self._connection = VendorConnection(self.socket)
+        except OSError as error:
+            raise PeerError(f"{self.socket}: {error.strerror or error}", code="UNAVAILABLE") from error
+        return self._connection
+
+    async def _stay_connected(self, connection: VendorConnection) -> None:
+        """End with the process: after a disconnection, the same socket must respond again."""
+        try:
+            while True:
+                await connection.disconnected()
+                if socket_identity(self.socket) != self.identity:
+                    return
+                await connection.options(timeout_seconds=self._context.times.connect)
+        finally:
+            self._end("the plugin has stopped serving")
 
     async def close(self) -> None:
         """End the stream, if it is not at its end."""
@@ -227,13 +259,13 @@ class Vendor:
         self._let_go()
         if first and not read.devices:
             self._held_back = asyncio.get_running_loop().call_later(
-                self._context.times.empty_first, self._put, read.devices
+                self._context.times.empty_first, self.put, read.devices
             )
             self._notify()
         else:
-            self._put(read.devices)
+            self.put(read.devices)
 
-    def _put(self, devices: tuple[Device, ...]) -> None:
+    def put(self, devices: tuple[Device, ...]) -> None:
         self.devices, self._ids = devices, frozenset(device.id for device in devices)
         self._notify()
 
@@ -298,3 +330,8 @@ class Vendor:
         # No caller waits for the failure of a late call.
         with suppress(PeerError, asyncio.CancelledError):
             task.result()
+
+
+def _require(info: PluginInfo, resource: ResourceName) -> None:
+    if problem := info_refusal(info) or (info.name != resource and f"the socket serves {info.name}"):
+        raise PeerError(f"GetInfo: {problem}", code="FAILED_PRECONDITION")

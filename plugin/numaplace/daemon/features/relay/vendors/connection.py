@@ -12,9 +12,11 @@ from pathlib import Path
 from typing import TypeVar, cast
 
 from google.protobuf.message import Message
-from grpc import aio
+from grpc import ChannelConnectivity, aio
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.api.pluginregistration_pb2 import InfoRequest, PluginInfo
+from numaplace.adapters.kubelet.api.pluginregistration_pb2_grpc import RegistrationStub
 from numaplace.adapters.kubelet.calls import parsed, serialise, too_large
 from numaplace.adapters.kubelet.channel import answer_of, open_channel
 from numaplace.adapters.kubelet.constants import LIST_LIMIT_BYTES
@@ -51,6 +53,16 @@ class VendorConnection:
         return await self._call(
             "GetDevicePluginOptions", pb.Empty(), pb.DevicePluginOptions(), timeout_seconds=timeout_seconds
         )
+
+    async def info(self, *, timeout_seconds: float) -> PluginInfo:
+        """Call GetInfo of a plugin in ``plugins_registry``, which serves both APIs at its socket."""
+        call = RegistrationStub(self._channel).GetInfo(InfoRequest(), timeout=timeout_seconds)
+        return await answer_of(call, what="GetInfo")
+
+    async def disconnected(self) -> None:
+        """Return when the connection has closed. gRPC also closes an idle one, after 30 minutes."""
+        while self._channel.get_state() is ChannelConnectivity.READY:
+            await self._channel.wait_for_state_change(ChannelConnectivity.READY)
 
     async def lists(self) -> AsyncIterator[bytes]:
         """Yield the messages of one ListAndWatch stream as they are; ``PeerError`` when it breaks."""

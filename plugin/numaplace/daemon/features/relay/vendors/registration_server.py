@@ -9,6 +9,7 @@ Follows kubelet ``cm/devicemanager/plugin/v1beta1/server.go`` where it does not 
 from __future__ import annotations
 
 import asyncio
+import os
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
@@ -28,7 +29,12 @@ from numaplace.adapters.kubelet.channel import new_server, serving, unix_target
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, VERSION
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.peers import is_file_name, is_well_formed, make_private, shown
-from numaplace.adapters.kubelet.sockets import foreign_listener, remove_leftovers, socket_identity
+from numaplace.adapters.kubelet.sockets import (
+    MAX_SOCKET_PATH_BYTES,
+    foreign_listener,
+    remove_leftovers,
+    socket_identity,
+)
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBuckets
@@ -108,7 +114,7 @@ class RegistrationServer:
         """Serve until the socket is another one. It takes the place of one that is there already."""
         path = self._directory / KUBELET_SOCKET
         # A plugin that sees the socket dials it: it has to listen before it has this name.
-        bound = self._directory / f"{OWN_PREFIX}{secrets.token_hex(4)}.sock"
+        bound = _temporary_socket(self._directory)
         server = new_server(streams_per_connection=STREAMS_PER_CONNECTION)
         add_RegistrationServicer_to_server(self._service, server)
         try:
@@ -184,3 +190,11 @@ class _Service(RegistrationServicer):
             if name:
                 self._on_flood(name)
             await asyncio.sleep(pause_seconds)
+
+
+def has_room_for_sockets(directory: Path) -> bool:
+    return len(os.fsencode(_temporary_socket(directory))) <= MAX_SOCKET_PATH_BYTES
+
+
+def _temporary_socket(directory: Path) -> Path:
+    return directory / f"{OWN_PREFIX}{secrets.token_hex(4)}.sock"

@@ -84,7 +84,9 @@ class TurnEndpoint:
         elif not check and response.verdict != Verdict.UNAVAILABLE:
             self.on_allowed(pod, response.numa_nodes)
         turns.report.answered(pod, response, check=check)
-        return replace(response, resources=tuple(sorted(registered)))
+        # The plugins of attached resources also serve their pods while the daemon is away.
+        needed = registered.keys() - self.services.resources.attached
+        return replace(response, resources=tuple(sorted(needed)))
 
     def _registered(self) -> Mapping[ResourceName, bool]:
         """Return whether the kubelet knows each resource that this daemon is to serve."""

@@ -1,0 +1,184 @@
+"""The attached relay on the real kubelet. A twin, where it applies, has no numaplace."""
+
+from __future__ import annotations
+
+import os
+import statistics
+import threading
+from contextlib import contextmanager
+
+import pytest
+from harness.daemon import Daemon
+from harness.flows import wait_settled
+from harness.kubelet import KubeletOptions
+from harness.personas import SPREAD, persona_site
+from harness.pods import Pod, unique
+from harness.waiters import until
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from personas import NVIDIA
+
+GPU = NVIDIA.resource
+BURST = 24
+long = pytest.mark.skipif(
+    not os.environ.get("NUMAPLACE_E2E_ATTACH_SOAK"), reason="NUMAPLACE_E2E_ATTACH_SOAK is not set"
+)
+
+
+@contextmanager
+def site_of(tools, scratch, logs, *, attach=True, vendors=(NVIDIA,), strategy="least-allocated"):
+    with persona_site(
+        tools, scratch, logs=logs, options=KubeletOptions(), strategy=strategy, relayed=False, attach=attach,
+        vendors=vendors,
+    ) as site:  # fmt: skip
+        yield site
+
+
+@pytest.fixture
+def site(tools, scratch, logs):
+    with site_of(tools, scratch, logs) as made:
+        if made.node.kubelet.minor < ATTACH_FROM_MINOR:
+            pytest.skip("this kubelet keeps one endpoint for a resource")
+        made.wait_attached()
+        yield made
+
+
+def run(site, count=1):
+    pods = [Pod.of(unique("gpu"), {GPU: 1}) for _ in range(count)]
+    for pod in pods:
+        site.node.create(pod)
+    wait_settled(site.node, pods)
+    return pods
+
+
+def failed(site, pods):
+    return [found for pod in pods if (found := site.node.rejected(pod.name))]
+
+
+def restart_kubelet(site):
+    site.node.kubelet.kill()
+    site.node.kubelet.start()
+
+
+def assert_spread(site):
+    homes = [site.nodes_of(pod, NVIDIA) for _ in range(4) for pod in run(site)]
+    assert homes == [{0}, {1}, {0}, {1}]
+    site.node.clear()
+
+
+def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(tools, scratch, logs):
+    with site_of(tools, scratch, logs) as site:
+        plugin, daemon = site.personas[NVIDIA.name], site.daemon
+        if site.node.kubelet.minor < ATTACH_FROM_MINOR:
+            daemon.wait_ready()
+            until(lambda: "kubelet-too-old" in str(daemon.page("/relay")), "the daemon to stay out")
+        else:
+            site.wait_attached()
+            assert_spread(site)
+
+            plugin.kill()
+            until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
+            plugin.start()
+            site.wait_attached(times=2)
+            restart_kubelet(site)
+            site.wait_attached(times=3)
+            assert_spread(site)
+
+        daemon.kill()
+        assert not failed(site, run(site, len(SPREAD)))
+
+
+def many_gpus(site):
+    plugin = site.personas[NVIDIA.name]
+    plugin.kill()
+    plugin.set_devices(NVIDIA.devices((0, 1) * 64))
+    plugin.start()
+    until(lambda: len(site.node.allocatable().get(GPU, ())) == 128, "the plugin's devices")
+    site.wait_attached(times=2)
+
+
+def decisions(daemon):
+    return daemon.log.read_text().count('"decision"')
+
+
+@long
+def test_a_kill_in_a_burst_fails_few_pods_and_none_later(site, report):
+    many_gpus(site)
+    failures, daemon = [], site.daemon
+    for number in range(5):
+        before = decisions(daemon)
+
+        def kill(before=before):
+            until(lambda: decisions(daemon) >= before + 3, "the third pod", every_seconds=0.001)
+            daemon.kill()
+
+        (killer := threading.Thread(target=kill)).start()
+        failures.append(len(failed(site, run(site, BURST))))
+        killer.join()
+        assert not failed(site, run(site, 4))
+        site.node.clear()
+        daemon.start()
+        site.wait_attached(times=3 + number)
+    report.lines.append(f"Failed of {BURST} pods after SIGKILL of an attached daemon: {failures}")
+    assert statistics.median(failures) <= 3
+
+
+@long
+@pytest.mark.parametrize("successor", [False, True], ids=["stop", "handover"])
+def test_leaving_in_a_burst_fails_no_pod(site, successor):
+    many_gpus(site)
+    old = site.daemon
+    for number in range(5):
+        new = Daemon(site.node.folder / f"daemon{number}", site.config)
+        try:
+            if successor:
+                new.start()
+                new.wait_ready()
+            before = decisions(old)
+
+            def stop(old=old, before=before):
+                until(lambda: decisions(old) >= before + 3, "the third pod", every_seconds=0.001)
+                old.terminate()
+
+            (stopper := threading.Thread(target=stop)).start()
+            pods = run(site, 12)
+            stopper.join()
+            assert not failed(site, pods)
+            site.node.clear()
+            if not successor:
+                new.start()
+            site.daemon = old = new
+            site.wait_attached()
+        except BaseException:
+            new.kill()
+            raise
+    old.kill()
+
+
+@long
+@pytest.mark.parametrize("restarted", ["plugin", "kubelet"])
+def test_restarts_cost_no_more_pods_than_without_numaplace(tools, scratch, logs, restarted, report):
+    """Pods come while the plugin is known to be away, and as soon as the kubelet has its devices again."""
+    lost = {}
+    for attach in (False, True):
+        with site_of(tools, scratch, logs, attach=attach) as site:
+            if site.node.kubelet.minor < ATTACH_FROM_MINOR:
+                pytest.skip("this kubelet keeps one endpoint for a resource")
+            plugin, lost[attach] = site.personas[NVIDIA.name], 0
+            for number in range(4):
+                if attach:
+                    site.wait_attached(times=1 + number)
+                pods = run(site)
+                if restarted == "plugin":
+                    plugin.kill()
+                    pods += run(site)
+                    plugin.start()
+                else:
+                    restart_kubelet(site)
+                site.wait_full()
+                pods += run(site, 4)
+                lost[attach] += len(failed(site, pods))
+                site.node.clear()
+    report.lines.append(
+        f"Pods lost in 4 restarts of the {restarted}: {lost[True]} attached, {lost[False]} without numaplace"
+    )
+    assert lost[True] <= lost[False]

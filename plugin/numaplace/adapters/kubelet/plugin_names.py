@@ -1,0 +1,60 @@
+"""The socket names of known device plugins. The device plugin API has no call for a socket's resource."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from numaplace.core.model.names import ResourceName
+
+
+class KnownPlugin(NamedTuple):
+    """``vendor`` is its name in the chart's ``relay.vendors``; empty if the chart cannot redirect it.
+
+    It serves ``prefix/name`` at a socket that matches ``socket``. ``resources`` is the pattern of the
+    vendor's own resources: other plugins are built on the same libraries.
+    """
+
+    title: str
+    vendor: str
+    resources: str
+    socket: str
+
+    def socket_for(self, resource: ResourceName) -> str:
+        prefix, _, name = resource.partition("/")
+        return self.socket.format(prefix=prefix, name=name)
+
+
+KNOWN_PLUGINS = (
+    # k8s-device-plugin, ``getPluginSocketPath``. HAMi's plugin takes the same name.
+    KnownPlugin("the NVIDIA device plugin", "nvidia", "nvidia.com/*", "nvidia-{name}.sock"),
+    # container-engine-accelerators, cmd/nvidia_gpu: the number is the time of its start.
+    KnownPlugin("GKE's GPU device plugin", "", "nvidia.com/gpu", "nvidiaGPU-[0-9]*.sock"),
+    # sriov-network-device-plugin, ``NewResourceServer``
+    KnownPlugin("the SR-IOV network device plugin", "sriov", "*", "{prefix}_{name}.sock"),
+    # kubevirt/device-plugin-manager, ``newDevicePlugin``
+    KnownPlugin(
+        "the ROCm device plugin, or another one built like it", "amd", "amd.com/*", "{prefix}_{name}"
+    ),
+    # intel-device-plugins-for-kubernetes, ``setupAndServe``
+    KnownPlugin("an Intel device plugin", "intel", "gpu.intel.com/*", "{prefix}-{name}.sock"),
+)
+
+
+def socket_patterns(resource: ResourceName) -> list[str]:
+    """Return the patterns of the socket names at which the vendors' own plugins serve the resource."""
+    return [one.socket_for(resource) for one in KNOWN_PLUGINS if fnmatchcase(resource, one.resources)]
+
+
+def plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
+    """Return the plugin that would serve the resource at a socket of that name, or one built like it."""
+    for plugin in KNOWN_PLUGINS:
+        fits = "{prefix}" in plugin.socket or fnmatchcase(resource, plugin.resources)
+        if fits and fnmatchcase(socket, plugin.socket_for(resource)):
+            return plugin
+    return None
+
+
+def title_at(socket: str, resource: ResourceName) -> str:
+    plugin = plugin_at(socket, resource)
+    return "" if plugin is None else plugin.title

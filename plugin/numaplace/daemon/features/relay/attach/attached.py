@@ -1,0 +1,77 @@
+"""One process of a device plugin that serves the kubelet, while numaplace is attached to it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.sockets import SocketIdentity
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.daemon.features.relay.report import RelayReport
+from numaplace.daemon.features.relay.vendor import Call, Vendor
+from numaplace.daemon.resources.front import Front
+
+_T = TypeVar("_T")
+
+
+class AttachedPlugin:
+    """Takes the place of a ``RelayedResource`` for its supply. It is never away: it ends with the process."""
+
+    away = withdrawn = False
+
+    def __init__(
+        self,
+        name: ResourceName,
+        vendor: Vendor,
+        report: RelayReport,
+        *,
+        kubelet: SocketIdentity,
+        clock: Callable[[], float],
+    ) -> None:
+        self.name = name
+        self.vendor = vendor
+        self.front = Front(kubelet)
+        self.called_at = -math.inf
+        self._report = report
+        self._clock = clock
+
+    @property
+    def devices(self) -> tuple[Device, ...]:
+        return self.vendor.devices or ()
+
+    @property
+    def options(self) -> pb.DevicePluginOptions:
+        return self.vendor.options
+
+    def take(self, healthy: Iterable[Device]) -> bool:
+        """Take the kubelet's healthy devices; return whether they have changed.
+
+        The others stay as unhealthy, because pods may hold them. The kubelet's order is random.
+        """
+        known = {device.id: replace(device, healthy=False) for device in self.devices}
+        known.update((device.id, device) for device in healthy)
+        devices = tuple(known[id_] for id_ in sorted(known))
+        if changed := devices != self.devices:
+            self.vendor.put(devices)
+        return changed
+
+    async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
+        """Forward a call. The kubelet has the ids from this plugin's own list, so nothing is waited for."""
+        del ids
+        if admission:
+            self.called_at, self.front.bypassed = self._clock(), False
+        return await self.vendor.call(call)
+
+    async def preferred(
+        self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
+    ) -> Sequence[DeviceId] | None:
+        """Return the plugin's choice, as ``RelayedResource.preferred`` does."""
+        if self.vendor.trouble or not self.options.get_preferred_allocation_available:
+            return None
+        return await self._report.choice(
+            self.name, self.vendor, self.vendor.preferred(available, must_include, size)
+        )

@@ -1,0 +1,303 @@
+"""Decides when numaplace registers in front of a device plugin, and when it leaves.
+
+From 1.37 the kubelet keeps several endpoints for a resource (``PluginConnected``, ``PluginDisconnected``).
+It calls the newest one, and an arbitrary remaining one after any of them has disconnected. It keeps the
+devices healthy until the last one disconnects, also if that is numaplace's. So:
+
+- Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
+  That also makes an old daemon leave before the new one registers.
+- numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then starts anew.
+- A plugin that registers again takes the calls without notice. Pods then get devices without an Allocate.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple, Protocol
+
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET
+from numaplace.adapters.kubelet.directories import DirectoryWatch
+from numaplace.adapters.kubelet.sockets import (
+    SocketIdentity,
+    foreign_listener,
+    socket_identity,
+    socket_prefix,
+    some_listener,
+)
+from numaplace.adapters.kubelet.versions import minor_number
+from numaplace.api.relay import NotAttached
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import ResourceName
+from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
+from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets, sockets_in
+from numaplace.daemon.features.relay.relayed import RelayedResource
+from numaplace.daemon.features.relay.report import RelayReport
+from numaplace.daemon.features.relay.rules import RelayRules
+from numaplace.daemon.features.relay.vendor import Vendor, VendorContext
+from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
+from numaplace.daemon.resources.front import KubeletFacts
+from numaplace.util.errors import PeerError
+from numaplace.util.pacing import TokenBucket
+from numaplace.util.supervise import end_tasks
+
+SETTLE_SECONDS = 0.05
+"""Before each scan: the kubelet finishes the admission, or notices the endpoint that has just gone."""
+TICK_SECONDS = 1.0
+RESCAN_SECONDS = 30.0
+"""For a kubelet that cannot write its checkpoint."""
+SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
+"""Each allocation changes the kubelet's directory, and each scan calls GetAllocatableResources."""
+UNCALLED_SECONDS = 1.0
+"""An endpoint that was called more recently is not bypassed."""
+
+
+class Obstacle(NamedTuple):
+    """Why numaplace is not attached to the plugin of a resource."""
+
+    code: NotAttached
+    reason: str
+    endpoint: str = ""
+
+
+class Resources(Protocol):
+    """The relay's side."""
+
+    @property
+    def rules(self) -> RelayRules: ...
+
+    @property
+    def resources(self) -> Mapping[ResourceName, RelayedResource]: ...
+
+    def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
+        """Supply the plugin's resource from it; ``None`` if there are too many resources."""
+
+
+@dataclass(frozen=True, slots=True)
+class AttachContext:
+    """``kubelet`` returns the facts of the node that serves now."""
+
+    kubelet: Callable[[], KubeletFacts]
+    directories: DirectoryWatch
+    vendors: VendorContext
+    report: RelayReport
+
+
+class Attacher:
+    """Attaches while ``run`` runs, and leaves in a pause of the admissions when it is cancelled."""
+
+    def __init__(self, relay: Resources, context: AttachContext) -> None:
+        self._relay = relay
+        self._context = context
+        self._clock = context.vendors.clock
+        self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
+        self._due = asyncio.Event()
+        self._retry = False
+        self.obstacles: Mapping[ResourceName, Obstacle] = {}
+
+    def wake(self, _name: str = "") -> None:
+        self._due.set()
+
+    async def run(self) -> None:
+        pace = TokenBucket(rate_per_second=SCANS_PER_SECOND, burst=SCANS_AT_ONCE, now_seconds=self._clock())
+        directories, seen = self._context.directories, None
+        followed: set[Path] = set()
+        try:
+            while True:
+                followed.update(self._directories)
+                for directory in self._directories:
+                    directories.follow(directory, self.wake)
+                self._leave_where_due()
+                if self._due.is_set() or self._retry or self._stamp() != seen:
+                    await asyncio.sleep(SETTLE_SECONDS)
+                    while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
+                        await asyncio.sleep(pause_seconds)
+                    self._due.clear()
+                    seen, self._retry = self._stamp(), False
+                    await self._scan()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(TICK_SECONDS):
+                        await self._due.wait()
+        finally:
+            for directory in followed:
+                directories.unfollow(directory, self.wake)
+            self.obstacles = {}
+            await end_tasks([task for _, task in self._attached.values()])
+
+    @property
+    def _directories(self) -> tuple[Path, Path]:
+        return self._relay.rules.kubelet_directory, self._relay.rules.kubelet_registry
+
+    def _kubelet(self) -> SocketIdentity | None:
+        return socket_identity(self._relay.rules.kubelet_directory / KUBELET_SOCKET)
+
+    def _stamp(self) -> object:
+        """Return a value that changes with a scan's inputs. The kubelet checkpoints each device list."""
+        changes = []
+        for directory in self._directories:
+            with suppress(OSError):
+                changes.append(directory.stat().st_ctime_ns)
+        facts = self._context.kubelet()
+        return changes, self._relay.rules, facts.version(), facts.aligns(), self._clock() // RESCAN_SECONDS
+
+    def _leave_where_due(self) -> None:
+        rules, kubelet = self._relay.rules, self._kubelet()
+        for name, (plugin, _) in self._attached.items():
+            front, vendor = plugin.front, plugin.vendor
+            if kubelet != front.kubelet:
+                front.end("the kubelet has restarted")
+            elif socket_identity(vendor.socket) != vendor.identity:
+                front.end("the plugin's socket was removed or replaced")
+            elif not rules.attaches(name) or self._needs_list(name) or not self._still_fits(plugin):
+                front.end("the configuration has changed")
+            elif self._is_redirected(name):
+                front.end("a plugin has registered the resource with numaplace")
+            elif front.bypassed and self._clock() - plugin.called_at > UNCALLED_SECONDS:
+                front.end("a pod got devices without a call to numaplace")
+
+    def _still_fits(self, plugin: AttachedPlugin) -> bool:
+        found, _ = match_sockets([plugin.name], [plugin.vendor.socket], named=self._relay.rules.sockets)
+        return bool(found[plugin.name])
+
+    def _is_redirected(self, name: ResourceName) -> bool:
+        resource = self._relay.resources.get(name)
+        return resource is not None and resource.redirected
+
+    def _needs_list(self, name: ResourceName) -> bool:
+        """Return whether the kubelet would align by other NUMA nodes than numaplace's model of it."""
+        return name in self._relay.rules.own_topology and self._context.kubelet().aligns()
+
+    async def _scan(self) -> None:
+        rules, facts, kubelet = self._relay.rules, self._context.kubelet(), self._kubelet()
+        if not rules.attach or kubelet is None:
+            self.obstacles = {}
+            return
+        ours = [path.name for path in rules.kubelet_directory.glob(f"{OWN_PREFIX}*.sock")]
+        try:
+            allocatable = await facts.poller.live_allocatable(timeout_seconds=TICK_SECONDS)
+        except PeerError:
+            self._retry = True
+            return
+        devices = healthy_devices(allocatable, known_nodes=self._context.vendors.known_nodes())
+        attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
+        changed = [plugin.take(devices.get(plugin.name, ())) for plugin in attached]
+        uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
+        if any(changed) or (attached and uncalled):
+            # Also lists the pods, which shows a bypass.
+            facts.poller.refresh_allocatable()
+        wanted = [
+            name
+            for name in devices.keys() - self._attached.keys()
+            if rules.attaches(name) and not self._is_redirected(name)
+        ]
+        vacant = [name for name in sorted(wanted) if self._is_vacant(name, before=ours)]
+        sockets = [path for one in self._directories for path in sockets_in(one)] if vacant else []
+        found, shared = match_sockets(devices, sockets, named=rules.sockets)
+        results = await asyncio.gather(
+            *(self._try(name, found[name], shared, kubelet=kubelet, devices=devices[name]) for name in vacant)
+        )
+        obstacles = {name: obstacle for name, obstacle in zip(vacant, results, strict=True) if obstacle}
+        for name, obstacle in obstacles.items():
+            if obstacle != self.obstacles.get(name):
+                self._context.report.not_attached(name, obstacle.code, obstacle.reason)
+        self.obstacles = obstacles
+
+    def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
+        """Return whether no endpoint of a numaplace can have kept the devices healthy during the scan."""
+        directory, prefix = self._relay.rules.kubelet_directory, socket_prefix(name)
+        gone = any(one.startswith(prefix) and not (directory / one).exists() for one in before)
+        if gone or some_listener(directory, f"{prefix}*.sock"):
+            # A daemon that is killed leaves its socket, so nothing else would cause the next scan.
+            self._retry = True
+            return False
+        return True
+
+    async def _try(
+        self,
+        name: ResourceName,
+        sockets: Sequence[Path],
+        shared: Collection[Path],
+        *,
+        kubelet: SocketIdentity,
+        devices: Sequence[Device],
+    ) -> Obstacle | None:
+        refusals = {path: foreign_listener(path) for path in sockets}
+        listening = [path for path in sockets if not refusals[path]]
+        if not listening:
+            reason = "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items())
+            if reason:
+                return Obstacle(NotAttached.UNREACHABLE, reason)
+            if name in self._relay.rules.named or any(device.nodes for device in devices):
+                return Obstacle(NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows")
+            # Devices such as KubeVirt's or FUSE's are all alike.
+            return None
+        if obstacle := self._obstacle(name, listening, shared):
+            return obstacle._replace(endpoint=listening[0].name)
+        try:
+            return await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
+        except PeerError as error:
+            self._retry = True
+            return Obstacle(NotAttached.UNREACHABLE, str(error), listening[0].name)
+
+    def _obstacle(
+        self, name: ResourceName, listening: Sequence[Path], shared: Collection[Path]
+    ) -> Obstacle | None:
+        version = self._context.kubelet().version()
+        if not version:
+            return Obstacle(NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known")
+        if minor_number(version) < ATTACH_FROM_MINOR:
+            reason = f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
+            return Obstacle(NotAttached.KUBELET_TOO_OLD, reason)
+        if len(listening) > 1:
+            names = ", ".join(path.name for path in listening[:5])
+            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}")
+        if listening[0] in shared:
+            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"{listening[0].name} may serve another resource")
+        if self._needs_list(name):
+            reason = "numaFrom and excludeTopology cannot change the NUMA nodes that the kubelet aligns by"
+            return Obstacle(NotAttached.NEEDS_REDIRECTION, reason)
+        return None
+
+    async def _attach(
+        self, name: ResourceName, socket: Path, *, kubelet: SocketIdentity, devices: Sequence[Device]
+    ) -> Obstacle | None:
+        report, resource = self._context.report, None
+
+        def changed(vendor: Vendor) -> None:
+            if resource is not None:
+                if vendor.ended:
+                    plugin.front.end(vendor.ended, at_once=True)
+                report.answering(name, vendor)
+                resource.changed.notify()
+
+        vendor = Vendor(socket, pb.DevicePluginOptions(), self._context.vendors, on_change=changed)
+        plugin = AttachedPlugin(name, vendor, report, kubelet=kubelet, clock=self._clock)
+        await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
+        plugin.take(devices)
+        if not self._is_redirected(name) and self._relay.rules.attaches(name):
+            resource = self._relay.attach(plugin)
+        if resource is None:
+            await vendor.close()
+            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource", socket.name)
+        report.attached(name, vendor)
+        self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
+        await asyncio.sleep(0)  # The task must have started before it can be cancelled.
+        return None
+
+    async def _hold(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
+        """Forward calls until the front has ended and its endpoint has left the kubelet."""
+        front = plugin.front
+        try:
+            await front.changed.until(lambda: front.ended or None)
+        finally:
+            front.end("numaplace stops")
+            await front.changed.until(lambda: not front.in_use or None)
+            resource.attach(None)
+            self._context.report.detached(plugin.name, front.ended)
+            await plugin.vendor.close()
+            del self._attached[plugin.name]
+            self.wake()

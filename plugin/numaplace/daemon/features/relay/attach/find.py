@@ -1,0 +1,59 @@
+"""Finds the socket that serves a resource of the kubelet, and the resource's devices."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from fnmatch import fnmatchcase
+from itertools import islice
+from pathlib import Path
+
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_names import socket_patterns
+from numaplace.adapters.kubelet.sockets import socket_identity
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.podresources import Allocatable
+from numaplace.daemon.features.relay.registry.found import MAX_ENTRIES
+from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
+
+
+def sockets_in(directory: Path) -> list[Path]:
+    """Return the sockets of other plugins; none if the directory cannot be read."""
+    try:
+        with os.scandir(directory) as entries:
+            names = [entry.name for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]
+    except OSError:
+        return []
+    others = (name for name in sorted(names) if name != KUBELET_SOCKET and not name.startswith(OWN_PREFIX))
+    return [directory / name for name in others if socket_identity(directory / name)]
+
+
+def match_sockets(
+    resources: Collection[ResourceName], sockets: Sequence[Path], *, named: Mapping[ResourceName, str]
+) -> tuple[dict[ResourceName, list[Path]], set[Path]]:
+    """Return the sockets whose names fit each resource, and those that fit several resources.
+
+    A pattern in ``named`` replaces the names of the known plugins.
+    """
+    found = {}
+    for resource in resources:
+        patterns = [named[resource]] if resource in named else socket_patterns(resource)
+        found[resource] = [path for path in sockets if any(fnmatchcase(path.name, one) for one in patterns)]
+    uses = Counter(path for paths in found.values() for path in paths)
+    return found, {path for path, count in uses.items() if count > 1}
+
+
+def healthy_devices(
+    allocatable: Allocatable, *, known_nodes: Collection[int]
+) -> dict[ResourceName, list[Device]]:
+    """Return each resource's devices. The kubelet reports a device once for each of its NUMA nodes."""
+    found: dict[ResourceName, dict[DeviceId, set[int]]] = {}
+    for block in allocatable.devices:
+        for id_ in block.ids:
+            found.setdefault(block.resource, {}).setdefault(id_, set()).update(block.nodes)
+    return {
+        resource: [Device(id_, tuple(sorted(nodes.intersection(known_nodes)))) for id_, nodes in ids.items()]
+        for resource, ids in found.items()
+    }

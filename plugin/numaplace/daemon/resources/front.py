@@ -1,0 +1,54 @@
+"""The parts that the attached relay shares with a resource's registration and with the node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from numaplace.adapters.kubelet.podresources.poller import Poller
+from numaplace.adapters.kubelet.signals import Signal
+from numaplace.adapters.kubelet.sockets import SocketIdentity
+
+
+@dataclass(frozen=True, slots=True)
+class KubeletFacts:
+    """``version`` is that of the running kubelet, or empty. ``aligns``: it has an aligning policy."""
+
+    poller: Poller
+    version: Callable[[], str]
+    aligns: Callable[[], bool]
+
+
+class Front:
+    """One registration in front of a plugin that serves this ``kubelet``. It is never renewed.
+
+    ``ended`` says why it must leave; ``at_once``: without waiting for a pause, because all calls fail.
+    """
+
+    def __init__(self, kubelet: SocketIdentity) -> None:
+        self.kubelet = kubelet
+        self.changed = Signal()
+        self.ended = ""
+        self.at_once = self.in_use = self.bypassed = False
+        self._ignored: int | None = None
+
+    def end(self, reason: str, *, at_once: bool = False) -> None:
+        self.ended = self.ended or reason
+        self.at_once = self.at_once or at_once
+        self.changed.notify()
+
+    @contextmanager
+    def used(self) -> Iterator[None]:
+        """Keep the connection to the plugin open while the kubelet may call."""
+        self.in_use = True
+        try:
+            yield
+        finally:
+            self.in_use = False
+            self.end("the registration with the kubelet has ended")
+
+    def listed(self, unasked: int) -> None:
+        """Take ``NodeState.unasked``. The first List has the pods from before the registration."""
+        self._ignored = unasked if self._ignored is None else min(self._ignored, unasked)
+        self.bypassed = unasked > self._ignored

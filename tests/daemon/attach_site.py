@@ -1,0 +1,83 @@
+"""A daemon with ``relay.attach``, and personas of vendors' device plugins that register with the kubelet."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+
+from cluster_site import NODE, env_of
+from daemon_site import http_anywhere, until
+from numaplace.adapters.kubelet.constants import CHECKPOINT
+from personas import Persona
+from relay_site import SPREAD, RelaySite, relay_site
+
+
+class AttachSite:
+    def __init__(self, relay: RelaySite, api) -> None:
+        self.relay, self.site, self.kubelet, self.api = relay, relay.site, relay.site.kubelet, api
+        self.set_version("v1.37.2")
+        # The kubelet writes its checkpoint after each device list.
+        self.kubelet.on_publish = lambda _: (self.kubelet.device_plugins_dir / CHECKPOINT).write_text("")
+
+    def set_version(self, version):
+        self.api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {
+            "status": {"nodeInfo": {"kubeletVersion": version}}
+        }
+
+    async def vendor(self, vendor, devices=None, **more):
+        """Start a persona, and wait until the kubelet has its devices."""
+        devices = devices or vendor.devices(SPREAD)
+        persona = Persona(vendor, self.kubelet.device_plugins_dir, devices, **more)
+        await self.relay.stack.enter_async_context(persona)
+        for device in devices:
+            self.site.truth.setdefault(device.id, device.nodes[0] if device.nodes else -1)
+        if "registry" not in more:
+            await until(lambda: persona.registered and self.kubelet.allocatable(persona.resource))
+        return persona
+
+    def settings(self, relay=None, **changes):
+        relay = {"attach": True, "directory": str(self.relay.directory), **(relay or {})}
+        if not relay.get("accept") and not changes.get("resources"):
+            del relay["directory"]
+        return {"resources": [], "relay": relay, "http": http_anywhere(), **changes}
+
+    @asynccontextmanager
+    async def serving(self, **changes):
+        # No pod of these tests is at the API server, which is waited for for a tenth of the deadline.
+        settings = self.settings(**{"deadline": "500ms", **changes})
+        async with self.site.serving(wait=False, env=env_of(self.site, self.api), **settings) as served:
+            self.relay.served = served
+            yield served
+
+    def endpoints(self, resource):
+        """Return the names of the resource's sockets at the kubelet; the one that it calls comes first."""
+        found = sorted((one for one in self.kubelet.endpoints if one.resource == resource), key=_is_standby)
+        return [one.socket_path.rpartition("/")[2] for one in found]
+
+    def front(self, resource):
+        """Return numaplace's socket if the kubelet calls it, and one plugin stands behind it."""
+        names = self.endpoints(resource)
+        return len(names) == 2 and names[0].startswith("numaplace-") and names[0]
+
+    async def attached(self, resource, *, but=None):
+        def found():
+            registered = self.relay.served.node.resources.registered.get(resource)
+            return registered and (name := self.front(resource)) != but and name
+
+        return await until(found, f"numaplace in front of {resource}")
+
+    async def obstacle(self, resource, code):
+        async def found():
+            entries = (await self.relay.page())["unattached"]
+            return next((one for one in entries if (one["resource"], one["code"]) == (resource, code)), None)
+
+        return await until(found, f"{resource} to be unattached with {code}")
+
+
+def _is_standby(endpoint):
+    return not endpoint.primary
+
+
+@asynccontextmanager
+async def attach_site(site, api):
+    async with relay_site(site) as relay:
+        yield AttachSite(relay, api)

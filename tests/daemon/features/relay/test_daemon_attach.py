@@ -1,0 +1,303 @@
+"""The attached relay: numaplace in front of plugins that have registered with the kubelet."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import AsyncExitStack
+from dataclasses import replace
+
+import pytest
+from attach_site import attach_site
+from daemon_site import GPU, pod, until
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import RegistrationStub
+from numaplace.adapters.kubelet.channel import open_channel
+from numaplace.core.model.device import Device
+from numaplace.core.model.podresources import Allocatable, DeviceBlock
+from numaplace.daemon.features.relay.attach import attacher
+from numaplace.daemon.features.relay.attach.find import healthy_devices
+from numaplace.daemon.features.relay.vendors import connection
+from personas import AMD, INTEL, NVIDIA, SQUAT, SRIOV
+from relay_site import QUICK, SPREAD
+from turn_requests import turn
+
+GKE = replace(NVIDIA, socket="nvidiaGPU-{started}.sock", prefer=None)
+DETACHED = "detached from a vendor's device plugin"
+
+
+@pytest.fixture
+async def node(site, api, monkeypatch):
+    for name, value in {"TICK_SECONDS": 0.2, "UNCALLED_SECONDS": 0.2, "SCANS_PER_SECOND": 20}.items():
+        monkeypatch.setattr(attacher, name, value)
+    async with attach_site(site, api) as made:
+        yield made
+
+
+async def register(node, endpoint, resource):
+    async with open_channel(node.kubelet.device_plugins_dir / "kubelet.sock") as channel:
+        request = pb.RegisterRequest(version="v1beta1", endpoint=endpoint, resource_name=resource)
+        await RegistrationStub(channel).Register(request, timeout=30)
+
+
+async def homes(node, resource, count=4, prefix="p"):
+    return [(await node.site.nodes(f"{prefix}{n}", {resource: 1})).pop() for n in range(count)]
+
+
+def reasons(served):
+    return [line["reason"] for line in served.log.events(DETACHED)]
+
+
+@pytest.mark.parametrize("vendor", [NVIDIA, GKE, INTEL, SRIOV], ids=lambda one: one.socket)
+async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_only_stream(node, vendor):
+    plugin = await node.vendor(vendor)
+    async with node.serving() as served:
+        await node.attached(vendor.resource)
+        assert await homes(node, vendor.resource) == [0, 1, 0, 1]
+        assert len(plugin.asked("Allocate")) == 4
+        [shown] = (await node.relay.page())["resources"]
+        assert (shown["attached"], shown["state"], shown["healthy"]) == (True, "serving", 8)
+        await served.shows(1, "numaplace_vendor_attached", resource=vendor.resource)
+        assert not node.relay.directory.exists()
+    assert [call.method for call in plugin.service.calls].count("ListAndWatch") == 1
+    await until(lambda: node.endpoints(vendor.resource) == [plugin.endpoint])
+    assert len(node.kubelet.allocatable(vendor.resource)) == 8
+    await node.site.admit("after", {vendor.resource: 1})
+    assert plugin.exited is None
+
+
+async def test_amds_plugin_survives_that_numaplace_comes_and_goes(node):
+    plugin = await node.vendor(AMD)
+    for number in range(2):
+        async with node.serving():
+            await node.attached(AMD.resource)
+            await node.site.admit(f"p{number}", {AMD.resource: 1})
+    assert (plugin.exited, plugin.registered, plugin.service.streams) == (None, 1, 1)
+
+
+async def test_health_stays_the_plugins_matter(node):
+    plugin = await node.vendor(NVIDIA)
+    sick = [device.id for device in plugin.service.devices[:3]]
+    plugin.service.set_health(sick[0], healthy=False)
+    async with node.serving(strategy="most-allocated") as served:
+        await node.attached(GPU)
+        assert len(node.kubelet.published(GPU)) == 8
+        plugin.service.set_health(*sick, healthy=False)
+        await served.shows(5, "numaplace_devices", health="healthy")
+        plugin.service.set_health(*sick, healthy=True)
+        await served.shows(8, "numaplace_devices", health="healthy")
+        assert await node.site.nodes("whole", {GPU: 4}) in ({0}, {1})
+        assert not reasons(served)
+
+
+async def test_a_plugin_in_the_registry_must_name_the_resource(node):
+    registry = node.kubelet.device_plugins_dir.parent / "plugins_registry"
+    registry.mkdir()
+    async with node.serving():
+        plugin = await node.vendor(SRIOV, registry=registry, resource="intel.com/other")
+        await until((registry / SRIOV.socket).is_socket)
+        await register(node, f"../plugins_registry/{SRIOV.socket}", SRIOV.resource)
+        found = await node.obstacle(SRIOV.resource, "unreachable")
+        assert "the socket serves intel.com/other" in found["reason"]
+        plugin.service.resource = SRIOV.resource
+        await node.attached(SRIOV.resource)
+        assert await homes(node, SRIOV.resource) == [0, 1, 0, 1]
+        assert "NotifyRegistrationStatus" not in [call.method for call in plugin.service.calls]
+
+
+@pytest.mark.parametrize("end", ["kill", "terminate"])
+@pytest.mark.parametrize("vendor", [NVIDIA, GKE, AMD], ids=lambda one: one.socket)
+async def test_the_devices_go_with_the_plugin_and_return_with_it(node, vendor, end):
+    async with node.serving() as served:
+        plugin = await node.vendor(vendor)
+        first = await node.attached(vendor.resource)
+        await getattr(plugin, end)()
+        await until(lambda: not node.endpoints(vendor.resource))
+        assert not node.kubelet.allocatable(vendor.resource)
+        assert (await served.page("/readyz"))[0] == 200
+        plugin.start()
+        await node.attached(vendor.resource, but=first)
+        await node.site.admit("p", {vendor.resource: 1})
+        await until(lambda: served.log.events("decision"))
+
+
+async def test_a_closed_idle_connection_is_not_the_plugins_end(node, monkeypatch):
+    closed, disconnected = [asyncio.Event()], connection.VendorConnection.disconnected
+
+    async def once_early(self):
+        await (closed.pop().wait() if closed else disconnected(self))
+
+    idle = closed[0]
+    monkeypatch.setattr(connection.VendorConnection, "disconnected", once_early)
+    plugin = await node.vendor(NVIDIA)
+    async with node.serving() as served:
+        await node.attached(GPU)
+        before = len(plugin.service.calls)
+        idle.set()
+        await until(lambda: len(plugin.service.calls) > before)
+        await homes(node, GPU, 1)
+        assert not reasons(served)
+
+
+async def test_after_a_restart_of_the_kubelet_numaplace_registers_after_the_plugin(node):
+    plugin = await node.vendor(NVIDIA)
+    async with node.serving():
+        first = await node.attached(GPU)
+        plugin.stop()
+        await node.kubelet.restart()
+        await until(lambda: not node.relay.served.node.resources.attached)
+        assert not node.endpoints(GPU)
+        plugin.cont()
+        await node.attached(GPU, but=first)
+        assert await homes(node, GPU) == [0, 1, 0, 1]
+
+
+async def test_a_bypass_is_noticed_by_a_pod_that_got_devices_without_a_call(node):
+    plugin = await node.vendor(NVIDIA)
+    node.site.poll_seconds = 0.1
+    async with node.serving() as served:
+        first = await node.attached(GPU)
+        await served.listed(2)
+        # The kubelet promotes an arbitrary endpoint when a third one leaves.
+        third = await node.vendor(replace(NVIDIA, socket="third.sock"))
+        await third.kill()
+        await until(lambda: node.endpoints(GPU) == [plugin.endpoint, first])
+        await node.site.admit("unseen", {GPU: 1})
+        await node.attached(GPU, but=first)
+        assert reasons(served) == ["a pod got devices without a call to numaplace"]
+        assert not node.kubelet.endpoints[0].primary
+
+
+@pytest.mark.parametrize(("version", "code"), [("v1.36.8", "kubelet-too-old"), ("", "kubelet-unknown")])
+async def test_numaplace_stays_out_unless_the_kubelet_is_known_to_fall_back(node, version, code):
+    node.set_version(version)
+    plugin = await node.vendor(NVIDIA)
+    async with node.serving() as served:
+        assert (await node.obstacle(GPU, code))["endpoint"] == plugin.endpoint
+        assert node.endpoints(GPU) == [plugin.endpoint]
+        assert (await served.scrape())["numaplace_vendor_attached", frozenset({("resource", GPU)})] == 0
+        assert (await served.page("/readyz"))[0] == 200
+
+
+async def test_no_socket_is_called_whose_resource_is_uncertain(node):
+    plugins = [await node.vendor(NVIDIA), await node.vendor(GKE, resource="example.com/gpu")]
+    named = [{"name": name, "relay": {"socket": "gdp-*"}} for name in (SQUAT.resource, "example.com/gpu")]
+    plugins.append(await node.vendor(SQUAT))
+    before = [len(one.service.calls) for one in plugins]
+    async with node.serving(resources=named):
+        assert "several sockets" in (await node.obstacle(GPU, "socket-uncertain"))["reason"]
+        assert "another resource" in (await node.obstacle(SQUAT.resource, "socket-uncertain"))["reason"]
+    assert [len(one.service.calls) for one in plugins] == before
+
+
+async def test_a_reload_names_another_plugins_socket_and_excludes_a_resource(node):
+    await node.vendor(NVIDIA)
+    await node.vendor(SQUAT)
+    other = await node.vendor(replace(SRIOV, resource="example.com/card", socket="card-7.sock"))
+    async with node.serving() as served:
+        await node.attached(GPU)
+        await node.obstacle(other.resource, "socket-unknown")
+        assert len((await node.relay.page())["unattached"]) == 1, "SQUAT's devices are all alike"
+        named = [{"name": other.resource, "relay": {"socket": "card-*.sock"}}]
+        http = {"address": served.node.services.config().http.address}
+        settings = node.settings({"exclude": ["nvidia.com/*"]}, resources=named, http=http)
+        assert await served.node.apply(node.site.config(**settings))
+        await node.attached(other.resource)
+        await until(lambda: node.endpoints(GPU) == [NVIDIA.socket])
+        assert await homes(node, other.resource) == [0, 1, 0, 1]
+        await node.site.admit("gpu", {GPU: 1})
+
+
+@pytest.mark.parametrize("policy", ["none", "single-numa-node"])
+async def test_numa_nodes_that_the_kubelet_lacks_are_used_only_where_it_does_not_align(node, policy):
+    plugin = await node.vendor(SQUAT)
+    file = node.site.write({one.id: one.nodes[0] for one in plugin.service.devices}, "nodes.yaml")
+    relay = {"socket": "gdp-*.sock", "numaFrom": "file", "numaFile": str(file)}
+    kubelet = node.site.document()["kubelet"]
+    kubelet["configFile"] = str(node.site.kubelet_file(topologyManagerPolicy=policy))
+    async with node.serving(resources=[{"name": SQUAT.resource, "relay": relay}], kubelet=kubelet):
+        if policy == "none":
+            await node.attached(SQUAT.resource)
+            assert await homes(node, SQUAT.resource) == [0, 1, 0, 1]
+        else:
+            await node.obstacle(SQUAT.resource, "needs-redirection")
+
+
+async def test_a_plugin_moves_between_the_kubelet_and_the_redirection(node):
+    async with node.serving(relay={"accept": ["nvidia.com/*"]}, relay_times=QUICK) as served:
+        await node.relay.listening()
+        for number in range(2):
+            redirected = await node.relay.vendor(NVIDIA)
+            await until(lambda: len(node.endpoints(GPU)) == 1 and node.kubelet.allocatable(GPU))
+            await until(lambda: GPU in served.node.resources.steerable)
+            assert await homes(node, GPU, 2, f"r{number}-") == [0, 1]
+            await redirected.terminate()
+            direct = await node.vendor(NVIDIA)
+            await node.attached(GPU)
+            assert GPU not in served.node.resources.steerable
+            assert await homes(node, GPU, 2, f"a{number}-") == [0, 1]
+            assert (len(redirected.asked("Allocate")), len(direct.asked("Allocate"))) == (2, 2)
+            assert not [key for key in await served.scrape() if key[0] == "numaplace_vendor_connected"]
+            await direct.terminate()
+            await until(lambda: not node.endpoints(GPU))
+
+
+async def test_every_resource_of_a_redirected_plugin_is_served(node):
+    async with node.serving(relay={"accept": ["intel.com/*"]}):
+        await node.relay.vendor(SRIOV, resource="nvidia.com/hostdev")
+        await node.relay.at_kubelet("nvidia.com/hostdev")
+
+
+async def test_the_old_daemon_leaves_before_the_new_one_registers(node):
+    await node.vendor(NVIDIA)
+    most = []
+
+    async def count():
+        while True:
+            most.append(len(node.endpoints(GPU)))
+            await asyncio.sleep(0.001)
+
+    async with AsyncExitStack() as old:
+        await old.enter_async_context(node.serving())
+        first = await node.attached(GPU)
+        async with node.serving(strategy="most-allocated"):
+            counting = asyncio.create_task(count())
+            await old.aclose()
+            await node.attached(GPU, but=first)
+            counting.cancel()
+            assert (min(most), max(most)) == (1, 2)
+            assert len(set(await homes(node, GPU))) == 1
+
+
+async def test_numaplace_waits_for_a_call_in_flight_before_it_leaves(node):
+    plugin, called, go = await node.vendor(NVIDIA), asyncio.Event(), asyncio.Event()
+
+    async def slow(_):
+        called.set()
+        await go.wait()
+
+    plugin.service.allocate_hook = slow
+    async with node.serving():
+        await node.attached(GPU)
+        admission = asyncio.create_task(node.site.admit("p", {GPU: 1}))
+        await called.wait()
+        asyncio.get_running_loop().call_later(0.3, go.set)
+    await admission
+
+
+async def test_the_gate_holds_no_pod_for_an_attached_resource_while_the_daemon_is_away(node):
+    await node.vendor(NVIDIA)
+    async with node.serving(gate={"serviceAccount": "infra/gate", "marker": True}) as served:
+        await node.attached(GPU)
+        await until(lambda: all(served.node.resources.registered.values()))
+        response = await turn(served, pod("p", {GPU: 1}))
+        assert (response["verdict"], response["resources"]) == ("allow", ["numaplace.io/numa"])
+
+
+def test_a_device_on_several_numa_nodes_is_one_device():
+    blocks = [
+        DeviceBlock(GPU, ("a",), (1,)),
+        DeviceBlock(GPU, ("a", "b"), (0,)),
+        DeviceBlock(GPU, ("c",), (7,)),
+    ]
+    found = healthy_devices(Allocatable(tuple(blocks)), known_nodes=SPREAD)
+    assert found == {GPU: [Device("a", (0, 1)), Device("b", (0,)), Device("c", ())]}
