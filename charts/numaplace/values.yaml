@@ -1,14 +1,15 @@
 # numaplace: values of the chart. Installation: docs/install.md. Invalid values fail the rendering.
 
 # observe, pack or spread. pack keeps whole NUMA nodes free for large pods, spread balances their load, and observe
-# changes nothing. pack and spread fill in config.strategy, config.cluster.fitLabels, gate.enabled, gate.marker and
-# gate.injectMarker where these are unset.
-# Under the Topology Manager policy none they also need relay.vendors, config.resources or config.nri.mode.
+# changes nothing. pack and spread fill in config.strategy, config.relay.attach, config.cluster.fitLabels, gate.enabled,
+# gate.marker and gate.injectMarker where these are unset. Before Kubernetes 1.37, under the Topology Manager policy
+# none, they also need relay.vendors, config.resources or config.nri.mode.
 goal: ""
 
 relay:
-  # The vendors whose device plugins register with numaplace: nvidia, amd, intel (GPUs) or sriov. Adds their resources
-  # to config.relay.accept; for sriov these are openshift.io/* and intel.com/*, so add any other prefix there.
+  # For kubelets before 1.37, or to steer without the marker: the vendors whose device plugins register with numaplace,
+  # of nvidia, amd, intel (GPUs) and sriov. Adds their resources to config.relay.accept. For sriov these are
+  # openshift.io/* and intel.com/*; without a goal, VFs with another prefix leave the node unless you add it there.
   vendors: []
   # Redirect those plugins on the nodes that nodeLabel and nodeSelector select, with a MutatingAdmissionPolicy
   # (Kubernetes 1.36, or its beta API). The daemon must tolerate these nodes' taints. Other ways: docs/relay.md.
@@ -86,6 +87,8 @@ gate:
   # A MutatingAdmissionPolicy that adds the marker to pods in namespaces with the label numaplace.io/inject-marker=true.
   # If unset, true with goal pack or spread, where the cluster has that API (Kubernetes 1.36).
   injectMarker: null
+  # Prefixes of extended resources that do not count as devices for injectMarker.
+  markerIgnores: [devices.kubevirt.io/, vpc.amazonaws.com/pod-eni]
   # Deny a binding that the kubelet is certain to reject, for pods of these schedulers. Empty: never deny.
   denySchedulers: [default-scheduler]
   # Experimental: nominate a node that fits for a denied pod. Grants patch on pods/status, which a
@@ -103,7 +106,8 @@ gate:
   hostNetwork: false
   # The webhook's port. Private GKE clusters let the API server reach only 10250 and 443.
   port: 10250
-  # With networkPolicy.enabled: the peers that may call the webhook, such as the API servers' ipBlock. Empty: all.
+  # With networkPolicy.enabled: the peers that may call the webhook: the API servers' ipBlock, or on GKE and AKS the
+  # konnectivity-agent pods in kube-system. Empty: all.
   ingressFrom: []
   # By default the gate creates and renews its certificate itself.
   tls:

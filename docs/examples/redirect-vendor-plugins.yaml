@@ -1,5 +1,6 @@
-# Makes vendors' device plugins register with numaplace, on labelled nodes only (docs/relay.md, "Turn it on").
+# Makes vendors' device plugins register with numaplace, on labelled nodes only (docs/relay.md, "Redirect").
 # The API server changes the hostPaths of each new plugin pod, so DaemonSets and operators stay as they are.
+# helm uninstall does not remove it: with the chart, prefer its value relay.vendors.
 # Needs Kubernetes 1.36 or newer. Applying this file changes nothing until a node has both labels of a binding below:
 #
 #   kubectl apply -f redirect-vendor-plugins.yaml
@@ -52,6 +53,13 @@ spec:
           has(volume.hostPath) && volume.hostPath.path in variables.directories,
           JSONPatch{op: "replace", path: "/spec/volumes/" + string(number) + "/hostPath/path",
           value: variables.directories[volume.hostPath.path]})
+    # The kubelet checks the type Directory in its own mount namespace, which on Talos lacks the new path.
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: >-
+          object.spec.volumes.transformList(number, volume,
+          has(volume.hostPath) && variables.directories.exists(old, variables.directories[old] == volume.hostPath.path),
+          JSONPatch{op: "add", path: "/spec/volumes/" + string(number) + "/hostPath/type", value: "DirectoryOrCreate"})
 ---
 # The SR-IOV network operator, and the plugin's own manifest.
 apiVersion: admissionregistration.k8s.io/v1

@@ -20,7 +20,8 @@
 
   def redirected:
     .spec.template.spec.volumes |=
-      map(if .hostPath then .hostPath.path |= ($directories[rtrimstr("/")] // .) else . end);
+      map($directories[.hostPath.path // "" | rtrimstr("/")] as $path
+        | if $path then .hostPath = {path: $path, type: "DirectoryOrCreate"} else . end);
 
   del(.status, .metadata.annotations["kubectl.kubernetes.io/last-applied-configuration"])
 | .metadata |= {name, namespace, labels: (.labels // {}), annotations: (.annotations // {})}

@@ -10,6 +10,7 @@
 #   controlplane  a folder: kube-apiserver, kube-controller-manager, kube-scheduler, kubectl
 #   etcd          the file
 #   containerd    a folder: containerd, containerd-shim-runc-v2, ctr
+#   servers_30, servers_34  folders like controlplane, of Kubernetes 1.30 and 1.34 from conda-forge; only if named
 #   crio          the file
 #   pinns         the file, a small program in C that CRI-O runs
 #   kind          the file
@@ -66,6 +67,13 @@ if [[ $wanted == *" older_kubelet "* ]]; then
     kubelet=$(../kubelet/get.sh 1.35)
     echo "older_kubelet=$kubelet"
 fi
+for version in 1.30.3 1.34.3; do
+    name=servers_$(cut -d. -f2 <<<"$version") prefix=$cache/kubernetes-server-v$version
+    [[ $wanted == *" $name "* ]] || continue
+    [ -x "$prefix/bin/kube-apiserver" ] || micromamba create --quiet --yes --prefix "$prefix" --override-channels \
+        --channel conda-forge "kubernetes-server==$version" >&2
+    echo "$name=$prefix/bin"
+done
 build pause v1 pause "-s -w" .
 build etcd v3.7.3 etcd "-s -w" go.etcd.io/etcd/server/v3
 containerd_module=github.com/containerd/containerd/v2

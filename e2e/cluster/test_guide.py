@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping
-from functools import partial
+from collections.abc import Iterator, Mapping
 
 import pytest
 import yaml
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh, Operator
-from cluster.shell import REPOSITORY
-from cluster.testsite import NodeSite, merged
-from docs.doc_commands import blocks, commands
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, SRIOV_OPERATOR, Fresh
+from cluster.manual import Section, wait_until_attached, write_values
+from cluster.testsite import merged
 from harness.hardware import NVIDIA, VF
 from harness.pods import Container, Pod
 from harness.waiters import until
@@ -25,81 +22,9 @@ PODS = "/api/v1/namespaces/default/pods"
 pytestmark = pytest.mark.timeout(900)
 
 
-class Section:
-    """A document's section, up to the next heading. git and docker are skipped: the nodes have the image."""
-
-    def __init__(
-        self, fresh: Fresh, document: str, heading: str, replaced: Mapping[str, str] | None = None
-    ) -> None:
-        _, text = re.split(rf"^#+ {heading}\n", (REPOSITORY / document).read_text(), flags=re.MULTILINE)
-        text = re.split(r"^##+ ", text, flags=re.MULTILINE)[0]
-        for old, new in {"worker-1": fresh.site.node.name, "/usr/local/": "", **(replaced or {})}.items():
-            text = text.replace(old, new)
-        file = fresh.checkout / "section.md"
-        file.write_text(text)
-        self.yaml = [yaml.safe_load(block) for language, block in blocks(file) if language == "yaml"]
-        self._left = deque(one for one in commands(file) if not one.startswith(("git ", "docker ")))
-        self._shell = fresh.shell
-        self._last = ""
-
-    def run(self, through: str = "") -> str:
-        """Run the next commands through the one that contains this text, or all; return the last output."""
-        while True:
-            self._last = self._left.popleft()
-            output = self.repeat()
-            if (through in self._last) if through else not self._left:
-                return output
-
-    def repeat(self) -> str:
-        """Run the last command again, and return its output."""
-        said = self._shell(self._last)
-        print(f"$ {self._last}\n{said.out}{said.err}")
-        return said.out + said.err
-
-
 def printed_values(assessment: str) -> str:
     (values,) = re.findall(r"chart values:\n((?:  .*\n)+)", assessment)
     return textwrap.dedent(values)
-
-
-def write_values(fresh: Fresh, values: object) -> None:
-    (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
-
-
-def plugin_paths(fresh: Fresh, operator: Operator, node: NodeSite) -> list[str]:
-    pods = f"/api/v1/namespaces/{operator.namespace}/pods?fieldSelector=spec.nodeName%3D{node.name}"
-    (pod,) = until(lambda: fresh.site.api.items(pods), "the plugin's new pod")
-    return [one["hostPath"]["path"] for one in pod["spec"]["volumes"] if "hostPath" in one]
-
-
-def follow_notes(fresh: Fresh, operator: Operator, notes: str) -> None:
-    """Delete the plugin's pod with the command of Helm's notes."""
-    (command,) = re.findall(rf"^  (kubectl delete pod .*{operator.app}.*)$", notes, re.MULTILINE)
-    delete = partial(fresh.shell, command.replace("=NODE", f"={fresh.site.node.name}"))
-    delete()
-    wait_until_relayed(fresh, operator, delete)
-
-
-def wait_until_relayed(fresh: Fresh, operator: Operator, delete: Callable[[], object]) -> None:
-    """``delete`` has deleted the plugin's pod once."""
-    node, resource = fresh.site.node, operator.vendor.resource
-    until(lambda: len(node.daemon_pods()) == 1, "the previous daemon to be gone")
-
-    def is_redirected() -> bool:
-        if str(RELAY) in plugin_paths(fresh, operator, node):
-            return True
-        delete()  # The policy takes effect after a few seconds.
-        return False
-
-    until(is_redirected, "the plugin to be redirected")
-    until(
-        lambda: any(
-            one["event"] == "registered" and one["resource"] == resource for one in node.daemon_log()
-        ),
-        f"numaplace to register {resource}",
-        every_seconds=1,
-    )
-    fresh.wait_for_devices(resource)
 
 
 def assert_gpus_are_packed(fresh: Fresh, running: str) -> None:
@@ -128,9 +53,9 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     assert float(split["NVIDIA's plugin alone"]) >= float(split["relay, most-allocated"]) == 0
 
     (fresh.checkout / "values.yaml").write_text(printed_values(assessment))
-    notes = readme.run("helm upgrade")
+    assert printed_values(assessment) == "goal: pack\n"
     readme.run()
-    follow_notes(fresh, GPU_OPERATOR, notes)
+    wait_until_attached(fresh, GPU_OPERATOR)
     assert node.held()[small] == before[0]
     fresh.shell(f"kubectl delete pod {large}")
     assert_gpus_are_packed(fresh, small)
@@ -150,10 +75,9 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     assessment = guide.run("assess")
     assert "Topology Manager policy none" in assessment
     write_values(fresh, merged(guide.yaml[0], yaml.safe_load(printed_values(assessment))))
-    notes = guide.run("helm upgrade")
+    guide.run("helm upgrade")
     guide.run("rollout status")
-    for operator in (GPU_OPERATOR, SRIOV_OPERATOR):
-        follow_notes(fresh, operator, notes)
+    wait_until_attached(fresh, GPU_OPERATOR, SRIOV_OPERATOR)
     assert "warning" not in guide.run("doctor")
 
     guide.run("kubectl wait")
@@ -180,16 +104,12 @@ def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     Section(fresh, "README.md", "Install").run("install -m")
     page = Section(fresh, "docs/gpu-operator.md", "Set it up")
     (values,) = page.yaml
-    assert values.keys() == {"image", "goal", "relay"}
+    assert values.keys() == {"image", "goal"}
     write_values(fresh, values)
-    page.run("kubectl delete pod")
-    wait_until_relayed(fresh, GPU_OPERATOR, page.repeat)
+    page.run("rollout status")
+    wait_until_attached(fresh, GPU_OPERATOR)
     assert re.search(HEALTHY, page.run())
     assert_gpus_are_packed(fresh, running)
-    # A new plugin pod on a node without the label registers with the kubelet.
-    other = f"--field-selector spec.nodeName={fresh.site.other.name}"
-    fresh.shell(f"kubectl delete pod -n {GPU_OPERATOR.namespace} {other}")
-    assert str(RELAY) not in plugin_paths(fresh, GPU_OPERATOR, fresh.site.other)
 
 
 @pytest.fixture
@@ -271,4 +191,6 @@ def assert_only_aligned_containers_are_marked(fresh: Fresh) -> None:
     assert marked(fresh, Pod("burstable", (*apps, Container("no-limits")), inits)) == {"device"}
     assert marked(fresh, guaranteed, {"spec": {"nodeName": fresh.site.other.name}}) == set()
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u"}
+    assert marked(fresh, guaranteed, {"spec": {"nodeSelector": {"kubernetes.io/os": "windows"}}}) == set()
+    assert marked(fresh, Pod.of("vm", {"devices.kubevirt.io/kvm": 1})) == set()
     assert marked(fresh, guaranteed, {"metadata": {"ownerReferences": [owner]}}) == set()

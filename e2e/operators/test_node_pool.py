@@ -1,4 +1,4 @@
-"""The recipes of docs/relay.md, "Turn it on": one node is redirected, and the others keep their plugins."""
+"""The recipes of docs/relay.md, "Redirect": one node is redirected, and the others keep their plugins."""
 
 from __future__ import annotations
 

@@ -609,7 +609,8 @@ def test_notes_say_which_vendors_plugins_to_stop_and_what_the_others_have_to_mou
     assert re.search(r"/kubelet/plugins_registry +becomes +/var/lib/numaplace/plugins_registry ", notes)
     (patch,) = re.findall(r"patch daemonset NAME --patch '(.*)'", notes)
     (volume,) = json.loads(patch)["spec"]["template"]["spec"]["volumes"]
-    assert volume == {"name": "VOLUME", "hostPath": {"path": "/var/lib/numaplace/device-plugins"}}
+    host_path = {"path": "/var/lib/numaplace/device-plugins", "type": "DirectoryOrCreate"}
+    assert volume == {"name": "VOLUME", "hostPath": host_path}
 
 
 def test_notes_offer_the_charts_redirection_before_changes_for_all_nodes() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +62,38 @@ def test_a_goal_fills_unset_values(values, strategy, gate, marker, tmp_path):
     )
     assert (bool(chart.of("Deployment")), "numa-np-numaplace-marker" in chart.of(POLICY)) == (gate, marker)
     assert loaded.warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("values", "attach"),
+    [
+        ({"goal": "observe"}, False),
+        ({"goal": "pack"}, True),
+        ({"goal": "spread", "config": {"relay": {"exclude": ["a.io/*"]}}}, True),
+        ({"goal": "pack", "config": {"relay": {"attach": False}}}, False),
+        ({"config": {"strategy": "most-allocated", "relay": {"attach": True}}}, True),
+    ],
+    ids=str,
+)
+def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
+    chart = render(IMAGE | values, tmp_path)
+    assert load(chart.one("ConfigMap"), tmp_path).config.relay.attach is attach
+    assert not [name for name in chart.of(POLICY) if name.endswith("redirect")]
+    paths = chart.host_paths()
+    assert ("relay" in paths, "proc-driver" in paths) == (False, attach)
+
+
+def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
+    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
+    function = script[script.index("vendor_selectors() (") :].partition("\n)\n")[0]
+    for vendor in ALL_VENDORS["relay"]["vendors"]:
+        printed = subprocess.check_output(
+            ["sh", "-c", f"{function}\n)\nvendors={vendor}; vendor_selectors"], text=True
+        )
+        selectors = {
+            (key, value or "Exists") for key, _, value in (one.partition("=") for one in printed.split())
+        }
+        assert selectors == selected_pods(render(IMAGE | {"relay": {"vendors": [vendor]}}, tmp_path))
 
 
 @pytest.mark.parametrize(("domain", "vendor"), VENDORS.items())
@@ -157,7 +190,9 @@ def test_all_nodes_are_redirected_without_a_parameter_and_none_on_request(tmp_pa
 @pytest.mark.parametrize(
     ("values", "arguments", "selinux", "file"),
     [
-        ({"goal": "spread"}, OPENSHIFT, "container_device_plugin_t", None),
+        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.36.0"), "container_device_plugin_t", None),
+        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.37.0"), "spc_t", None),
+        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.32.0"), "spc_t", "/etc/kubernetes/kubelet.conf"),
         ({"goal": "spread", "openshift": True, **ALL_VENDORS}, (), "spc_t", None),
         ({"goal": "spread", "seLinuxOptions": {"type": "own_t"}}, OPENSHIFT, "own_t", None),
         (
@@ -176,6 +211,8 @@ def test_openshift_gets_its_constraints_type_and_ids(values, arguments, selinux,
     assert chart.host_paths().get("kubelet-config") == file
     gate = chart.one("Deployment")["spec"]["template"]["spec"]["securityContext"]
     assert gate.keys() == {"runAsNonRoot", "seccompProfile"}
+    (webhook,) = chart.one("ValidatingWebhookConfiguration")["webhooks"]
+    assert webhook["rules"][0]["resources"] == ["pods/binding"]
 
 
 TOPICS = {
@@ -184,7 +221,9 @@ TOPICS = {
     "label": "kubectl label node",
     "stop": "stop the vendor's",
     "redirect": "becomes",
-    "restart": "kubectl delete pod",
+    "restart": "restart-plugins",
+    "attach": "which stay as they are",
+    "vendors": "set relay.vendors",
     "marker": "numaplace.io/numa: 1",
     "inject": "inject-marker",
     "assess": "assess",
@@ -200,7 +239,9 @@ UPGRADE = "--is-upgrade"
         ({"goal": "observe"}, (), {"label", "assess", "namespace"}),
         ({"goal": "observe", "nodeLabel": ""}, OPENSHIFT, {"assess"}),
         (DECLARED, (UPGRADE,), set()),
-        ({"goal": "pack", **ALL_VENDORS}, (UPGRADE,), {"restart", "marker", "inject"}),
+        ({"goal": "pack", **ALL_VENDORS}, (UPGRADE,), {"attach", "restart", "marker", "inject"}),
+        ({"goal": "pack"}, (UPGRADE, "--kube-version=1.37.0"), {"attach", "marker", "inject"}),
+        ({"goal": "pack"}, (UPGRADE, "--kube-version=1.36.0"), {"vendors", "marker", "inject"}),
         (
             {"goal": "pack", **ALL_VENDORS},
             (UPGRADE, "--kube-version=1.32.0"),
@@ -221,6 +262,7 @@ def test_the_notes_tell_only_what_applies(values, arguments, topics, tmp_path):
         ({"goal": "pack", "config": {"strategy": "least-allocated"}}, "config.strategy is least-allocated"),
         ({"goal": "pack", "gate": {"enabled": False}}, "gate.enabled is false"),
         ({"goal": "observe", **ALL_VENDORS}, "observe turns nothing off"),
+        ({"relay": {"vendors": ["sriov"]}}, "VFs with another prefix"),
         ({"gate": {"replicas": 3}}, "gate.replicas: has no effect"),
         ({"networkPolicy": {"betweenDaemons": True}}, "networkPolicy.betweenDaemons: has no effect"),
     ],

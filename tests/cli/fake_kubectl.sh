@@ -37,15 +37,26 @@ case "$1 $2" in
 "get pods")
     case $output in
     go-template=*) forbid "list pods everywhere" pods && cat "$site/plugins" ;;
+    *.spec.volumes*)
+        # The daemons relay, unless site/refused has "relay".
+        if listed refused relay; then volumes=config; else volumes='config relay'; fi
+        sed "s/^\([^|]*\)|[^|]*|[^|]*|\([^|]*|[^|]*|\).*/\1|\2 $volumes /" "$site/pods"
+        ;;
     *) forbid "list pods" pods && cat "$site/pods" ;;
     esac
     ;;
 "get pod")
     case $output in
     json) printf '{"kind": "Pod"}' ;;
+    *ownerReferences*) case $word in bare*) ;; *) echo DaemonSet ;; esac ;;
     *.status.*) cat "$site/said/status.out" ;;
     *) cat "$site/said/node.out" ;;
     esac
+    ;;
+"delete pod")
+    # Its successor is redirected again if site/refused has "undo".
+    listed refused undo || sed -i "\,/$word|,d" "$site/plugins"
+    echo "pod \"$word\" deleted"
     ;;
 "get events") forbid "list events" events && cat "$site/said/events.out" ;;
 "get validatingwebhookconfigurations")

@@ -23,7 +23,7 @@ GPU, VF = "nvidia.com/gpu", "intel.com/vf"
 STATIC = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,16"}
 
 
-def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2, **more):
+def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2, minor=0, **more):
     """Return ``/state`` of a node with 16 CPUs and 4 devices per NUMA node. Pods are listed oldest first."""
     nodes = range(numa_nodes)
     document = {
@@ -40,6 +40,7 @@ def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), nu
     view = replace(
         view,
         policy=policy and AlignmentPolicy(PolicyName(policy)),
+        kubelet_minor=minor,
         machine_memory={n: {"memory": 64 << 30} for n in nodes},
     )
     created = {("default", pod["name"]): 1000 + age for age, pod in enumerate(running)}
@@ -89,6 +90,12 @@ def test_packing_would_keep_the_large_job_on_one_numa_node(assess):
         "nri least-allocated": 1,
     }
     assert group["recommended"]["values"] == {"goal": "pack", "relay": {"vendors": ["nvidia"]}}
+
+
+@pytest.mark.parametrize(("minors", "keys"), [((37, 38), {"goal"}), ((37, 36), {"goal", "relay"})])
+def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess, minors, keys):
+    (group,) = assess({f"n{one}": state(SCATTERED, minor=one) for one in minors}, "-o", "json")["groups"]
+    assert group["recommended"]["values"].keys() == keys
 
 
 def test_the_gate_would_spread_pods_under_an_aligning_policy(assess):

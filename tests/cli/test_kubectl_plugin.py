@@ -23,7 +23,7 @@ FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
 FAKE = Path(__file__).with_name("fake_kubectl.sh")
 FILE = "/etc/numaplace/config.yaml"
 COMMANDS = ["explain", "nodes", "fit", "report"]  # about the cluster
-COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "version"]
+COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "restart-plugins", "version"]
 
 
 def pod(
@@ -304,8 +304,46 @@ def test_doctor_finds_redirected_plugins_without_a_daemon(plugin, pods, argument
     done = plugin("doctor", *arguments)
     assert re.findall(r"^  (\S+: \S+)$", done.err, re.MULTILINE) == expected
     assert done.code == bool(expected)
-    assert ("KUBELET_SOCKET" in done.err) == bool(expected)
+    assert (
+        re.findall(r"kubectl (label|numaplace restart-plugins)", done.err)
+        == ["numaplace restart-plugins"] * done.code
+    )
     assert json.loads(done.out or "0") is not None
+
+
+def test_doctor_finds_redirected_plugins_beside_a_daemon_that_was_rolled_back(plugin):
+    plugin.site(ONE, said={"np-1": ("fine\n", "", 0)}, plugins=PLUGINS[:1], refused=["relay"])
+    done = plugin("doctor")
+    assert (done.code, re.findall(r"^  (\S+: \S+)$", done.err, re.MULTILINE)) == (1, ["worker-1: gpu/served"])
+
+
+BARE = f'worker-7|gpu/bare|{KUBELET}|"/var/lib/numaplace/device-plugins"|'
+
+
+@pytest.mark.parametrize(
+    ("arguments", "plugins", "refused", "deleted", "code"),
+    [
+        ((), PLUGINS, (), ["by-variable", "by-volume"], 0),
+        ((), PLUGINS, ["relay"], ["by-variable", "served", "by-volume"], 0),
+        ((), PLUGINS[:2], ["undo"], ["by-variable"] * 2, 1),
+        ((), (BARE, *PLUGINS[:2]), (), ["by-variable"], 1),
+        ((), PLUGINS[3:], ["list pods everywhere"], [], 1),
+        (("worker-1", "worker-4"), PLUGINS, (), ["served"], 0),
+        (("worker-1", "worker-4", "worker-6", "--vendor", "nvidia,amd"), PLUGINS, (), ["direct"], 0),
+        (("worker-4",), PLUGINS, (), [], 0),
+        (("--vendor", "nvidia"), PLUGINS, (), [], 2),
+        (("worker-4", "--vendor", "nvidia,nvida"), PLUGINS, (), [], 2),
+        (("--dry-run=client",), PLUGINS, (), [], 2),
+    ],
+)
+def test_restart_plugins_deletes_only_the_pods_that_need_it(
+    plugin, arguments, plugins, refused, deleted, code
+):
+    (plugin.folder / "sleep").symlink_to(shutil.which("true"))
+    plugin.site(ONE, plugins=plugins, refused=refused)
+    done = plugin("restart-plugins", *arguments)
+    assert (re.findall(r'pod "(.*)" deleted', done.out), done.code) == (deleted, code), done.err
+    assert ("KUBELET_SOCKET" in done.err) == ("undo" in refused)
 
 
 def test_doctor_says_when_it_cannot_look_for_redirected_plugins(plugin):
@@ -568,6 +606,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
                 "config",
                 "scenario",
                 "logs",
+                "restart-plugins",
                 "version",
             ],
         ),

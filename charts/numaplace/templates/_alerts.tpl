@@ -26,6 +26,13 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: The resource {{ "{{ $labels.resource }}" }} is not registered with the kubelet of {{ "{{ $labels.node }}" }}
     description: Pods that request it stay pending. /readyz and the log of the numaplace pod give the reason.
+- alert: NumaplacePluginStranded
+  expr: max by (node) (numaplace_vendor_stranded) > 0
+  for: 2m
+  labels: {severity: critical}
+  annotations:
+    summary: A device plugin on {{ "{{ $labels.node }}" }} is redirected to numaplace, which does not relay it
+    description: The node lacks its devices. kubectl numaplace restart-plugins with the node's name returns the plugin to the kubelet.
 - alert: NumaplaceFallingBack
   expr: sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason!~"error|invalid-answer"}[10m])) > 0
   for: 10m

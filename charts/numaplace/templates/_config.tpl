@@ -59,6 +59,11 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 {{- (.relay | default dict).accept | default list | toJson -}}
 {{- end -}}
 
+{{/* CONFIG -> "true" if relay.attach is set, else nothing. */}}
+{{- define "numaplace.attach" -}}
+{{- if eq (include "numaplace.get" (list . "relay" "attach" false)) "true" -}}true{{- end -}}
+{{- end -}}
+
 {{/* CONFIG -> the names of the resources whose devices the daemon finds itself, as JSON. */}}
 {{- define "numaplace.own" -}}
 {{- $found := list -}}
@@ -80,7 +85,7 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 
 {{/* CONFIG -> "true" if it names anything to serve, else nothing. */}}
 {{- define "numaplace.serves" -}}
-{{- if or .resources (include "numaplace.accept" . | fromJsonArray) (.gate).marker -}}true{{- end -}}
+{{- if or .resources (include "numaplace.accept" . | fromJsonArray) (include "numaplace.attach" .) (.gate).marker -}}true{{- end -}}
 {{- end -}}
 
 {{/* CONFIG -> where vendors' plugins register with the daemon. */}}
@@ -180,7 +185,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $nvidia := false -}}
 {{- $routes := false -}}
 {{/* Where NVIDIA's GPUs are follows from their UUIDs, whoever serves them. */}}
-{{- $uuids := contains "nvidia.com/" (toString .closeness) -}}
+{{- $uuids := or (contains "nvidia.com/" (toString .closeness)) (include "numaplace.attach" .) -}}
 {{- range include "numaplace.relayed" . | fromJsonArray -}}
 {{- if or (hasPrefix "nvidia.com/" .) (hasPrefix "*" .) -}}{{- $uuids = true -}}{{- end -}}
 {{- end -}}

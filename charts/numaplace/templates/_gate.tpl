@@ -20,6 +20,7 @@ they are repeated here; a test compares them.
 {{- define "numaplace.gate.defaults" -}}
 enabled: false
 marker: false
+markerIgnores: [devices.kubevirt.io/, vpc.amazonaws.com/pod-eni]
 denySchedulers: [default-scheduler]
 nomination: false
 namespaceSelector: {}

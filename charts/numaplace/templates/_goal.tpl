@@ -26,12 +26,15 @@
 {{- if kindIs "bool" .Values.openshift | ternary .Values.openshift $detected -}}true{{- end -}}
 {{- end -}}
 
-{{/* (list ROOT CONFIG) -> the configuration with the goal's strategy and OpenShift's kubelet file, as JSON. */}}
+{{/* (list ROOT CONFIG) -> the configuration with the goal's strategy and relay, and OpenShift's kubelet file, as JSON. */}}
 {{- define "numaplace.goal.config" -}}
 {{- $root := index . 0 -}}
 {{- $config := index . 1 -}}
 {{- with include "numaplace.goal.strategy" $root -}}
 {{- if kindIs "invalid" $config.strategy -}}{{- $_ := set $config "strategy" . -}}{{- end -}}
+{{- if kindIs "invalid" ($config.relay).attach -}}
+{{- $_ := set $config "relay" (set ($config.relay | default dict) "attach" true) -}}
+{{- end -}}
 {{- end -}}
 {{- if and (include "numaplace.openshift" $root) (include "numaplace.needsKubeletFile" .) (kindIs "invalid" ($config.kubelet).configFile) -}}
 {{- $_ := set $config "kubelet" (set ($config.kubelet | default dict) "configFile" "/etc/kubernetes/kubelet.conf") -}}
@@ -44,15 +47,20 @@
 {{- if or (semverCompare "<1.33.0-0" (index . 0).Capabilities.KubeVersion.Version) (not (include "numaplace.cluster" (index . 1))) -}}true{{- end -}}
 {{- end -}}
 
-{{/* (list ROOT CONFIG) -> the daemon's seLinuxOptions. The device plugin type reaches only the kubelet's sockets. */}}
+{{/* (list ROOT CONFIG) -> the daemon's seLinuxOptions. The device plugin type reaches the kubelet's sockets, but not its file. */}}
 {{- define "numaplace.seLinuxOptions" -}}
 {{- $root := index . 0 -}}
 {{- $config := index . 1 -}}
 {{- if $root.Values.seLinuxOptions -}}
 {{- toYaml $root.Values.seLinuxOptions -}}
 {{- else if and (include "numaplace.openshift" $root) (not ($root.Values.podSecurityContext).seLinuxOptions) -}}
-type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $config | fromJsonArray) }}spc_t{{ else }}container_device_plugin_t{{ end }}
+type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $config | fromJsonArray) (include "numaplace.attaches" .) ($config.kubelet).configFile }}spc_t{{ else }}container_device_plugin_t{{ end }}
 {{- end -}}
+{{- end -}}
+
+{{/* (list ROOT CONFIG) -> "true" if the daemons are to attach to vendors' plugins, and the cluster allows it. */}}
+{{- define "numaplace.attaches" -}}
+{{- if and (include "numaplace.attach" (index . 1)) (semverCompare ">=1.37.0-0" (index . 0).Capabilities.KubeVersion.Version) -}}true{{- end -}}
 {{- end -}}
 
 {{/* One line for each value that has no effect. */}}
@@ -80,6 +88,10 @@ type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $c
 {{- if and (.Values.relay).vendors (ne (toString .Values.relay.redirect) "false") (not (include "numaplace.policyApi" .)) }}
 - relay.vendors: redirects no plugin, since Kubernetes {{ .Capabilities.KubeVersion.Version }} lacks MutatingAdmissionPolicy.
   Redirect the plugins yourself (docs/relay.md), and set relay.redirect to false.
+{{- end }}
+{{- if and (has "sriov" ((.Values.relay).vendors | default list)) (not $goal) (not (include "numaplace.attach" .Values.config)) (not (include "numaplace.accept" .Values.config | fromJsonArray)) }}
+- relay.vendors: sriov relays only openshift.io/* and intel.com/*. The plugin's VFs with another prefix, such as
+  nvidia.com, leave the node. Set a goal, or add the prefix to config.relay.accept.
 {{- end }}
 {{- if not $gate.enabled }}
 {{- $defaults := include "numaplace.gate.defaults" . | fromYaml }}

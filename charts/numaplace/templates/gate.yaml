@@ -174,7 +174,8 @@ webhooks:
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [CREATE]
-        resources: [pods/binding, bindings]
+        {{- /* OpenShift reports a webhook on the virtual resource bindings as an error of the cluster. */}}
+        resources: [pods/binding{{ if not (include "numaplace.openshift" .) }}, bindings{{ end }}]
         scope: Namespaced
     {{- $excluded := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" .Release.Namespace | uniq) }}
     {{- $expressions := prepend ($gate.namespaceSelector.matchExpressions | default list) $excluded }}

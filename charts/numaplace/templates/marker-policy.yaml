@@ -20,7 +20,13 @@ spec:
       expression: >-
         object.spec.?nodeName.orValue("") == "" &&
         !object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "DaemonSet")
+    - name: pod-is-for-linux
+      expression: >-
+        object.spec.?os.?name.orValue("") != "windows" &&
+        object.spec.?nodeSelector[?"kubernetes.io/os"].orValue("") != "windows"
   variables:
+    - name: ignored
+      expression: {{ prepend ((include "numaplace.gate" . | fromJson).markerIgnores | default list) "kubernetes.io/" | toJson | quote }}
     - name: spec
       expression: dyn(object.spec)
     - name: guaranteed
@@ -37,7 +43,8 @@ spec:
         {{- if eq $field "initContainers" }} c.?restartPolicy.orValue("") == "Always" &&{{ end }}
         c.?resources.?limits.hasValue() && !("numaplace.io/numa" in c.resources.limits) &&
         c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
-        name.contains("/") && !name.contains("kubernetes.io/") || variables.guaranteed &&
+        name.contains("/") && !name.contains(".kubernetes.io/") && !variables.ignored.exists(prefix, name.startsWith(prefix)) ||
+        variables.guaranteed &&
         (name.startsWith("hugepages-") || name == "cpu" && quantity(c.resources.limits[name]).isInteger()))),
         "/spec/{{ $field }}/" + string(number) + "/resources/")
     {{- end }}

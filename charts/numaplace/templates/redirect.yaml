@@ -53,6 +53,13 @@ spec:
           has(volume.hostPath) && volume.hostPath.path in variables.directories,
           JSONPatch{op: "replace", path: "/spec/volumes/" + string(number) + "/hostPath/path",
           value: variables.directories[volume.hostPath.path]})
+    # The kubelet checks the type Directory in its own mount namespace, which on Talos lacks the new path.
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: >-
+          object.spec.volumes.transformList(number, volume,
+          has(volume.hostPath) && variables.directories.exists(old, variables.directories[old] == volume.hostPath.path),
+          JSONPatch{op: "add", path: "/spec/volumes/" + string(number) + "/hostPath/type", value: "DirectoryOrCreate"})
 {{- range $vendor := $.Values.relay.vendors }}
 {{- range $key, $values := (get $table $vendor).pods }}
 ---

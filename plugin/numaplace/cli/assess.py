@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
@@ -52,8 +53,9 @@ GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
 VENDORS = {one.removesuffix("/*"): name for name, patterns in chart.VENDORS.items() for one in patterns}
 """The chart's ``relay.vendors``, by the domain of their resources."""
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
+ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 NEXT_STEP = {
-    Enforcement.PREFERRED: "Then follow Helm's notes to relay the vendors' plugins: docs/relay.md.",
+    Enforcement.PREFERRED: "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md.",
     Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed: docs/gate.md.",
     Enforcement.NRI: "The container runtime must have NRI enabled: docs/nri.md.",
 }
@@ -64,6 +66,7 @@ class Group:
     """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable.
 
     ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks.
+    ``attaches``: all their kubelets are known to allow the attached relay.
     """
 
     kind: NodeKind
@@ -73,6 +76,7 @@ class Group:
     sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
+    attaches: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +196,7 @@ def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
     }
     containers.update((key, container) for key, cpus in node.unpinned.items() for container in cpus)
     group.names.append(name)
+    group.attaches &= node.view.kubelet_minor >= ATTACH_FROM_MINOR
     group.now.append(now)
     group.containers += len(containers)
     if containers and sampled:
@@ -237,12 +242,12 @@ def _assess(
     return Assessed(group, tuple(sorted(replays)), combined(before), results, advice)
 
 
-def _values(kind: NodeKind, setting: Setting) -> dict[str, Any]:
+def _values(group: Group, setting: Setting) -> dict[str, Any]:
     values: dict[str, Any] = {"goal": GOALS[setting.strategy]}
     if setting.enforcement is Enforcement.NRI:
         values["config"] = {"nri": {"mode": "exclusive"}}
-    elif setting.enforcement is Enforcement.PREFERRED:
-        vendors = {str(name): VENDORS.get(name.partition("/")[0]) for name in kind.resources}
+    elif setting.enforcement is Enforcement.PREFERRED and not group.attaches:
+        vendors = {str(name): VENDORS.get(name.partition("/")[0]) for name in group.kind.resources}
         if known := sorted(set(filter(None, vendors.values()))):
             values["relay"] = {"vendors": known}
         if others := [name for name, vendor in vendors.items() if vendor is None]:
@@ -291,12 +296,14 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         return
     if not assessed.results:
         yield NO_REPLAY
-    values = textwrap.indent(yaml_text(_values(kind, advice)), "  ")
+    values = textwrap.indent(yaml_text(_values(group, advice)), "  ")
     switches = not group.unserved and any(
         one.enforcement is advice.enforcement and nodes == len(group.names)
         for one, nodes in group.active.items()
     )
-    step = OVERRIDDEN if switches else with_installed_paths(NEXT_STEP[advice.enforcement])
+    attaches = group.attaches and advice.enforcement is Enforcement.PREFERRED
+    step = ATTACHES if attaches else with_installed_paths(NEXT_STEP[advice.enforcement])
+    step = OVERRIDDEN if switches else step
     yield f'For "{_title(advice, kind)}", add these chart values:\n{values}{step}'
 
 
@@ -325,5 +332,5 @@ def _document(assessed: Assessed) -> dict[str, Any]:
             _setting_document(setting) | measures_document(found)
             for setting, found in assessed.results.items()
         ],
-        "recommended": advice and _setting_document(advice) | {"values": _values(group.kind, advice)},
+        "recommended": advice and _setting_document(advice) | {"values": _values(group, advice)},
     }

@@ -53,7 +53,7 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
     def effective(config: Section) -> Section:
         if strategy is not None and is_null(config.entries.get("strategy")):
             config = _merged(config, Section(config.where, {"strategy": Scalar(top.place("goal"), strategy)}))
-        config = config if strategy is None else _with_fit_labels(config)
+        config = config if strategy is None else _with_attach(_with_fit_labels(config))
         return _with_vendors(_with_gate(config, gate), vendors)
 
     yield "config", effective(common)
@@ -74,6 +74,14 @@ def _gate_settings(top: Keys, *, default: bool) -> dict[str, Node]:
     if gate.value("marker", BOOL, default=default):
         settings["marker"] = Scalar(gate.place("marker"), "true", "bool")
     return settings
+
+
+def _with_attach(config: Section) -> Section:
+    relay = config.entries.get("relay")
+    if not is_null(relay.entries.get("attach") if isinstance(relay, Section) else relay):
+        return config
+    section = Section(config.where, {"attach": Scalar(config.where, "true", "bool")})
+    return _merged(config, Section(config.where, {"relay": section}))
 
 
 def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:

@@ -28,6 +28,12 @@
   fires: 2m
   labels: {node: n1, resource: nvidia.com/gpu, severity: critical}
   summary: The resource nvidia.com/gpu is not registered with the kubelet of n1
+- alert: NumaplacePluginStranded
+  series: {'numaplace_vendor_stranded{node="n1",reason="no-relay",pod="a"}': "0x5 1x20"}
+  quiet: 7m
+  fires: 9m
+  labels: {node: n1, severity: critical}
+  summary: A device plugin on n1 is redirected to numaplace, which does not relay it
 - alert: NumaplaceFallingBack
   series: {'numaplace_fallbacks_total{node="n1",resource="nvidia.com/gpu",reason="stale"}': "1x5 2x29 2+1x40"}
   quiet: 45m

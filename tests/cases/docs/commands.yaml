@@ -120,6 +120,8 @@
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml --set config.strategy=least-allocated, cluster: literally}
 - {command: helm rollback numaplace --namespace numaplace, cluster: literally}
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml, cluster: literally}
+- {command: kubectl numaplace restart-plugins, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
+- {command: kubectl numaplace restart-plugins worker-1 --vendor nvidia, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
 - {command: helm uninstall numaplace --namespace numaplace, test: "e2e/cluster/test_uninstall.py::test_uninstall_leaves_nothing"}
 
 - {command: kind create cluster --config docs/examples/kind/cluster.yaml, test: "e2e/cluster/test_offline.py::test_kind_mounts_the_numa_nodes_of_the_quickstart"}

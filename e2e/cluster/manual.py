@@ -1,0 +1,59 @@
+"""Follows the documents on a fresh cluster."""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Mapping
+
+import yaml
+from cluster.fresh import Fresh, Operator
+from cluster.shell import REPOSITORY
+from docs.doc_commands import blocks, commands
+from harness.waiters import until
+
+
+class Section:
+    """A document's section, up to the next heading. git and docker are skipped: the nodes have the image."""
+
+    def __init__(
+        self, fresh: Fresh, document: str, heading: str, replaced: Mapping[str, str] | None = None
+    ) -> None:
+        _, text = re.split(rf"^#+ {heading}\n", (REPOSITORY / document).read_text(), flags=re.MULTILINE)
+        text = re.split(r"^##+ ", text, flags=re.MULTILINE)[0]
+        for old, new in {"worker-1": fresh.site.node.name, "/usr/local/": "", **(replaced or {})}.items():
+            text = text.replace(old, new)
+        file = fresh.checkout / "section.md"
+        file.write_text(text)
+        self.yaml = [yaml.safe_load(block) for language, block in blocks(file) if language == "yaml"]
+        self._left = deque(one for one in commands(file) if not one.startswith(("git ", "docker ")))
+        self._shell = fresh.shell
+        self._last = ""
+
+    def run(self, through: str = "") -> str:
+        """Run the next commands through the one that contains this text, or all; return the last output."""
+        while True:
+            self._last = self._left.popleft()
+            output = self.repeat()
+            if (through in self._last) if through else not self._left:
+                return output
+
+    def repeat(self) -> str:
+        """Run the last command again, and return its output."""
+        said = self._shell(self._last)
+        print(f"$ {self._last}\n{said.out}{said.err}")
+        return said.out + said.err
+
+
+def write_values(fresh: Fresh, values: object) -> None:
+    (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
+
+
+def wait_until_attached(fresh: Fresh, *operators: Operator) -> None:
+    node, wanted = fresh.site.node, {operator.vendor.resource for operator in operators}
+    until(lambda: len(node.daemon_pods()) == 1, "the previous daemon to be gone")
+    until(
+        lambda: wanted <= {one["resource"] for one in node.daemon_log() if one["event"] == "registered"},
+        f"numaplace to register {wanted}",
+        every_seconds=1,
+    )

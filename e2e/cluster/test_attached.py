@@ -1,0 +1,148 @@
+"""One value beside plugins that were never touched, and the ways out of both kinds of relay."""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh, Operator
+from cluster.manual import Section, wait_until_attached
+from cluster.testsite import NodeSite
+from harness.hardware import NVIDIA, VF
+from harness.pods import Pod, unique
+from harness.waiters import until
+
+OPERATORS = (GPU_OPERATOR, SRIOV_OPERATOR)
+RELEASE = "numaplace charts/numaplace -n numaplace"
+ROLLED_OUT = "kubectl -n numaplace rollout status ds/numaplace"
+
+pytestmark = pytest.mark.timeout(900)
+
+
+def install(fresh: Fresh, values: str) -> None:
+    Section(fresh, "README.md", "Install").run("kubectl label namespace")
+    fresh.shell(f"kubectl label node {fresh.site.node.name} numaplace.io/enabled=true")
+    fresh.shell(f"helm install {RELEASE} --set image.repository={IMAGE_REPOSITORY},{values}")
+    fresh.shell(ROLLED_OUT)
+
+
+def plugin_pod(fresh: Fresh, operator: Operator, node: NodeSite):
+    path = f"/api/v1/namespaces/{operator.namespace}/pods?fieldSelector=spec.nodeName%3D{node.name}"
+    return until(lambda: fresh.site.api.items(path), "the plugin's pod")[-1]
+
+
+@contextmanager
+def stream_of_pods(fresh: Fresh) -> Iterator[list[str]]:
+    """Run one pod with a GPU and a VF after the other, in three threads; yield the outcomes so far."""
+    api, node, over, outcomes = fresh.site.api, fresh.site.node, threading.Event(), []
+
+    def run() -> None:
+        while not over.is_set():
+            manifest = Pod.of(unique("stream"), {NVIDIA: 1, VF: 1}).manifest()
+            manifest["spec"] |= {
+                "nodeSelector": {"kubernetes.io/hostname": node.name},
+                "terminationGracePeriodSeconds": 0,
+            }
+            path = f"/api/v1/namespaces/default/pods/{manifest['metadata']['name']}"
+            api.create(path.rpartition("/")[0], manifest)
+            while (status := api.get(path)["status"])["phase"] == "Pending" and "startTime" not in status:
+                time.sleep(0.1)
+            outcomes.append(status.get("message", "failed") if status["phase"] == "Failed" else "admitted")
+            api.delete(path)
+
+    threads = [threading.Thread(target=run, daemon=True) for _ in range(3)]
+    for thread in threads:
+        thread.start()
+    try:
+        yield outcomes
+    finally:
+        over.set()
+        for thread in threads:
+            thread.join(60)
+
+
+def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_a_pod(fresh: Fresh) -> None:
+    node = fresh.site.node
+    for operator in OPERATORS:
+        fresh.deploy(operator)
+    plugins = [plugin_pod(fresh, operator, node)["metadata"]["uid"] for operator in OPERATORS]
+    install(fresh, "goal=pack")
+    wait_until_attached(fresh, *OPERATORS)
+    small, large = {NVIDIA: 1, VF: 1}, {NVIDIA: 4, VF: 4}
+    first, *others = map(fresh.numa_nodes, fresh.run(node, small, small, large, small))
+    assert (len(first), others) == (1, [first, {0, 1} - first, first])
+    fresh.shell("kubectl delete pods --all --grace-period=1")
+
+    steps = (
+        f"helm upgrade {RELEASE} --reuse-values --set goal=spread",
+        "helm rollback numaplace -n numaplace",
+        "kubectl -n numaplace delete pod -l app.kubernetes.io/component=default",
+    )
+    with stream_of_pods(fresh) as outcomes:
+        for step in steps:
+            fresh.shell(step)
+            fresh.shell(ROLLED_OUT)
+            wait_until_attached(fresh, *OPERATORS)
+        assert "needs a restart" in Section(fresh, "README.md", "Remove").run()
+        until(lambda: not node.daemon_pods(), "the daemon to be gone")
+        before = len(outcomes)
+        until(lambda: len(outcomes) > before + 3, "pods without numaplace")
+    print(f"{len(outcomes)} pods")
+    assert set(outcomes) == {"admitted"}
+    fresh.wait_for_devices(NVIDIA, VF)
+    after = [plugin_pod(fresh, operator, node) for operator in OPERATORS]
+    assert [one["metadata"]["uid"] for one in after] == plugins
+    assert [one["status"]["containerStatuses"][0]["restartCount"] for one in after] == [0, 0]
+
+
+def host_paths(fresh: Fresh, node: NodeSite) -> list[dict[str, str]]:
+    volumes = plugin_pod(fresh, GPU_OPERATOR, node)["spec"]["volumes"]
+    return [one["hostPath"] for one in volumes if "hostPath" in one]
+
+
+def redirect(fresh: Fresh) -> None:
+    node, wanted = fresh.site.node, {"path": str(RELAY), "type": "DirectoryOrCreate"}
+    notes = fresh.shell(f"helm upgrade {RELEASE} --reuse-values --set goal=pack,relay.vendors={{nvidia}}").out
+    fresh.shell(ROLLED_OUT)
+    (command,) = re.findall(r"kubectl numaplace restart-plugins NODE.*", notes)
+
+    def redirected() -> bool:
+        fresh.shell(command.replace("NODE", node.name))  # The policy takes effect after a few seconds.
+        return wanted in host_paths(fresh, node)
+
+    until(redirected, "the plugin to be redirected")
+    until(
+        lambda: any(one["event"] == "connected to a vendor's device plugin" for one in node.daemon_log()),
+        "the plugin to register with numaplace",
+        every_seconds=1,
+    )
+    fresh.wait_for_devices(NVIDIA)
+
+
+def test_a_redirection_is_left_without_a_loss(fresh: Fresh) -> None:
+    node = fresh.site.node
+    fresh.deploy(GPU_OPERATOR)
+    install(fresh, "goal=observe")
+    redirect(fresh)
+    # A new plugin pod on a node without the label registers with the kubelet.
+    fresh.shell(f"kubectl numaplace restart-plugins {fresh.site.other.name} --vendor nvidia")
+    assert str(RELAY) not in str(host_paths(fresh, fresh.site.other))
+
+    fresh.shell("helm rollback numaplace -n numaplace")
+    fresh.shell(ROLLED_OUT)
+    until(lambda: NVIDIA not in node.allocatable(), "the old daemon to be gone")
+    said = fresh.shell("kubectl numaplace doctor --all-nodes -o json", fails=1)
+    assert "plugin-stranded" in said.out
+    assert "kubectl numaplace restart-plugins" in said.err
+    fresh.shell("kubectl numaplace restart-plugins")
+    fresh.wait_for_devices(NVIDIA)
+
+    redirect(fresh)
+    Section(fresh, "README.md", "Remove").run()
+    until(lambda: not node.daemon_pods(), "the daemon to be gone")
+    fresh.wait_for_devices(NVIDIA)
+    fresh.run(node, {NVIDIA: 1})
