@@ -11,7 +11,7 @@ import json
 import sys
 from pathlib import Path
 
-from charts.dashboard import daemons, nodes, steering
+from charts.dashboard import daemons, gate, nodes, steering
 from charts.dashboard.panels import SOURCE, Json, lay_out
 from charts.generated import write_or_check
 
@@ -20,6 +20,7 @@ ROWS = (
     nodes.FLEET,
     nodes.CAPACITY,
     nodes.FRAGMENTATION,
+    gate.GATE,
     daemons.DECISIONS,
     steering.STEERING,
     daemons.DEVICES,
@@ -29,6 +30,9 @@ ROWS = (
     daemons.API_SERVER,
     nodes.ONE_NODE,
 )
+OPEN_ROWS = 3
+"""The later rows are collapsed, and run no queries until they are opened."""
+
 FILE = Path(__file__).parents[1] / "numaplace/dashboards/numaplace.json"
 
 
@@ -72,6 +76,7 @@ def variables() -> list[Json]:
     return [
         {"name": "datasource", "label": "Prometheus", "type": "datasource", "query": "prometheus"},
         _variable("job", "Job", "label_values(numaplace_build_info, job)"),
+        _variable("gate", "Gate's job", "label_values(numaplace_gate_build_info, job)"),
         _variable("node", "Node", f"label_values(numaplace_build_info{{{here}}}, node)"),
         _variable(
             "resource", "Resource", f'label_values(numaplace_allocatable{{{here},node=~"$node"}}, resource)'
@@ -102,7 +107,7 @@ def dashboard() -> Json:
         "links": [],
         "annotations": {"list": [ALERTS]},
         "templating": {"list": variables()},
-        "panels": lay_out(ROWS),
+        "panels": lay_out(ROWS, OPEN_ROWS),
     }
 
 

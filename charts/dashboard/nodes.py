@@ -1,7 +1,7 @@
 """The rows about nodes: the gain, the fleet and its problems, capacity, fragmentation, and single nodes.
 
-There may be thousands of nodes, so open rows have a line per resource, reason or code, and name nodes only if
-these have a problem or are among the ten worst.
+There may be thousands of nodes, so all rows but the last have a line per resource, reason or code. They name
+only nodes that have a problem or are among the ten worst.
 """
 
 from __future__ import annotations
@@ -301,5 +301,4 @@ ONE_NODE = Row(
             decimals=0,
         ),
     ),
-    closed=True,
 )

@@ -48,25 +48,25 @@ class Panel:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A heading and its panels. A ``closed`` one runs no queries until it is opened."""
+    """A heading and its panels."""
 
     title: str
     panels: Sequence[Panel]
-    closed: bool = False
 
 
-def lay_out(rows: Iterable[Row]) -> list[Json]:
+def lay_out(rows: Iterable[Row], open_rows: int) -> list[Json]:
     """Return the panels as Grafana has them, with ids from 1 on and places without gaps or overlaps."""
     made: list[Json] = []
     top = 0
     number = 0
-    for row in rows:
+    for index, row in enumerate(rows):
+        closed = index >= open_rows
         number += 1
         heading: Json = {
             "id": number,
             "type": "row",
             "title": row.title,
-            "collapsed": row.closed,
+            "collapsed": closed,
             "gridPos": {"x": 0, "y": top, "w": WIDTH, "h": 1},
             "panels": [],
         }
@@ -79,7 +79,7 @@ def lay_out(rows: Iterable[Row]) -> list[Json]:
             place = {"x": left, "y": line, "w": panel.width, "h": panel.height}
             inner.append({"id": number, "gridPos": place, **_drawn(panel)})
             left, deepest = left + panel.width, max(deepest, panel.height)
-        if row.closed:
+        if closed:
             heading["panels"] = inner
             made.append(heading)
             top += 1

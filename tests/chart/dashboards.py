@@ -11,7 +11,14 @@ from chart_tools import CHART
 TEXT = (CHART / "dashboards/numaplace.json").read_text()
 DASHBOARD: dict[str, Any] = json.loads(TEXT)
 
-CHOSEN = {"$job": ".*", "$node": ".*", "$resource": ".*", "$size": "4", "$__rate_interval": "2m"}
+CHOSEN = {
+    "$job": ".*",
+    "$gate": ".*",
+    "$node": ".*",
+    "$resource": ".*",
+    "$size": "4",
+    "$__rate_interval": "2m",
+}
 
 
 def panels() -> Iterator[dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""Series as Prometheus has them after scraping three nodes, made by the daemon's own metrics.
+"""Series as Prometheus has them after scraping three nodes and a gate, made by their own metrics.
 
 ``fine`` is well, ``ill`` has every trouble, ``blind`` has never read its allocation state.
 """
@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
@@ -18,6 +18,7 @@ from numaplace.core.pinning.follow import LeftAlone
 from numaplace.core.placement.reasons import PlacementOutcome, VendorChoice
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
 from numaplace.core.steering.decision import SteeringDecision
+from numaplace.metrics.gate import BindingResult, GateMetrics
 from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
@@ -179,7 +180,7 @@ NODES = (
 Key = tuple[str, tuple[tuple[str, str], ...]]
 
 
-def scraped(metrics: Metrics) -> tuple[dict[Key, float], set[str]]:
+def scraped(metrics: Metrics | GateMetrics) -> tuple[dict[Key, float], set[str]]:
     """Return the samples of a scrape, and the names of those that only grow."""
     found: dict[Key, float] = {}
     growing = set()
@@ -196,16 +197,28 @@ def lines_of(node: Node) -> list[str]:
     metrics = Metrics(version="1.2.3", clock=lambda: 1000.0)
     if node.snapshot is not None:
         metrics.set_snapshot(node.snapshot)
-    for habit in node.habits:
+    return series(metrics, node.habits, {"node": node.name, "job": JOB})
+
+
+def bind(metrics: GateMetrics) -> None:
+    metrics.bindings.at(BindingResult.STEERED).inc()
+    metrics.duration.observe(0.01)
+
+
+def new_gate() -> GateMetrics:
+    return GateMetrics(version="1.2.3", denial_reasons=["reject"])
+
+
+def series(metrics: Metrics | GateMetrics, habits: Sequence[Callable], target: dict[str, str]) -> list[str]:
+    for habit in habits:
         habit(metrics)
     before, _ = scraped(metrics)
-    for habit in node.habits:
+    for habit in habits:
         habit(metrics)
     after, growing = scraped(metrics)
     lines = []
     for (name, labels), value in after.items():
-        every = {**dict(labels), "node": node.name, "job": JOB}
-        shown = ",".join(f'{key}="{text}"' for key, text in every.items())
+        shown = ",".join(f'{key}="{text}"' for key, text in (dict(labels) | target).items())
         step = value - before[name, labels] if name in growing else 0
         lines.append(f"  {name}{{{shown}}} {value}+{step}x{STEPS}")
     return lines
@@ -213,18 +226,21 @@ def lines_of(node: Node) -> list[str]:
 
 @cache
 def load() -> str:
-    """Return the series of all nodes."""
-    return "\n".join([f"load {STEP_SECONDS}s", *(line for node in NODES for line in lines_of(node))]) + "\n"
+    """Return the series of all nodes and of the gate."""
+    gate = series(new_gate(), (bind,), {"job": f"{JOB}-gate"})
+    return "\n".join(
+        [f"load {STEP_SECONDS}s", *(line for node in NODES for line in lines_of(node)), *gate, ""]
+    )
 
 
 @cache
 def labels_by_metric() -> dict[str, set[str]]:
-    """Return each series' labels by its name, as the daemon exports them."""
+    """Return each series' labels by its name, as the daemon or the gate exports them."""
     metrics = Metrics(version="1.2.3", clock=lambda: 1000.0)
     metrics.set_snapshot(NODES[0].snapshot or state(taken={}, taken_at_seconds=0))
     known: dict[str, set[str]] = defaultdict(set)
     for habit in (work, trouble):
         habit(metrics)
-        for name, labels in scraped(metrics)[0]:
+        for name, labels in scraped(metrics)[0] | scraped(new_gate())[0]:
             known[name] |= {label for label, _ in labels}
     return known

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from dashboards import CHOSEN, DASHBOARD, TEXT, panels
+from numaplace.metrics.gate import GateMetrics
 from numaplace.metrics.metrics import Metrics
 
 EVERY = list(panels())
@@ -67,9 +68,11 @@ def test_a_panel_says_what_it_is(panel: dict[str, Any]) -> None:
 def test_every_query_heeds_what_is_chosen_above() -> None:
     for panel in EVERY:
         for target in panel["targets"]:
-            selectors = re.findall(r"(?:numaplace|process)_\w+\{([^}]*)\}", target["expr"])
+            selectors = re.findall(r"((?:numaplace|process)_\w+)\{([^}]*)\}", target["expr"])
             assert selectors
-            assert all('job=~"$job",node=~"$node"' in one for one in selectors), target["expr"]
+            for name, labels in selectors:
+                wanted = 'job=~"$gate"' if name.startswith("numaplace_gate_") else 'job=~"$job",node=~"$node"'
+                assert wanted in labels, target["expr"]
             assert len(re.findall(r"(?:numaplace|process)_\w+", target["expr"])) == len(selectors)
 
 
@@ -88,18 +91,32 @@ def test_all_nodes_are_one_short_matcher() -> None:
 
 
 def test_only_the_row_of_single_nodes_names_every_node() -> None:
-    for panel in DASHBOARD["panels"]:
-        for target in panel.get("targets", ()):
+    single_nodes = DASHBOARD["panels"][-1]["panels"]
+    for panel in (one for one in EVERY if one not in single_nodes):
+        for target in panel["targets"]:
             by_node = "{{node}}" in target["legendFormat"]
             assert not by_node or target["expr"].startswith("topk(10,"), panel["title"]
 
 
-def test_every_metric_of_the_daemon_is_shown() -> None:
-    metrics = Metrics(version="1.2.3", clock=lambda: 0.0)
+def test_three_rows_are_open() -> None:
+    rows = [one for one in DASHBOARD["panels"] if one["type"] == "row"]
+    assert [row["title"].partition(":")[0] for row in rows if not row["collapsed"]] == [
+        "Gain",
+        "Fleet",
+        "Capacity",
+    ]
+
+
+def test_every_metric_of_the_daemon_and_the_gate_is_shown() -> None:
+    gate = GateMetrics(version="1.2.3", denial_reasons=["reject"]).render()[0].decode()
+    names = [
+        *Metrics(version="1.2.3", clock=lambda: 0.0).names(),
+        *re.findall(r"# TYPE (\w+)(?<!_created) ", gate),
+    ]
     shown = " ".join(target["expr"] for one in EVERY for target in one["targets"])
     missing = [
         name
-        for name in metrics.names()
+        for name in names
         if name.startswith("numaplace") and not re.search(rf"{name}(_bucket)?\{{", shown)
     ]
     assert missing == []
