@@ -96,6 +96,7 @@ def work(metrics: Metrics) -> None:
     metrics.set_vendor_connected(GPU, connected=True)
     metrics.set_attached({GPU: True})
     metrics.set_stranded(without_relay=0)
+    metrics.fit_labels_written(failed=False)
     metrics.vendor_chose(GPU, VendorChoice.TAKEN)
     metrics.steering.count_decision(SteeringDecision({GPU: 0b1}), duration_seconds=0.002)
     metrics.steering.count_list(GPU)
@@ -131,6 +132,7 @@ def trouble(metrics: Metrics) -> None:
     metrics.vendor_registered(None, VendorRegistrationResult.PARKED)
     metrics.vendor_registered(None, VendorRegistrationResult.REFUSED)
     metrics.set_vendor_connected(GPU, connected=False)
+    metrics.set_stranded(without_relay=1)
     metrics.vendor_went(GPU)
     metrics.vendor_list_refused(GPU)
     for choice in VendorChoice:
