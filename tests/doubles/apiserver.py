@@ -319,9 +319,11 @@ def _configz_of(path: str) -> str:
 
 def _selects(query: Mapping[str, str], kind: str = "Pod") -> Selects:
     labels = dict(term.split("=") for term in query.get("labelSelector", "").split(",") if term)
-    node = query.get("fieldSelector", "").removeprefix("spec.nodeName=")
+    fields = [
+        re.split("[.=]", term, maxsplit=2) for term in query.get("fieldSelector", "").split(",") if term
+    ]
     return lambda item: (
         item.get("kind", "Pod") == kind
         and labels.items() <= item["metadata"].get("labels", {}).items()
-        and node in ("", item.get("spec", {}).get("nodeName"))
+        and all((item.get(part, {}).get(key) or "") == value for part, key, value in fields)
     )

@@ -6,15 +6,21 @@ import asyncio
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from urllib.parse import quote
+
+import msgspec
 
 from numaplace.adapters.apiserver.bound import BoundPod, bound_pod
 from numaplace.adapters.apiserver.budget import Budget, Share
-from numaplace.adapters.apiserver.objects import POD, Change, KnownPod
+from numaplace.adapters.apiserver.client import ApiClient
+from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.objects import POD, Change, Kind, KnownPod
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.pod_size import size_bytes
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.ended_pods import Phases
+from numaplace.util.errors import PeerError
 from numaplace.util.slices import at_once
 
 _ENTRY_BYTES, _RESOURCE_BYTES = 768, 128
@@ -225,3 +231,32 @@ class PodStore:
     def _tell(self) -> None:
         self._changed.set()
         self._on_change()
+
+
+class _Metadata(msgspec.Struct, rename="camel"):
+    uid: str = ""
+    deletion_timestamp: str | None = None
+
+
+class _Spec(msgspec.Struct, rename="camel"):
+    node_name: str = ""
+
+
+class _Pod(msgspec.Struct):
+    metadata: _Metadata
+    spec: _Spec
+
+
+async def may_be_bound(client: ApiClient, pod: Pod, node_name: str) -> bool:
+    """Return whether the pod is bound to the node, or still can be. A list needs no further permission."""
+    path = f"/api/v1/namespaces/{quote(pod.namespace, safe='')}/pods"
+    text = await client.request("GET", path, query={"fieldSelector": f"metadata.name={pod.name}"})
+    try:
+        page = Kind("pods", lambda item: decode(item, _Pod)).read_page(text)
+        same = [one for one in page.items if one.metadata.uid == pod.uid]
+    except ValueError as error:
+        raise PeerError(f"pod {'/'.join(pod.key)} cannot be read: {error}") from error
+    return any(
+        one.spec.node_name == node_name or not (one.spec.node_name or one.metadata.deletion_timestamp)
+        for one in same
+    )

@@ -11,10 +11,11 @@ from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.configz import fetch_configz, fetch_kubelet_version
 from numaplace.adapters.apiserver.credentials import Credentials
 from numaplace.adapters.apiserver.peers import Peers
-from numaplace.adapters.apiserver.pods import PodStore, Refused
+from numaplace.adapters.apiserver.pods import PodStore, Refused, may_be_bound
 from numaplace.adapters.apiserver.sender import EventSender, SenderClocks
 from numaplace.adapters.apiserver.watch import NOT_PERMITTED, Selection, Watch, WatchObserver
 from numaplace.core.model.names import PodKey
+from numaplace.core.model.pod import Pod
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.ended_pods import Phases
 from numaplace.core.state.pods_fingerprint import ExclusiveRequests
@@ -161,6 +162,10 @@ class Cluster:
         """Wait a moment for the specs of these pods; not while the server is unreachable."""
         if self._connected:
             await self._store.arrived(keys, timeout_seconds=timeout_seconds)
+
+    async def may_be_bound(self, pod: Pod) -> bool:
+        """Return whether the pod is bound to this node, or still can be; ``PeerError`` if that is unknown."""
+        return await may_be_bound(self.client, pod, self.node_name)
 
     async def watch(self) -> None:
         await self._watch.run()

@@ -17,9 +17,10 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
 from numaplace.core.steering.arrivals import split_pod
+from numaplace.core.steering.queue.value import ADMISSIONS_SHARE, BINDINGS_SHARE, LOOKUP_SHARE
 from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
-from numaplace.daemon.features.steering.turns import planner, queue
+from numaplace.daemon.features.steering.turns import planner
 from numaplace.demo.emulator import ContainerSpec
 from steering_site import gpu_site, hidden, kubelet_document, quiet, steering_site, write_checkpoint
 from turn_requests import manifest, turn
@@ -28,7 +29,7 @@ from turn_requests import manifest, turn
 async def store(api, served, pod):
     """Bind a pod at the API server. The kubelet has not received it yet."""
     api.put(manifest(pod) | bound(manifest(pod)))
-    await until(lambda: (pod.namespace, pod.name) in served.steerer.mode._expected._announced)
+    await until(lambda: (pod.namespace, pod.name) in served.steerer.mode._shell._announced)
 
 
 async def allowed_and_stored(api, served, pod):
@@ -40,10 +41,19 @@ async def allowed_and_stored(api, served, pod):
 
 async def waiting(served, pod, **fields):
     """Send a request, and return its future once the daemon has queued it."""
-    requests = served.steerer.mode._queue._requests
     response = asyncio.ensure_future(turn(served, pod, **fields))
-    await until(lambda: any(request.pod.name == pod.name for request in requests))
+    await until(lambda: any(one.pod.name == pod.name for one in queue_of(served).waiting))
     return response
+
+
+def queue_of(served):
+    return served.steerer.mode._shell.queue
+
+
+def let_wait(served, share):
+    """Skip this part of the time of the last request."""
+    request = queue_of(served).waiting[-1]
+    served.clock.skip(request.after(share) - served.clock())
 
 
 def events(api, reason):
@@ -141,8 +151,7 @@ async def test_a_burst_lands_as_the_same_pods_do_one_at_a_time(root, api, seed):
         burst, admitted = [replace(pod, name=f"again-{pod.name}") for pod in pods], []
         for number, pod in enumerate(burst):
             response = asyncio.ensure_future(turn(served, pod))
-            requests = served.steerer.mode._queue._requests
-            await until(lambda: response.done() or any(request.blocked() for request in requests))  # noqa: B023
+            await until(lambda: response.done() or any(one.wait for one in queue_of(served).waiting))  # noqa: B023
             if not response.done():
                 admitted += [homes(await site.kubelet.admit(one)) for one in burst[len(admitted) : number]]
             assert (await response)["verdict"] == "allow"
@@ -204,8 +213,7 @@ async def test_hurried_requests_pass_behind_the_last_step_and_its_allocate_waits
         first, *others = spec("first", box(cpus=2)), spec("a", box(cpus=3)), spec("b")
         await turn(served, first)
         responses = [await waiting(served, pod) for pod in others]
-        for request in served.steerer.mode._queue._requests:
-            request.since_seconds -= 1000
+        let_wait(served, BINDINGS_SHARE)
         await store(api, served, first)
         assert [(await response)["verdict"] for response in responses] == ["busy", "busy"]
         admission = asyncio.ensure_future(site.kubelet.admit(first))
@@ -237,7 +245,7 @@ async def test_an_overtaken_pod_is_planned_anew_after_another_pod_took_its_plan(
         assert (await turn(served, busy, waitSeconds=0.01))["verdict"] == "busy"
         for pod in (early, busy):
             await store(api, served, pod)
-        await until(lambda: served.steerer.mode._expected.state is not None)
+        await until(lambda: queue_of(served).state_after is not None)
         assert [homes(await site.kubelet.admit(pod)) for pod in (late, early)] == [[0], [1]]
 
 
@@ -261,7 +269,7 @@ async def test_a_busy_pod_that_its_predecessors_topology_rejects_opens_the_circu
         assert (await turn(served, large, waitSeconds=0.01))["verdict"] == "busy"
         for pod in (large, unbound):
             await store(api, served, pod)
-        await until(lambda: served.steerer.mode._expected.state is not None)
+        await until(lambda: queue_of(served).state_after is not None)
         served.steerer.pod_refused(("default", "large"), {GPU})
         assert served.steerer.suspension.trips == 1
 
@@ -354,13 +362,13 @@ async def test_a_pod_off_its_plan_does_not_take_the_plan_of_a_pod_behind_another
             await allowed_and_stored(api, served, pod)
         assert (await turn(served, last))["numaNodes"] == [1]
         # A pod that no List shows pushes the first pod to the NUMA node of the last.
-        expected, short = served.steerer.mode._expected, spec("short", box(cpus=4, devices={}))
-        review, expected.review = expected.review, lambda: None
+        shell, short = served.steerer.mode._shell, spec("short", box(cpus=4, devices={}))
+        shell._listed = lambda: None
         await site.kubelet.admit(short)
         assert homes(await site.kubelet.admit(plain)) == [1]
         await site.kubelet.remove(short)
         await served.listed(2)
-        expected.review = review
+        del shell._listed
         await ended(served, "admitted")
         assert (await turn(served, spec("busy"), waitSeconds=0.01))["verdict"] == "busy"
         for pod in between:
@@ -381,17 +389,15 @@ async def test_a_pod_is_denied_only_for_pods_that_are_bound(root, api):
 
 
 async def test_an_unused_turn_costs_the_next_pod_neither_a_denial_nor_the_strategy(root, api):
-    site = gpu_site(root)
-    async with gated(site, env=env_of(site, api)) as served:
+    site, times = gpu_site(root), replace(TIMES, arrival_seconds=4)
+    async with gated(site, times=times, env=env_of(site, api)) as served:
         await bind(site, served, spec("first", box(devices={GPU: 3})))
         await ended(served, "admitted")
         unused = replace(spec("unused", box(devices={GPU: 3})), namespace="other")
         assert (await turn(served, unused))["numaNodes"] == [1]
         honest = spec("honest", box(devices={GPU: 2}))
         response = await waiting(served, honest)
-        # The request's own time is not over.
-        served.steerer.mode._queue._requests[0].until_seconds += TIMES.arrival_seconds
-        served.clock.skip(TIMES.arrival_seconds)
+        served.clock.skip(times.arrival_seconds)
         assert (await response)["numaNodes"] == [1]
         assert homes(await site.kubelet.admit(honest)) == [1]
 
@@ -421,7 +427,7 @@ async def test_a_namespace_that_leaves_turns_unused_gets_none_until_a_pod_is_bou
         real = replace(spec("real"), namespace="other")
         await site.kubelet.admit(real)
         await store(api, served, real)
-        await until(lambda: not served.steerer.mode._expected.unused.count("other"))
+        await until(lambda: "other" not in queue_of(served).unused)
         assert (await turn(served, unused))["numaNodes"] == [1]
 
 
@@ -445,8 +451,7 @@ async def test_a_pod_that_cannot_outwait_its_predecessors_keeps_its_plan(root, a
         second, large = gpus("second", 2), gpus("large", 3)
         await allowed_and_stored(api, served, second)
         response = await held_back(served, large)
-        (request,) = served.steerer.mode._queue._requests
-        served.clock.skip((request.until_seconds - request.since_seconds) / 2)
+        let_wait(served, ADMISSIONS_SHARE)
         assert (await response)["numaNodes"] == [0]
         assert [homes(await site.kubelet.admit(pod)) for pod in (second, large)] == [[1], [0]]
 
@@ -457,8 +462,7 @@ async def test_a_pod_that_its_predecessors_topology_rejects_opens_the_circuit_br
         await bind(site, served, spec("first", box(cpus=6)))
         await allowed_and_stored(api, served, gpus("second", 2))
         response = await held_back(served, gpus("large", 3))
-        (request,) = served.steerer.mode._queue._requests
-        served.clock.skip((request.until_seconds - request.since_seconds) / 2)
+        let_wait(served, ADMISSIONS_SHARE)
         assert (await response)["numaNodes"] == [0]
         assert hidden(site, GPU) == {0}
         served.steerer.pod_refused(("default", "large"), {GPU})
@@ -527,7 +531,7 @@ async def test_a_marker_pod_off_its_plan_is_reported_and_ends_the_steering(root,
 
 
 async def test_waiting_requests_are_bounded_for_each_namespace(root, monkeypatch):
-    monkeypatch.setattr(queue, "MAX_WAITING_PER_NAMESPACE", 2)
+    monkeypatch.setattr("numaplace.core.steering.queue.advance.MAX_WAITING_PER_NAMESPACE", 2)
     site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
@@ -542,12 +546,12 @@ async def test_waiting_requests_are_bounded_for_each_namespace(root, monkeypatch
 
 async def test_a_plan_ends_at_its_deadline_and_the_next_pod_gets_its_verdict(root, monkeypatch):
     site = gpu_site(root)
-    async with gated(site) as served:
+    async with gated(site, times=replace(TIMES, plan_seconds=2)) as served:
         plan_turn = planner.plan_turn
 
         def slow(model, state, pod, **more):
             if pod.name == "costly":
-                served.clock.skip(10)
+                served.clock.skip(2.5)
             return plan_turn(model, state, pod, **more)
 
         monkeypatch.setattr(planner, "plan_turn", slow)
@@ -784,4 +788,63 @@ async def test_a_node_without_a_policy_takes_no_turns_and_misses_none(root):
             assert (await site.kubelet.admit(spec(name))).admitted
         use = await gate_use(served)
         assert (use["requests"], use["unannounced"]) == (3, 0)
-        assert served.steerer.mode._queue.task is None
+        assert not queue_of(served).has_pods
+
+
+@pytest.mark.parametrize("how", ["deleted", "held by a finalizer", "replaced", "bound elsewhere"])
+async def test_a_pod_that_is_deleted_during_its_binding_delays_nobody(root, api, how):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api), lookups=True) as served:
+        await running(site, served, spec("first"))
+        lost, stays = spec("lost", box(cpus=2)), spec("stays", box(cpus=2))
+        for pod in (lost, stays):
+            api.put(manifest(pod))
+        assert [(await turn(served, pod))["numaNodes"] for pod in (lost, stays)] == [[1], [0]]
+        changed = manifest(lost)
+        changed["metadata"] |= {
+            "held by a finalizer": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
+            "replaced": {"uid": "new"},
+        }.get(how, {})
+        changed["spec"] |= {"nodeName": "another"} if how == "bound elsewhere" else {}
+        api.delete("default", "lost") if how == "deleted" else api.put(changed)
+        served.clock.skip(LOOKUP_SHARE * TIMES.arrival_seconds)
+        await ended(served, "gone")
+        await store(api, served, stays)
+        assert (await turn(served, spec("next")))["numaNodes"] == [0]
+        assert [homes(await site.kubelet.admit(pod)) for pod in (stays, spec("next"))] == [[1], [0]]
+        assert not queue_of(served).unused
+
+
+async def test_a_lookup_that_fails_ends_no_turn(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api), lookups=True) as served:
+        api.refuse["list"] = 500
+        await steered_turn(site, served)
+        served.clock.skip(LOOKUP_SHARE * TIMES.arrival_seconds)
+        await until(lambda: 0 < queue_of(served).looked_up_at < float("inf"))
+        assert homes(await site.kubelet.admit(spec("second"))) == [1]
+
+
+async def test_a_burst_after_unused_turns_waits_for_its_first_binding_and_is_steered(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        for _ in range(3):
+            response = await turn(served, spec("scout"))
+        assert response["reason"] == "unused-turns"
+        burst = [await waiting(served, spec(name)) for name in "abc"]
+        await store(api, served, spec("scout"))
+        assert homes(await site.kubelet.admit(spec("scout"))) == [0]
+        assert [(await response)["numaNodes"] for response in burst] == [[1], [0], [1]]
+
+
+async def test_a_bug_in_the_queue_allows_the_waiting_pods_with_true_topology(root, monkeypatch):
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await steered_turn(site, served)
+        response = await waiting(served, spec("other", box(cpus=2)))
+        with monkeypatch.context() as patch:
+            patch.setattr("numaplace.core.steering.queue.advance._Change._allocated", lambda *_: 1 / 0)
+            assert (await site.kubelet.admit(spec("second"))).admitted
+        assert (await response)["verdict"] == "allow"
+        assert served.count("numaplace_steering_failures_total", reason="error") == 1
+        await until(lambda: not hidden(site, GPU))

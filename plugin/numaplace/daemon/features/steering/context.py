@@ -60,6 +60,7 @@ class SteeringContext:
     """``resources`` returns the served resources. ``pods`` is ``None`` if no source of pod specs exists.
 
     ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
+    ``may_be_bound`` asks the API server about a pod that the gate has announced; it raises ``PeerError``.
     ``next_checkpoint`` returns a wait for the kubelet's next checkpoint (``adapters.kubelet.plugin.watch``).
     """
 
@@ -73,6 +74,7 @@ class SteeringContext:
     rejection: Callable[[Pod], str] = lambda _: ""
     send_event: Callable[[Note], None] | None = None
     next_checkpoint: Callable[[], Callable[[], Awaitable[object]]] | None = None
+    may_be_bound: Callable[[Pod], Awaitable[bool]] | None = None
     unix_clock: Callable[[], float] = time.time
 
     @property

@@ -70,6 +70,7 @@ class SteeringFeature(Feature):
                 self._strict_rejection,
                 services.send_event,
                 services.resources.watch.next_checkpoint,
+                None if services.cluster is None else services.cluster.may_be_bound,
             ),
             Settings.of(config),
             probe=services.probe,

@@ -29,10 +29,9 @@ class Times:
 
     Turns: a pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
     while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``. Lists
-    follow each other after ``poll_seconds`` once all admissions may be complete, and after
-    ``slow_poll_seconds`` before. The first plan of a burst needs a List of the last ``fresh_seconds``. A plan
-    is abandoned after ``plan_seconds``. The last planned Allocate waits ``hold_seconds`` for the bindings of
-    busy pods.
+    follow each other after ``least_pause_seconds`` once all admissions may be complete, and after
+    ``slow_poll_seconds`` before. A plan is abandoned after ``plan_seconds``. The last planned Allocate waits
+    ``hold_seconds`` for the bindings of busy pods.
     """
 
     quiet_seconds: float = QUIET_SECONDS
@@ -52,8 +51,6 @@ class Times:
     restart_seconds: float = 300.0
     arrival_seconds: float = 1.5
     admission_seconds: float = 5.0
-    poll_seconds: float = 0.004
     slow_poll_seconds: float = 0.5
-    fresh_seconds: float = 0.05
     plan_seconds: float = 0.5
     hold_seconds: float = 0.1

@@ -18,15 +18,15 @@ from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.prediction.state import NOT_KNOWN, ManagersState, StateUnknown
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.queue import messages as m
+from numaplace.core.steering.queue.advance import OUT_OF_TIME
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.mode import Controller
-from numaplace.daemon.features.steering.turns.records import Contradiction
+from numaplace.daemon.features.steering.turns.contradiction import Contradiction
 from numaplace.util.threads import in_thread
 
-NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
-OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
 ON_LOOP_CPU_SECONDS = 0.005
 """Most plans take 2 ms, and starting a thread on a busy node takes longer. A slower plan restarts in one."""
 
@@ -39,7 +39,9 @@ class Planner:
         self._context = controller.context
         self._planning = asyncio.Lock()
         self._numbers = count()
-        self.contradiction = Contradiction(controller.context.clock)
+        self.contradiction = Contradiction(
+            self._context.clock, within_seconds=self._context.times.blame_seconds
+        )
 
     @property
     def model(self) -> KubeletModel:
@@ -105,15 +107,13 @@ class Planner:
         """Return the evidence that the model is wrong about this kubelet; empty if there is none."""
         return self.contradiction.check(self._controller.probe.model, self._context.snapshot)
 
-    def rejection(self, pod: Pod, turn: Turn, *, listed: bool) -> TurnResponse | None:
-        """Return the response if the pod is certain to be rejected. ``listed``: planned on a List's state."""
+    def denial(self, pod: Pod, turn: Turn) -> m.Denial | None:
+        """Return the reason and the cause if the pod is certain to be rejected."""
         if turn.rejected and turn.prediction is not None:
-            if listed:
-                self.contradiction.rejected(pod, self._context.snapshot)
-            return TurnResponse(Verdict.REJECT, reason=turn.prediction.reason, cause=turn.prediction.cause)
+            return turn.prediction.reason, turn.prediction.cause
         # A strict placement.policy rejects in GetPreferredAllocation, so only pods with our devices.
         if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
-            return TurnResponse(Verdict.REJECT, reason=UNEXPECTED_ADMISSION_ERROR, cause=cause)
+            return UNEXPECTED_ADMISSION_ERROR, cause
         return None
 
 
@@ -122,8 +122,14 @@ def _merges_quickly(model: KubeletModel) -> bool:
     return len(model.topology.nodes) <= (8 if model.policy is PolicyName.SINGLE_NUMA_NODE else 4)
 
 
-def allowed(refusal: Refusal | None, mask: int = 0) -> TurnResponse:
-    """Return the response for a pod that is not steered, and is expected on the NUMA nodes of ``mask``."""
+def response_of(verdict: m.Verdict) -> TurnResponse:
+    if verdict.denial:
+        return TurnResponse(Verdict.REJECT, reason=verdict.denial[0], cause=verdict.denial[1])
+    if verdict.busy:
+        return TurnResponse(
+            Verdict.BUSY, reason=Verdict.BUSY, cause="other pods are being admitted on the node"
+        )
+    refusal, nodes = verdict.turn.refusal, nodes_of(verdict.turn.mask)
     if refusal is None:
-        return TurnResponse(numa_nodes=nodes_of(mask))
-    return TurnResponse(reason=refusal.reason.value, cause=turn_clause(refusal), numa_nodes=nodes_of(mask))
+        return TurnResponse(steered=verdict.turn.steers, numa_nodes=nodes)
+    return TurnResponse(reason=refusal.reason.value, cause=turn_clause(refusal), numa_nodes=nodes)

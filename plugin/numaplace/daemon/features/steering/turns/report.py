@@ -15,6 +15,7 @@ from numaplace.core.placement.text import numa_text
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
+from numaplace.core.steering.queue.value import Entry
 from numaplace.core.steering.text import steered_text, turn_clause
 from numaplace.core.steering.turn import Step, Turn
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
@@ -100,14 +101,14 @@ class TurnReport:
         self.grants.put(granted, otherwise)
         self._steering.grant(resource, ids, mask=mask, otherwise=otherwise, strategy=step.strategy)
 
-    def ended(
-        self, pod: Pod, turn: Turn, end: TurnEnd, *, interrupted: Refusal | None, snapshot: Snapshot | None
-    ) -> None:
-        self._metrics.count_turn(end, interrupted=interrupted is not None)
+    def ended(self, entry: Entry, end: TurnEnd, snapshot: Snapshot | None) -> None:
+        admitted = end is TurnEnd.ADMITTED
+        self._metrics.count_turn(end, interrupted=admitted and entry.interrupted is not None)
         self._overdue = self._overdue + 1 if end is TurnEnd.OVERDUE else 0
-        if end is not TurnEnd.ADMITTED or snapshot is None:
+        if not admitted or snapshot is None:
             return
-        refusal = interrupted or turn.refusal
+        pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
+        refusal = entry.interrupted or turn.refusal
         if refusal is None:
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)

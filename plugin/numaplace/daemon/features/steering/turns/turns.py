@@ -1,7 +1,7 @@
 """The steering mode with the binding gate, which announces each pod before it is bound.
 
-A pod's turn lasts from the response to the gate until a List shows the pod admitted. ``queue`` plans the
-turns, and ``expected`` follows them. No topology is withheld outside turns.
+A pod's turn lasts from the response to the gate until a List shows the pod admitted. ``core.steering.queue``
+orders the turns, and ``shell`` runs it. No topology is withheld outside turns.
 """
 
 from __future__ import annotations
@@ -9,35 +9,41 @@ from __future__ import annotations
 import asyncio
 import math
 from contextlib import suppress
+from dataclasses import replace
 
 from numaplace.api.steering import GateUse
 from numaplace.api.turn import TurnResponse
+from numaplace.core.managers.amounts import is_device
 from numaplace.core.model.names import MARKER, PodKey, ResourceName, Strategy
 from numaplace.core.model.pod import ContainerKind, Pod, PodOverride
 from numaplace.core.steering.arrivals import is_aligned
 from numaplace.core.steering.decision import Decided, Reason, Refusal, WithoutSteering, refused
 from numaplace.core.steering.preconditions import node_refusal
+from numaplace.core.steering.queue import messages as m
+from numaplace.core.steering.queue.advance import NO_PREDICTION
+from numaplace.core.steering.turn import Turn
 from numaplace.daemon.features.steering.effects import Granted
 from numaplace.daemon.features.steering.mode import Controller, Mode
 from numaplace.daemon.features.steering.publisher import UNDELIVERED, NoSetError
-from numaplace.daemon.features.steering.turns.expected import ExpectedPods
-from numaplace.daemon.features.steering.turns.planner import NO_PREDICTION, Planner, allowed
-from numaplace.daemon.features.steering.turns.queue import TurnQueue
+from numaplace.daemon.features.steering.turns.planner import Planner, response_of
 from numaplace.daemon.features.steering.turns.report import TurnReport
+from numaplace.daemon.features.steering.turns.shell import Shell
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
 
+QUEUE_SHARE = 0.9
+"""The part of a request's time in which its turn has to start. The rest is for publishing true topology."""
+
 
 class Turns(Mode):
-    """Sorts the gate's requests, and passes the kubelet's calls to the expected pods."""
+    """Sorts the gate's requests, and passes the kubelet's calls to the queue."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
         self._context = context = controller.context
         self.report = TurnReport(context.report, context.send_event, clock=context.clock)
         self._planner = Planner(controller)
-        self._expected = ExpectedPods(controller, self.report)
-        self._queue = TurnQueue(controller, self._expected, self._planner)
+        self._shell = Shell(controller, self._planner, self.report)
         self._decided = refused(Reason.GATE)
         self._unfollowed_at = -math.inf
         self.draining = False
@@ -46,19 +52,34 @@ class Turns(Mode):
         """Return the verdict in time. Unless this is a ``check``, an allowed pod's turn has begun."""
         if not check:
             self._planner.contradiction.announced(pod)
-            self._expected.binding_failed(pod)
-        if response := self._needs_no_turn(pod):
+        if unsteered := self._needs_no_turn(pod):
             if not check and not pod.effective_limits.keys().isdisjoint(self._context.resources()):
                 self._unfollowed_at = self._context.clock()
-            return response
-        return await (self._check(pod, wait_seconds) if check else self._queue.take(pod, wait_seconds))
+            return response_of(m.Verdict(unsteered))
+        return response_of(
+            await (self._check(pod, wait_seconds) if check else self._queued(pod, wait_seconds))
+        )
 
-    def _needs_no_turn(self, pod: Pod) -> TurnResponse | None:
-        """Return the response if the pod can be neither steered nor rejected, and affects no other plan."""
+    def _needs_no_turn(self, pod: Pod) -> Turn | None:
+        """Return the result if the pod can be neither steered nor rejected, and affects no other plan."""
         snapshot, model = self._context.snapshot, self._planner.model
         if snapshot is not None and model.policy is not None and not is_aligned(pod, model, snapshot):
-            return allowed(Refusal(Reason.NOTHING_STEERABLE))
-        return None if self._takes_turns else allowed(self._planner.off())
+            return Turn(refusal=Refusal(Reason.NOTHING_STEERABLE))
+        return None if self._takes_turns else Turn(refusal=self._planner.off())
+
+    async def _queued(self, pod: Pod, wait_seconds: float) -> m.Verdict:
+        shell, pods = self._shell, self._context.pods
+        response = shell.responses.setdefault(pod.uid, asyncio.Future())
+        until = self._context.clock() + wait_seconds * QUEUE_SHARE
+        shell.send(m.Requested(pod, until, watching=pods is not None and pods.watching))
+        try:
+            verdict = await asyncio.shield(response)
+        except asyncio.CancelledError:
+            shell.send(m.Dropped(pod))
+            raise
+        if verdict.busy or verdict.turn.refusal == Refusal(Reason.UNUSED_TURNS):
+            await self._controller.publisher.settled(wait_seconds * (1 - QUEUE_SHARE))
+        return verdict
 
     @property
     def _takes_turns(self) -> bool:
@@ -67,28 +88,29 @@ class Turns(Mode):
         steers = settings.on and controller.suspension.off(settings) is None
         return steers or controller.probe.model.refuses or settings.choice.strict
 
-    async def _check(self, pod: Pod, wait_seconds: float) -> TurnResponse:
+    async def _check(self, pod: Pod, wait_seconds: float) -> m.Verdict:
         planner, until_seconds = self._planner, self._context.clock() + wait_seconds
         try:
             async with asyncio.timeout(wait_seconds):
                 await self._context.lists.live(timeout_seconds=wait_seconds)
                 turn = await planner.plan(pod, planner.listed_state(), until_seconds=until_seconds)
         except (PeerError, TimeoutError):
-            return allowed(NO_PREDICTION)
-        return planner.rejection(pod, turn, listed=False) or allowed(turn.refusal, turn.mask)
+            return m.Verdict(Turn(refusal=NO_PREDICTION))
+        return m.Verdict(replace(turn, steps=()), planner.denial(pod, turn))
 
     @property
     def decided(self) -> Decided:
-        step = self._expected.step
-        return Decided(step.decision) if step is not None and step.decision.steers else self._decided
+        steps = self._shell.queue.steps
+        return Decided(steps[0][1].decision) if steps and steps[0][1].decision.steers else self._decided
 
     @property
     def busy(self) -> bool:
-        return self._expected.step is not None
+        return bool(self._shell.queue.steps)
 
     @property
     def awaited_pods_bound(self) -> bool:
-        return self._expected.all_just_bound
+        unbound, announced = self._shell.queue.unbound, self._context.announced.pods
+        return bool(unbound) and all(one.pod.key in announced for one in unbound)
 
     @property
     def gate_use(self) -> GateUse:
@@ -114,59 +136,68 @@ class Turns(Mode):
 
     def listed(self) -> None:
         self._planner.contradiction.follow(self._controller.probe.model, self._context.state)
+        self._shell.send(None)
 
     def pods_changed(self, *, ended: bool) -> None:
-        self._expected.pods_changed()
+        self._shell.pods_changed()
 
     def preference_requested(self, resource: ResourceName) -> bool:
-        self._expected.preference_requested()
-        return not self._expected.is_only_resource(resource)
+        self._shell.send(m.Asked())
+        # No List is needed if the pod is planned for one NUMA node, and has no other devices.
+        for entry, _ in self._shell.queue.steps[:1]:
+            devices = {name for name in entry.pod.effective_limits if is_device(name)} - {MARKER}
+            return not (entry.plan and entry.plan.turn.after and devices == {resource}) or bool(
+                entry.pod.claims
+            )
+        return True
 
     def preferred(self, granted: Granted) -> None:
-        # The kubelet has made its decision, so it can apply the next list on its way to Allocate.
-        if (following := self._expected.withheld_after(granted)) is not None:
-            self._controller.publisher.send(following, chosen=dict([granted]), in_call=True)
+        self._shell.send(m.Asked((granted[0], len(granted[1]))), granted)
 
     async def before_grant(self, granted: Granted) -> None:
-        times, expected, clock = self._context.times, self._expected, asyncio.get_running_loop().time
-        end = clock() + min(times.hold_seconds, self._controller.settings.deadline_seconds / 2)
-        # A pod can be planned after its binding only while the kubelet is still in an earlier step.
-        while expected.is_last(granted) and (expected.state is None or self._queue.hurried) and clock() < end:
-            expected.changed.set()
-            await asyncio.sleep(times.poll_seconds)
+        shell, grant, clock = self._shell, (granted[0], len(granted[1])), self._context.clock
+        seconds = min(self._context.times.hold_seconds, self._controller.settings.deadline_seconds / 2)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await shell.changed.until(lambda: not shell.queue.holds_allocate(grant, clock()) or None)
 
     def granted(self, granted: Granted) -> None:
+        (resource, ids), expected = granted, self._shell.queue.expected
         self.report.grants.pop(granted, None)
-        if self._expected or self._takes_turns:
-            self._expected.granted(granted)
+        if expected or self._takes_turns:
+            self.report.allocated(
+                announced=any(one.by_gate and resource in one.pod.effective_limits for one in expected)
+            )
+            devices = self._context.state.devices.get(resource, {})
+            masks = [devices[one].mask for one in ids if one in devices and devices[one].mask]
+            self._shell.send(m.Allocated((resource, len(ids)), masks), granted)
 
     async def in_allocate(self, granted: Granted, *, since_seconds: float) -> None:
-        publisher, expected = self._controller.publisher, self._expected
-        if expected.step is None and self._queue.continues:
-            return
-        seconds = self._controller.settings.deadline_seconds
-        if not await publisher.switch(expected.withheld, seconds, in_allocate=True):
+        queue, seconds = self._shell.queue, self._controller.settings.deadline_seconds
+        if queue.withheld and not queue.steps:
+            return  # The next plan confirms its own set.
+        if not await self._controller.publisher.switch(queue.withheld, seconds, in_allocate=True):
             raise NoSetError(SteeringFailure.UNDELIVERED, UNDELIVERED)
 
     def interrupt(self, decided: Decided) -> None:
         self._decided = decided
-        for refusal in decided.decision.refusals:
-            self._expected.interrupt(refusal)
+        for refusal in decided.decision.refusals[:1]:
+            self._shell.send(refusal)
 
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
         return self.report.grants.get(granted)
 
     def is_blameless(self, pod: PodKey) -> bool:
-        return pod in self._expected.blameless
+        expected = (one.blameless for one in self._shell.queue.expected if one.pod.key == pod)
+        return next(expected, self._shell.blameless.get(pod, False))
 
     async def drain(self) -> None:
-        self.draining, times = True, self._context.times
+        self.draining, times, shell = True, self._context.times, self._shell
         with suppress(TimeoutError):
             async with asyncio.timeout(times.admission_seconds):
-                if self._queue.task is not None:
-                    await asyncio.wait([self._queue.task])
+                await shell.changed.until(lambda: not shell.queue.has_pods or None)
                 # A pod that needed no turn is not followed.
                 await asyncio.sleep(self._unfollowed_at + times.arrival_seconds - self._context.clock())
 
     def close(self) -> None:
-        self._queue.close()
+        self._shell.close()

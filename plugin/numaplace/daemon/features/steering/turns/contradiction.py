@@ -1,8 +1,8 @@
-"""Bounded records of earlier turns: unused turns by namespace, and evidence against the model."""
+"""Evidence that the model is wrong about the kubelet."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod
@@ -10,43 +10,19 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.arrivals import holders, is_admitted, split_pod
-from numaplace.util.recent import Recent
 
 MAX_REMEMBERED = 1024
-MAX_UNUSED_TURNS = 2
-"""After so many in a row, a namespace gets no turns until one of its pods is bound to the node."""
-UNUSED_SECONDS = 300.0
-REJECTION_SECONDS = 10.0
-"""A pod that the gate may not deny reaches the kubelet within this time."""
-
-
-class UnusedTurns:
-    """Counts how often a namespace's pods were allowed and then not bound. Such turns delay other pods."""
-
-    def __init__(self, clock: Callable[[], float]) -> None:
-        self._clock = clock
-        self._counts = Recent[str, tuple[int, float]]()
-
-    def note(self, namespaces: Iterable[str]) -> None:
-        for namespace in namespaces:
-            self._counts.put(namespace, (self.count(namespace) + 1, self._clock() + UNUSED_SECONDS))
-
-    def forget(self, namespace: str) -> None:
-        self._counts.pop(namespace, None)
-
-    def count(self, namespace: str) -> int:
-        count, until_seconds = self._counts.get(namespace, (0, 0.0))
-        return count if self._clock() < until_seconds else 0
 
 
 class Contradiction:
     """Detects that the kubelet admits pods that the model rejects, such as after a policy set by a flag.
 
-    ``evidence`` stays until the model changes.
+    ``evidence`` stays until the model changes. A pod that may not be denied is admitted ``within_seconds``.
     """
 
-    def __init__(self, clock: Callable[[], float]) -> None:
+    def __init__(self, clock: Callable[[], float], *, within_seconds: float) -> None:
         self._clock = clock
+        self._within_seconds = within_seconds
         self._model: KubeletModel | None = None
         self._rejected: dict[PodKey, tuple[Pod, frozenset[PodKey], float]] = {}
         self.evidence = ""
@@ -58,7 +34,7 @@ class Contradiction:
     def rejected(self, pod: Pod, snapshot: Snapshot | None) -> None:
         """Note a rejection that was predicted on this snapshot."""
         if len(self._rejected) < MAX_REMEMBERED:
-            self._rejected[pod.key] = pod, holders(snapshot), self._clock() + REJECTION_SECONDS
+            self._rejected[pod.key] = pod, holders(snapshot), self._clock() + self._within_seconds
 
     def follow(self, model: KubeletModel, state: NodeState) -> None:
         """Look for recently rejected pods in a new List."""

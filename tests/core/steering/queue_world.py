@@ -1,0 +1,289 @@
+"""The queue of turns between a gate, an API server and the ported kubelet, in virtual time.
+
+Each number of a history picks one of the things that can happen next. Watch, Lists, device lists and calls
+are late by as much as the history says.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from functools import partial
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.mask import union_of
+from numaplace.core.model.names import CPU, MEMORY, Strategy
+from numaplace.core.model.pod import PodUid
+from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.prediction.request import Request
+from numaplace.core.steering.arrivals import holders
+from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.queue import messages as m
+from numaplace.core.steering.queue.value import MakePlan, Phase, Queue
+from numaplace.core.steering.turn import grants_of, plan_turn
+from numaplace.core.topology_manager.options import PolicyOptions
+from steering_machine import GIB, GPU, Hardware, Machine, per_node
+
+HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
+NODE, SPREAD = HARDWARE.steering_node(), PlacementSettings(strategy=Strategy.LEAST_ALLOCATED)
+SHAPES = [[(1, 1)], [(1, 1)], [(5, 1)], [(1, 2)], [(1, 3)], [(3, 0)], [(1, 1), (2, 1)]]
+"""Each container's CPUs and GPUs."""
+
+
+class World:
+    """With ``trouble``, pods also bypass the gate, the kubelet skips pods and restarts, and parts stall."""
+
+    def __init__(self, advance, *, trouble):
+        self.advance, self.trouble = advance, trouble
+        self.queue, self.now = Queue(1.5, 5.0, (0.01, 0.5)), 0.0
+        self.machine, self.log, self.counts = Machine(HARDWARE), [], Counter()
+        self.asked, self.verdicts, self.allowed, self.stored, self.deleted = {}, {}, [], [], set()
+        self.calls, self.news, self.watched, self.ended = [], [], {}, set()
+        self.excused, self.unsteered, self.skipped, self.disturbed = set(), set(), False, False
+        self.list, self.ahead = self.machine.snapshot(), {}
+        allocate = self.machine.kubelet.devices.allocate
+        self.machine.kubelet.devices.allocate = partial(self._allocate, allocate)
+
+    def play(self, history):
+        for number in history:
+            actions = [action for weight, action in self._possible(number // 64) for _ in range(weight)]
+            actions[number % len(actions)]()
+            if not (self.queue.has_pods or self.allowed or self.stored or self.news):
+                self.skipped = self.disturbed = False
+        while self.queue.has_pods or self.calls or self.stored or self.news:
+            assert self.now < 1000, self.story("the queue never empties")
+            pending = (
+                [self._finish] * bool(self.calls)
+                + [self._admit] * bool(self.stored)
+                + [self._watch] * bool(self.news)
+            )
+            (pending or [partial(self._sleep, 1.0)])[0]()
+        assert not self.asked, self.story("a request has no response")
+
+    def _possible(self, pick):
+        def one(of):
+            return list(of)[pick % len(of)]
+
+        running = self.machine.kubelet.pods
+        if len(self.asked) + len(self.allowed) + len(self.stored) + len(running) < 7:
+            yield 4, partial(self._rush, one(SHAPES))
+            yield 3, partial(self._ask, one(SHAPES), wait=0.001 if pick % 19 == 0 else 2.0)
+            yield self.trouble, lambda: self._store(self._pod(one(SHAPES), excused=True))
+        if self.calls:
+            yield 14, partial(self._finish, pick % len(self.calls))
+        if self.allowed:
+            yield 6, lambda: self._store(self.allowed.pop(pick % len(self.allowed)))
+            yield 2, lambda: self._delete(self.allowed.pop(pick % len(self.allowed)))
+            yield self.trouble, lambda: self._request(self.allowed.pop(pick % len(self.allowed)), 2.0)
+        if self.asked:
+            yield self.trouble, lambda: self.send(m.Dropped(one(self.asked.values())[0]))
+        if self.stored:
+            yield 6, self._admit
+            yield self.trouble, lambda: self._skip(self.stored.pop(pick % len(self.stored)))
+        if running:
+            yield 1 + 4 * (not self.queue.has_pods), partial(self._end, one(running.values()))
+        if self.news:
+            yield 6, self._watch
+        yield 3, self._list
+        yield 1, self._deliver
+        yield 1, partial(self._sleep, one([0.02, 0.15, 1.7] if self.trouble else [0.02, 0.15]))
+        yield self.trouble, partial(self.send, Refusal(Reason.KUBELET_STARTED))
+
+    def story(self, problem):
+        return "\n".join([problem, *self.log])
+
+    def send(self, event):
+        self.queue, effects = self.advance(self.queue, event, self.now)
+        for effect in effects:
+            if isinstance(effect, m.Respond):
+                self._responded(*effect)
+            elif isinstance(effect, m.Ended):
+                self.log.append(f"{effect.entry.pod.name} is {effect.end}")
+                self.counts[effect.end] += 1
+                self.ahead.pop(effect.entry.pod.uid, None)
+                if effect.end == "overdue":
+                    self.excused.add(effect.entry.pod.uid)
+                    self.skipped = self.disturbed = True
+                self.ended |= {effect.entry.pod.uid} if effect.entry.phase >= Phase.BOUND else set()
+            elif isinstance(effect, (m.Call, MakePlan)):
+                self.calls.append(effect)
+                self._check_state(effect)
+        self.unsteered |= {one.pod.uid for one in self.queue.expected if not one.plan or one.interrupted}
+        assert self.queue.has_pods or not self.queue.withheld, self.story("an empty queue withholds topology")
+        assert all(self.now < until for _, until in self.asked.values()), self.story("a response is late")
+
+    def _check_state(self, call):
+        if (
+            isinstance(call, MakePlan)
+            and call.entry.phase is Phase.WAITING
+            and not (self.disturbed or self.trouble)
+        ):
+            pods = self.ahead | dict(self.machine.kubelet.pods)
+            gpus = sum(pod.effective_limits.get(GPU, 0) for pod in pods.values())
+            counted = sum(group.allocated for group in call.state.devices[GPU])
+            assert counted == gpus, self.story("a plan is made on a wrong state")
+
+    # The gate and the API server.
+
+    def _pod(self, shape, *, excused=False):
+        name = f"p{len(self.log)}"
+        pod = Request.of(*({CPU: cpus, MEMORY: GIB, GPU: gpus} for cpus, gpus in shape)).pod()
+        self.log.append(f"{name} requests {shape}")
+        if excused:
+            self.excused.add(name)
+            self.skipped = self.disturbed = True
+        return replace(pod, uid=PodUid(name), namespace="default", name=name)
+
+    def _ask(self, shape, *, wait):
+        self._request(self._pod(shape), wait)
+        self._sleep(0.002)
+
+    def _rush(self, shape):
+        """Request a turn while calls and bindings are quick."""
+        self._ask(shape, wait=2.0)
+        while self.calls:
+            self._finish()
+        while self.allowed:
+            self._store(self.allowed.pop())
+
+    def _request(self, pod, wait):
+        self.asked[pod.uid] = pod, self.now + wait
+        self.send(m.Requested(pod, self.now + wait, watching=True))
+
+    def _responded(self, pod, verdict):
+        assert self.asked.pop(pod.uid, None), self.story(f"{pod.name} gets a second response")
+        self.log.append(
+            f"{pod.name}: mask {verdict.turn.mask}, busy {verdict.busy}, denied {bool(verdict.denial)}"
+        )
+        self.verdicts[pod.uid] = verdict
+        self.counts["denied" if verdict.denial else "steered" if verdict.turn.steers else "other"] += 1
+        if verdict.denial:
+            assert self.disturbed or not self._fits_behind_bound_pods(pod), self.story("a wrong denial")
+            return
+        self.allowed.append(pod)
+        self.ahead[pod.uid] = pod
+        if verdict.turn.prediction is None:
+            self._deliver()  # The shell waits for that.
+            unseen = (one for one in self.stored if one.uid not in self.watched)
+            publishing = (one.pod for one in self.queue.unbound)
+            self.unsteered |= {one.uid for one in (*self.allowed, *unseen, *publishing)}
+        if verdict.turn.refusal == Refusal(Reason.UNUSED_TURNS):
+            self.excused.add(pod.uid)
+            self.skipped = self.disturbed = True
+
+    def _fits_behind_bound_pods(self, pod):
+        """Return whether the pod fits even if all bound pods take the same NUMA node."""
+        copy = self.machine.copy()
+        ahead = Request.of(*(amounts_of(one, None) for one in (*self.stored, pod))).total
+        return copy.kubelet.admit(Request.of(ahead).pod()).admitted
+
+    def _delete(self, pod):
+        self.log.append(f"{pod.name} is deleted before its binding")
+        self.deleted.add(pod.uid)
+        self._sleep(0.1)
+
+    def _store(self, pod):
+        self.log.append(f"{pod.name} is bound")
+        self.stored.append(pod)
+        self.news.append((pod, True))
+
+    def _watch(self):
+        news, self.news = self.news, []
+        self.log.append("the watch catches up")
+        for pod, exists in news:
+            self.watched.pop(pod.uid, None)
+            self.watched |= {pod.uid: pod} if exists else {}
+        bound, ended = ([pod for pod, exists in news if exists is wanted] for wanted in (True, False))
+        self.send(m.Watched(bound, ended, self._others() if self.queue.has_pods else ()))
+
+    def _others(self):
+        known = (
+            {one.pod.uid for one in self.queue.expected} | {use.name for use in self.list.pods} | self.ended
+        )
+        return [pod for pod in self.watched.values() if pod.uid not in known]
+
+    # The kubelet.
+
+    def _deliver(self):
+        self.machine.publish(self.queue.withheld)
+
+    def _allocate(self, allocate, pod, container, affinity):
+        allocate(pod, container, affinity)
+        if ids := self.machine.devices.held(pod.uid, container.name).get(GPU):
+            self.send(m.Asked())
+            self.send(m.Asked((GPU, len(ids))))
+            self.send(m.Allocated((GPU, len(ids)), [self.machine.tables[GPU][one].mask for one in ids]))
+            self._deliver()
+
+    def _admit(self):
+        pod = self.stored.pop(0)
+        alone = self.machine.copy().kubelet.admit(pod)
+        wanted = self.machine.copy(options=PolicyOptions(strategy=SPREAD.strategy)).kubelet.admit(pod)
+        outcome = self.machine.kubelet.admit(pod)
+        mask = union_of(one.mask or 0 for one in outcome.affinities.values()) if outcome.admitted else 0
+        self.log.append(f"the kubelet gives {pod.name} the mask {mask}")
+        if pod.uid not in self.excused:
+            turn = self.verdicts[pod.uid].turn
+            # Documented: behind a surprise, a pod may meet another's topology if it could not wait that out.
+            risked = self.skipped and (turn.fragile or pod.uid in self.unsteered or len(pod.containers) > 1)
+            assert outcome.admitted or not alone.admitted or risked, self.story(
+                f"{pod.name} fits and is rejected"
+            )
+            if (
+                not self.disturbed
+                and pod.uid not in self.unsteered
+                and turn.steps
+                and len(pod.containers) == 1
+            ):
+                self.counts["compared"] += 1
+                assert mask == wanted.affinities["c0"].mask, self.story(f"{pod.name} misses the strategy")
+        if not outcome.admitted:
+            self._skip(pod)
+
+    def _skip(self, pod):
+        self.log.append(f"{pod.name} ends without an admission")
+        self.news.append((pod, False))
+        self.skipped = self.disturbed = True
+
+    def _end(self, pod):
+        self.log.append(f"{pod.name} ends")
+        self.machine.delete(pod.name)
+        self.news.append((pod, False))
+        self.ended.add(pod.uid)
+        self.disturbed = self.disturbed or self.queue.has_pods
+
+    def _list(self):
+        self.list = snapshot = self.machine.snapshot()
+        masks = {use.key: [snapshot.container_mask(one) for one in use.containers] for use in snapshot.pods}
+        self.send(m.Listed(self.now, masks.keys(), holders(snapshot), masks))
+
+    # The shell.
+
+    def _sleep(self, seconds):
+        end = self.now + seconds
+        while (due := self.queue.next_deadline(self.now)) <= end:
+            self.now = due
+            self.send(None)
+        self.now = end
+
+    def _finish(self, position=0):
+        call = self.calls.pop(position)
+        if isinstance(call, MakePlan):
+            pod = call.entry.pod
+            planned = replace(pod, uid=PodUid(f"plan-{len(self.log)}-{pod.name}"))
+            turn = plan_turn(NODE, call.state, planned, settings=SPREAD, stale=call.stale)
+            self.send(m.Planned(turn, grants_of(pod.in_order, NODE), ("", "") if turn.rejected else None))
+            return
+        if call in (m.Call.READ, m.Call.POLL):
+            self._list()
+        if call is m.Call.READ:
+            self.send(m.Watched(others=self._others()))
+            self.send(m.Read(self.machine.state(), {}))
+            return
+        if call is m.Call.CONFIRM:
+            self._deliver()
+        if call is m.Call.LOOK_UP:
+            for entry in self.queue.unbound:
+                if entry.pod.uid in self.deleted:
+                    self.send(m.Deleted(entry.pod))
+        self.send(call)
