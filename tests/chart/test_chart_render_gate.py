@@ -49,7 +49,7 @@ def permissions(chart: Rendered) -> set[tuple[str, ...]]:
     }
 
 
-READ_PODS = {("ClusterRole", "pods", "get"), ("Role", "pods", "list", "watch")}
+READ_PODS = {("ClusterRole", "pods", "get", "list", "watch"), ("Role", "pods", "list", "watch")}
 
 
 def test_the_webhook_fails_open_and_leads_to_the_gates_port() -> None:

@@ -164,7 +164,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: warning}
   annotations:
     summary: The numaplace gate cannot keep its state current ({{ "{{ $labels.kind }}" }})
-    description: It cannot renew its certificate or watch the daemons. The gate's log has the error.
+    description: It cannot renew its certificate or watch pods. The gate's log has the error.
 - alert: NumaplaceGateFailingOpen
   expr: |-
     sum(rate(numaplace_gate_bindings_total{result="error"}[10m])) > 0

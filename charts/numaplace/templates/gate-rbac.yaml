@@ -15,10 +15,10 @@ kind: ClusterRole
 metadata:
   {{- include "numaplace.gate.clusterMetadata" . | nindent 2 }}
 rules:
-  # A Binding names its pod, and has no spec.
+  # A Binding names its pod, and has no spec. A watch of unbound pods saves reading those that need no turn.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get]
+    verbs: [get, list, watch]
   {{- if $gate.nomination }}
   - apiGroups: [""]
     resources: [pods/status]

@@ -10,17 +10,18 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TypeVar
 
 from numaplace import __version__
 from numaplace.adapters.apiserver.client import CONFLICT, ApiClient
-from numaplace.adapters.apiserver.objects import KnownPod
-from numaplace.adapters.apiserver.watch import Selection, Watch, WatchObserver, WatchTimes
+from numaplace.adapters.apiserver.watch import Selection, Store, Watch, WatchObserver, WatchTimes
 from numaplace.api.turn import Verdict
 from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
 from numaplace.gate.daemons import Daemons
 from numaplace.gate.decide import Decider
 from numaplace.gate.denials import Denials
 from numaplace.gate.nomination import Nominator
+from numaplace.gate.ordinary import OrdinaryPods
 from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
 from numaplace.metrics.gate import GateMetrics, Problem
 from numaplace.util.errors import PeerError
@@ -28,11 +29,13 @@ from numaplace.util.logs import EventLog
 from numaplace.util.supervise import end_tasks, supervise
 from numaplace.util.trouble_log import TroubleLog
 
+T = TypeVar("T")
+
 _DENIAL_REASONS = (Verdict.REJECT, Verdict.UNAVAILABLE, Verdict.BUSY)
 """The series of ``busy`` stays at 0, for existing queries."""
 
-_WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0)
-"""Shorter than a daemon's: there are few replicas, and each binding depends on this watch."""
+_WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0, rests=False)
+"""Shorter than a daemon's: there are few replicas, and each binding depends on these watches."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,9 +84,11 @@ class Gate:
         """Serve until ``stopping`` is set."""
         settings, metrics, log = self._settings, self._metrics, self._log
         nominator = Nominator(self._client, self._daemons, metrics=metrics, log=log, clock=self._clock)
+        ordinary, daemons = OrdinaryPods(), Selection.labelled(settings.namespace, settings.daemon_selector)
         decider = Decider(
             self._client,
             self._daemons,
+            ordinary=ordinary.uids,
             denials=Denials(settings.deny_schedulers, self._clock),
             nominator=nominator if settings.nominate else None,
             problems=lambda: list(self._problems.values()),
@@ -92,7 +97,8 @@ class Gate:
         )
         work: dict[str, Callable[[], Awaitable[None]]] = {
             "certificate": self._keep_certificate,
-            "watch": self._watch().run,
+            "watch": self._watch(Problem.DAEMONS, "the daemons' pods", daemons, self._daemons).run,
+            "pods": self._watch(Problem.PODS, "unbound pods", Selection.on_node(""), ordinary).run,
             "probe": self._daemons.probe,
         }
         async with AsyncExitStack() as stack:
@@ -133,20 +139,15 @@ class Gate:
             self._problems.pop(kind, None)
             self._troubles[kind].ended(kind=kind.value)
 
-    def _watch(self) -> Watch[KnownPod]:
+    def _watch(self, kind: Problem, what: str, selection: Selection, store: Store[T]) -> Watch[T]:
         observer = WatchObserver(
             called=lambda *_: None,
-            connected=lambda: self._report(Problem.DAEMONS, ""),
+            connected=lambda: self._report(kind, ""),
             ended=lambda: None,
-            failed=lambda error: self._report(Problem.DAEMONS, f"it cannot watch the daemons' pods: {error}"),
+            failed=lambda error: self._report(kind, f"it cannot watch {what}: {error}"),
         )
         return Watch(
-            self._client,
-            Selection.labelled(self._settings.namespace, self._settings.daemon_selector),
-            store=self._daemons,
-            observer=observer,
-            chance=random.random,
-            times=_WATCH_TIMES,
+            self._client, selection, store=store, observer=observer, chance=random.random, times=_WATCH_TIMES
         )
 
     async def _keep_certificate(self) -> None:

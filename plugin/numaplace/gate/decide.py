@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
@@ -46,13 +46,14 @@ class Decision:
 
 
 class Decider:
-    """``problems`` returns the gate's own problems, for the probe."""
+    """``ordinary`` has the UIDs of pods that need no turn. ``problems`` returns the gate's, for the probe."""
 
     def __init__(
         self,
         client: ApiClient,
         daemons: Daemons,
         *,
+        ordinary: Container[str],
         denials: Denials,
         nominator: Nominator | None,
         problems: Callable[[], list[str]],
@@ -61,6 +62,7 @@ class Decider:
     ) -> None:
         self._client = client
         self._daemons = daemons
+        self._ordinary = ordinary
         self._denials = denials
         self._nominator = nominator
         self._problems = problems
@@ -96,6 +98,8 @@ class Decider:
             return Decision(BindingResult.IGNORED, report)
         if daemon is None:
             return Decision(BindingResult.NO_DAEMON)
+        if binding.uid in self._ordinary:
+            return Decision(BindingResult.IGNORED)
         key = (binding.uid, binding.node)
         if key in self._reviewed:
             # The other review announces the pod. An API server never sends two at a time.
@@ -125,7 +129,8 @@ class Decider:
     async def _read(self, binding: Binding) -> PendingPod | None:
         own = self._reads_of.setdefault(binding.namespace, asyncio.Semaphore(MAX_READS_OF_NAMESPACE))
         async with own, self._reads:
-            return await read_pod(self._client, binding)
+            # The watch may have shown the pod meanwhile.
+            return None if binding.uid in self._ordinary else await read_pod(self._client, binding)
 
     async def _turn(
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool

@@ -38,6 +38,7 @@ class Problem(StrEnum):
 
     CERTIFICATE = "certificate"
     DAEMONS = "daemons"
+    PODS = "pods"
 
 
 class GateMetrics:

@@ -67,9 +67,18 @@ class Listener:
     When an address has its share, or all connections are taken, the oldest one of the address with the most
     ends. The newest goes first, since a probe of the kubelet sends its request at once, and is answered at
     once. A trusted address may send a burst: its connections are kept from the start, in a pool of their own.
+    While ``awaits_bursts``, so may an address that has not proved itself yet: only the total is limited.
     """
 
-    def __init__(self, listening: socket.socket, serve: Serve, limits: Limits = Limits()) -> None:  # noqa: B008
+    def __init__(
+        self,
+        listening: socket.socket,
+        serve: Serve,
+        limits: Limits = Limits(),  # noqa: B008
+        *,
+        awaits_bursts: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._awaits_bursts = awaits_bursts
         self._loop = asyncio.get_running_loop()
         self._socket = listening
         self._serve = serve
@@ -150,8 +159,9 @@ class Listener:
 
     def _make_room(self, share: str) -> None:
         shares = Counter(self._clients.values())
-        if shares[share] < self._limits.of_one_address:
-            if len(self._clients) < self._limits.most:
+        limits, bursts = self._limits, self._awaits_bursts()
+        if bursts or shares[share] < limits.of_one_address:
+            if len(self._clients) < limits.most + (limits.kept if bursts else 0):
                 return
             share = max(shares, key=shares.__getitem__)
         oldest = next(task for task, theirs in self._clients.items() if theirs == share)

@@ -60,7 +60,7 @@ class WatchTimes:
     """Seconds. A watch ends after ``watch`` to twice that, or after ``silence`` without an event.
 
     Silence is no error: the server sends bookmarks only while the cluster's objects change. Pauses grow from
-    ``first_pause`` to one of the others.
+    ``first_pause`` to one of the others. With ``rests``, a pause of ``REST`` follows each event.
     """
 
     watch: float = 300.0
@@ -68,6 +68,7 @@ class WatchTimes:
     first_pause: float = 1.0
     longest_pause: float = 60.0
     not_permitted_pause: float = 300.0
+    rests: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,8 +248,9 @@ class Watch(Generic[T]):
                     began_at = time.thread_time()
                     self._take(line)
                     self._empty_watches = 0
-                    # What somebody does to a pod many times a second must leave decisions their time.
-                    await asyncio.sleep(REST * (time.thread_time() - began_at))
+                    if self._times.rests:
+                        # What somebody does to a pod many times a second must leave decisions their time.
+                        await asyncio.sleep(REST * (time.thread_time() - began_at))
         except PeerError as error:
             if not began and error.code not in _NOT_ABOUT_THE_VERSION:
                 self._empty_watches += 1

@@ -84,7 +84,11 @@ class HttpServer:
     def __init__(
         self, listening: socket.socket, pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
     ) -> None:
-        self._listener = Listener(listening, lambda client, address: self._site.serve(client, address))
+        self._listener = Listener(
+            listening,
+            lambda client, address: self._site.serve(client, address),
+            awaits_bursts=lambda: any(post.enabled for post in pages.posts.values()),
+        )
         self._site: _Site = _Site(pages, exchange_seconds, self._listener, own=listening.getsockname()[0])
 
     @property

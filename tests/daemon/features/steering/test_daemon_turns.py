@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import AsyncExitStack
 from dataclasses import replace
 
 import pytest
@@ -320,3 +321,20 @@ async def test_the_state_shows_a_working_gate_as_assess_expects_it(root):
         state = decode((await served.page("/state"))[1], State)
     assert (state.gated, state.strategy, state.off) == (True, "least-allocated", ())
     assert {GPU, MARKER} <= set(state.served)
+
+
+@pytest.mark.parametrize("count", [32, 112])
+async def test_a_new_replica_may_open_a_burst_of_connections_long_before_their_requests(root, count):
+    site = gpu_site(root)
+    async with gated(site) as served, AsyncExitStack() as stack:
+        streams = [await asyncio.open_connection("127.0.0.1", served.node.port) for _ in range(count)]
+        for _, writer in streams:
+            stack.callback(writer.close)
+        # Connections are accepted in order.
+        await served.page("/healthz")
+        for number, (_, writer) in enumerate(streams):
+            body = request(spec(f"p{number}", box(cpus=0, devices={})))
+            writer.write(
+                b"POST /turn HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+            )
+        assert [(await reader.read())[:12] for reader, _ in streams] == [b"HTTP/1.1 200"] * count
