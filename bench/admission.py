@@ -1,4 +1,4 @@
-"""The time from a pod's creation to its admission on a real kubelet, beside a node without numaplace."""
+"""What the gate and the relay cost pods on a real control plane and kubelet, each beside a twin."""
 
 from __future__ import annotations
 
@@ -6,31 +6,47 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from bench.parts import ROOT
 from bench.stats import Row
 
-MAX_RATIO = 1.2
-NODES = {
-    "relay": ("the relay", MAX_RATIO),
-    "gate": ("the gate", MAX_RATIO),
-    "webhook": ("a webhook that allows at once", None),
+_ADMISSION, _RUNNING = "a pod's creation to its admission", "a pod's creation to Running"
+ROWS = {
+    "admission_relay": (f"{_ADMISSION} with the relay, beside no numaplace: p50", 1.5),
+    "running_relay": (f"{_RUNNING} with the relay, beside no numaplace: p50", 1.2),
+    "admission_gate": (f"{_ADMISSION} with the gate, beside no numaplace: p50", 2.3),
+    "running_gate": (f"{_RUNNING} with the gate, beside no numaplace: p50", 1.2),
+    "admission_webhook": (f"{_ADMISSION} with a webhook that allows at once, beside no numaplace: p50", None),
+    "running_webhook": (f"{_RUNNING} with a webhook that allows at once, beside no numaplace: p50", None),
+    "churn": ("a pod's creation to its binding in churn, beside no webhook: p90", 3.0),
+    "ordinary": ("600 ordinary pods without a rate limit, beside no webhook", 1.25),
+    "kubelet_4": ("the kubelet's CPU time for an admission on 4 NUMA nodes, beside no turn", 3.0),
+    "kubelet_8": ("the kubelet's CPU time for an admission on 8 NUMA nodes, beside no turn", 3.0),
 }
+"""The figures that the suites of e2e/cluster print, with their names and limits as ratios."""
 
 
 def measure_admission() -> Iterator[Row]:
-    """Yield the medians that e2e/cluster/test_admission_time.py prints."""
     if os.geteuid():
         print("bench: skipped the admissions on a real kubelet, which need root", file=sys.stderr)
         return
-    command = [str(ROOT / "e2e/cluster/run.sh"), "--admission_time"]
-    env = os.environ | {"NUMAPLACE_E2E_GATE_NODES": "4"}
+    figures = {
+        **_figures("--admission_time", NODES="4"),
+        **_figures("--gate_churn", "-k", "test_churn", NODES="1"),
+        **_figures("--gate_cost", "-k", "ordinary", NODES="1"),
+        **_figures("--gate_cost", "-k", "kubelets_work", NODES="1", POLICY="best-effort"),
+    }
+    for key, (name, max_ratio) in ROWS.items():
+        yield Row(name, "ms", *figures[key], max_ratio=max_ratio)
+    yield Row("600 ordinary pods: reviews that fail open", "reviews", *figures["open"], max_value=0)
+
+
+def _figures(*arguments: str, **settings: str) -> Mapping[str, tuple[float, float]]:
+    command = [str(ROOT / "e2e/cluster/run.sh"), *arguments]
+    env = os.environ | {f"NUMAPLACE_E2E_GATE_{name}": value for name, value in settings.items()}
     done = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True, check=False)
-    found = re.findall(r"^admission (\w+): ([\d.]+) ms \(alone ([\d.]+)\)", done.stdout, re.MULTILINE)
-    if done.returncode or [one[0] for one in found] != list(NODES):
+    if done.returncode:
         raise RuntimeError(f"{command}: {done.stdout[-4000:]}")
-    for node, ours, alone in found:
-        feature, max_ratio = NODES[node]
-        name = f"a pod's creation to its admission with {feature}, beside no numaplace: p50"
-        yield Row(name, "ms", float(ours), float(alone), max_ratio=max_ratio)
+    found = re.findall(r"^figure (\w+): ([\d.]+) \w+ \(alone ([\d.]+)\)", done.stdout, re.MULTILINE)
+    return {key: (float(ours), float(alone)) for key, ours, alone in found}

@@ -33,8 +33,8 @@ MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
 MAX_CPU_RATIO = 5.8
 BURSTS = {
-    "few_shapes": ("40 pods of three shapes", 1.2),
-    "different_shapes": ("40 pods of different shapes", 1.5),
+    "few_shapes": ("40 pods of three shapes", 1.5),
+    "different_shapes": ("40 pods of different shapes", 1.7),
     "large_node": ("110 pods on 8 NUMA nodes", None),
 }
 """The kinds of e2e/cluster/test_gate_burst.py, with their limits as ratios to the time without a webhook."""

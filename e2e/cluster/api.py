@@ -6,7 +6,7 @@ import functools
 import json
 import urllib.error
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -57,6 +57,16 @@ class Api:
         except ApiError as error:
             if error.code != 404:
                 raise
+
+    def watch(self, path: str) -> Generator[tuple[str, Json], None, None]:
+        """Yield the type and object of each event, beginning with the objects that exist."""
+        known = self._credentials
+        request = urllib.request.Request(
+            f"{known.server}{path}{'&' if '?' in path else '?'}watch=1", headers=dict(known.headers)
+        )
+        with urllib.request.urlopen(request, timeout=120, context=known.context) as reply:
+            for event in map(json.loads, reply):
+                yield event["type"], event["object"]
 
     def exists(self, path: str) -> bool:
         try:

@@ -147,7 +147,7 @@ class Worker:
 
 
 class GatedCluster:
-    """Each NUMA node of the ``workers`` has 16 CPUs, 8 GiB, 8 VFs and 4 GPUs. ``stack`` stops them."""
+    """Each NUMA node of the ``workers`` has 8 cores of 2 CPUs, 8 GiB, 8 VFs and 4 GPUs."""
 
     def __init__(self, plane: ControlPlane, stack: contextlib.ExitStack) -> None:
         self._stack = stack
@@ -411,8 +411,17 @@ def _announce_gate(cluster: GatedCluster) -> None:
     )
 
 
+def _pair_threads(host: Path) -> None:
+    """Make each two CPUs the threads of one core."""
+    for topology in (host / "sys/devices/system").glob("**/cpu*/topology"):
+        first = int(topology.parent.name.removeprefix("cpu")) // 2 * 2
+        (topology / "core_id").write_text(f"{first}\n")
+        (topology / "thread_siblings_list").write_text(f"{first},{first + 1}\n")
+
+
 def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) -> Worker:
     name, host = where.spec.name, where.folder / "host"
+    _pair_threads(host)
     runtime = StubRuntime(where.folder / "cri.sock")
     stack.callback(runtime.stop)
     extra: dict[str, object] = {"maxPods": 250}

@@ -1,4 +1,4 @@
-"""Times single pods from creation to admission: with the gate, with the relay, and without numaplace.
+"""Times single pods to admission and to Running: with the gate, with the relay, and without numaplace.
 
 Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit. A fourth node has no
 daemon, so the gate allows its bindings at once: that is the cost of any webhook.
@@ -23,7 +23,7 @@ from harness.waiters import until
 
 FILLS, PODS_EACH = int(setting("ADMISSIONS", "2")), 24
 PAUSE_SECONDS = 0.1
-"""After an admission, its kubelet reports the pod's status. That would compete with the next pod."""
+"""After a start, the kubelet and the daemon still have work. That would compete with the next pod."""
 EXEMPT_PODS = "/api/v1/namespaces/kube-system/pods"
 """The chart's webhook is not called for this namespace."""
 DEVICES = {f"vf-{number}": (number % NUMA_NODES,) for number in range(NUMA_NODES * VFS_EACH)}
@@ -62,23 +62,24 @@ def _vfs(cluster: GatedCluster, worker: Worker) -> int:
     return int(cluster.api.get(f"/api/v1/nodes/{worker.name}")["status"]["allocatable"].get(VF, 0))
 
 
-def _admit_ms(cluster: GatedCluster, worker: Worker, pods: str) -> float:
-    """Return the time until the three managers' checkpoints have a new pod. Reading them needs no call."""
+def _start_ms(cluster: GatedCluster, worker: Worker, pods: str) -> tuple[float, float]:
+    """Return the times until the three managers' checkpoints have a new pod, and until it is Running."""
     directory = _plugins_directory(worker)
     checkpoints = [directory.with_name(f"{manager}_manager_state") for manager in ("memory", "cpu")]
     checkpoints.append(directory / "kubelet_internal_checkpoint")
     pod = Pod.of(unique("timed"), {"cpu": 1, "memory": "128Mi", VF: 1}).manifest()
     del pod["metadata"]["namespace"]
     pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": worker.name}
+    pod["spec"]["automountServiceAccountToken"] = True
     began = time.monotonic()
     uid = cluster.api.create(pods, pod)["metadata"]["uid"]
     until(lambda: all(uid in one.read_text() for one in checkpoints), "the admission", every_seconds=0.001)
-    return 1000 * (time.monotonic() - began)
-
-
-def _wait_running(cluster: GatedCluster) -> None:
-    waiting = "/api/v1/pods?fieldSelector=status.phase!=Running"
-    until(lambda: not cluster.api.items(waiting), "the pods to run", detail=cluster.phases)
+    admitted = time.monotonic()
+    with contextlib.closing(
+        cluster.api.watch(f"{pods}?fieldSelector=metadata.name={pod['metadata']['name']}")
+    ) as events:
+        next(one for _, one in events if one["status"]["phase"] == "Running")
+    return 1000 * (admitted - began), 1000 * (time.monotonic() - began)
 
 
 @pytest.mark.timeout(900)
@@ -87,7 +88,7 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
         gated.add_worker()
     gate, relay, webhook, alone = gated.workers[:4]
     paths = {gate: PODS, relay: EXEMPT_PODS, webhook: PODS, alone: EXEMPT_PODS}
-    times: dict[Worker, list[float]] = {worker: [] for worker in paths}
+    times: dict[Worker, list[tuple[float, float]]] = {worker: [] for worker in paths}
     with (
         _vendor_plugin(gated, relay, relay=tmp_path / "device-plugins"),
         _vendor_plugin(gated, webhook, relay=None),
@@ -99,9 +100,8 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
         for _ in range(FILLS):
             for order in islice(cycle(permutations(times)), PODS_EACH):
                 for worker in order:
-                    times[worker].append(_admit_ms(gated, worker, paths[worker]))
+                    times[worker].append(_start_ms(gated, worker, paths[worker]))
                     time.sleep(PAUSE_SECONDS)
-                _wait_running(gated)
             gated.api.delete(EXEMPT_PODS, grace_seconds=0)
             gated.clear()
     bindings = gated.metric("bindings_total") - bindings
@@ -110,4 +110,6 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
     assert bindings.total() == len(times[gate]), "the gate must see the pods of its node, and no others"
     assert gate.metric("turn_requests_total"), "the gate did not ask the daemon"
     for name, worker in (("relay", relay), ("gate", gate), ("webhook", webhook)):
-        print(f"admission {name}: {median(times[worker]):.1f} ms (alone {median(times[alone]):.1f})")
+        for at, until_then in enumerate(("admission", "running")):
+            ours, theirs = (median(pair[at] for pair in times[one]) for one in (worker, alone))
+            print(f"figure {until_then}_{name}: {ours:.1f} ms (alone {theirs:.1f})")

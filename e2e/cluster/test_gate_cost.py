@@ -1,0 +1,123 @@
+"""What the gate costs ordinary pods, and a turn the kubelet. ``python -m bench`` applies the limits."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from statistics import median
+
+import pytest
+import yaml
+from cluster.builds import built
+from cluster.gated import MARKER, NAMESPACE, PODS, GatedCluster, Worker, setting
+from harness.pods import Pod, unique
+from harness.process import Process
+from harness.waiters import until
+
+ORDINARY, PAIRS, ADMISSIONS = int(setting("ORDINARY", "600")), int(setting("BURSTS", "5")), 6
+NODE, SCHEDULER = "without-kubelet", "unlimited"
+ANY_TAINT = [{"operator": "Exists"}]
+
+
+def _add_node(cluster: GatedCluster) -> None:
+    """Add a node that only the API server has. The first worker's daemon stands in for its daemon."""
+    room = {"pods": str(2 * ORDINARY), "cpu": "1000", "memory": "1Ti"}
+    node = {"metadata": {"name": NODE, "labels": {"kubernetes.io/hostname": NODE}}}
+    cluster.api.create("/api/v1/nodes", node | {"status": {"capacity": room, "allocatable": room}})
+    ports = [{"name": "http", "containerPort": cluster.workers[0].daemon.port}]
+    cluster.stand_in("DaemonSet", f"daemon-{NODE}", ports=ports, nodeName=NODE, tolerations=ANY_TAINT)
+    pods = f"/api/v1/namespaces/{NAMESPACE}/pods"
+    address = cluster.api.get(f"{pods}/daemon-n1")["status"]["podIP"]
+    cluster.api.patch(f"{pods}/daemon-{NODE}/status", {"status": {"phase": "Running", "podIP": address}})
+    cluster.wait_for_gate()
+
+
+def _start_scheduler(cluster: GatedCluster) -> Process:
+    connection = {"kubeconfig": str(cluster.plane.kubeconfig("scheduler")), "qps": 10_000, "burst": 10_000}
+    config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    config |= {"clientConnection": connection, "leaderElection": {"leaderElect": False}}
+    file = cluster.plane.folder / "unlimited.yaml"
+    file.write_text(yaml.safe_dump(config | {"profiles": [{"schedulerName": SCHEDULER}]}))
+    command = [str(built("controlplane") / "kube-scheduler"), f"--config={file}", "--secure-port=0"]
+    return Process(command, file.with_suffix(".log"))
+
+
+def _bind_seconds(cluster: GatedCluster, scheduler: Process, count: int) -> float:
+    def create(name: str) -> None:
+        pod = Pod.of(name, {"memory": "16Mi"}).manifest()
+        pod["spec"] |= {"schedulerName": SCHEDULER, "tolerations": ANY_TAINT}
+        pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": NODE}
+        cluster.api.create(PODS, pod)
+
+    scheduler.signal(signal.SIGSTOP)
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(create, [unique("ordinary") for _ in range(count)]))
+    scheduler.signal(signal.SIGCONT)
+    began, unbound = time.monotonic(), f"{PODS}?fieldSelector=spec.nodeName%3D&limit=1"
+    until(lambda: not cluster.api.items(unbound), "the bindings", every_seconds=0.1, limit_seconds=120)
+    seconds = time.monotonic() - began
+    cluster.clear()
+    return seconds
+
+
+def _failed_open(cluster: GatedCluster) -> int:
+    found = re.findall(
+        r"^apiserver_admission_webhook_fail_open_count\S* (\d+)", cluster.api.text("/metrics"), re.M
+    )
+    return sum(map(int, found)) + cluster.metric("bindings_total")["error"]
+
+
+@pytest.mark.timeout(1800)
+def test_ordinary_pods(gated: GatedCluster) -> None:
+    _add_node(gated)
+    scheduler, times = _start_scheduler(gated), {True: [], False: []}
+    try:
+        _bind_seconds(gated, scheduler, 1)
+        failed = _failed_open(gated)
+        for number in range(2 * PAIRS):
+            with_gate = number % 4 in (1, 2)
+            with contextlib.nullcontext() if with_gate else gated.without_webhook():
+                times[with_gate].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
+    finally:
+        scheduler.kill()
+    print(f"\n{times} {dict(gated.metric('bindings_total'))}")
+    print(f"figure ordinary: {median(times[True]):.0f} ms (alone {median(times[False]):.0f})")
+    print(f"figure open: {_failed_open(gated) - failed} reviews (alone 0)")
+    assert gated.metric("bindings_total")["ignored"]
+
+
+def _kubelet_ms(cluster: GatedCluster, worker: Worker) -> float:
+    """Return the kubelet's CPU time from one pod's creation until it has its CPUs."""
+
+    def used_ms() -> float:
+        threads = Path(f"/proc/{worker.kubelet.process.pid}/task").glob("*/schedstat")
+        return sum(int(one.read_text().split()[0]) for one in threads) / 1e6
+
+    state = Path(worker.kubelet.paths["devicePluginDirectory"]).with_name("cpu_manager_state")
+    pod = Pod.of(unique("timed"), {"cpu": 1, "memory": "128Mi", MARKER: 1}).manifest()
+    pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": worker.name}
+    running, before = cluster.phases()["Running"], used_ms()
+    uid = cluster.api.create(PODS, pod)["metadata"]["uid"]
+    until(lambda: uid in state.read_text(), "the admission", every_seconds=0.005, limit_seconds=120)
+    used = used_ms() - before
+    cluster.wait_running(running + 1)
+    return used
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("numa_nodes", [4, 8])
+def test_the_kubelets_work(gated: GatedCluster, numa_nodes: int) -> None:
+    """The hints multiply under ``NUMAPLACE_E2E_GATE_POLICY=best-effort``."""
+    worker = gated.workers[0] if numa_nodes == gated.workers[0].numa_count else gated.add_worker(numa_nodes)
+    gated.wait(lambda: "gate-in-use" in str(worker.daemon.page("/steering")), "steering to start")
+    with gated.without_webhook():
+        alone = [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
+    # NUMA node 0 is the fullest now, so that each further pod needs steering.
+    times = [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
+    print(f"\n{dict(worker.metric('turn_requests_total'))}")
+    print(f"figure kubelet_{numa_nodes}: {median(times):.1f} ms (alone {median(alone):.1f})")
+    assert worker.metric("turn_requests_total").keys() & {"steered", "allow too-many-hints"}
