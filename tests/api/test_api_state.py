@@ -30,7 +30,7 @@ def view_of(holders, unhealthy=frozenset(), granted=frozenset()):
 
 def summary(view):
     snapshot = view.snapshot
-    misaligned = [(case.pod.key, case.mask, case.needed) for case in misaligned_containers(snapshot)]
+    misaligned = [(case.pod.key, case.mask, case.needed) for case in misaligned_containers(snapshot, {})]
     return snapshot.per_node(GPU), snapshot.off_nodes(GPU), snapshot.containers_per_node(), misaligned
 
 

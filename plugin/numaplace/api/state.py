@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
-from itertools import cycle, islice
+from itertools import count, cycle, islice
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -23,8 +23,10 @@ from numaplace.core.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources, locate
 from numaplace.core.model.mask import MAX_NODE, nodes_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName, Strategy
+from numaplace.core.model.pci import DeviceKind, Level
 from numaplace.core.model.podresources import (
     Allocatable,
     ContainerUse,
@@ -48,15 +50,18 @@ DRA = "dra"
 
 _NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
+_Position = Annotated[str, msgspec.Meta(pattern=r"^([0-9]{1,6}(/[0-9]{1,6}){4}\.[0-7])?$")]
 _Numbers = Mapping[tuple[ResourceName, DeviceId], int]
+_Positions = Mapping[tuple[ResourceName, DeviceId], str]
 _read_cpus = lru_cache(maxsize=1024)(parse_cpulist)
 
 
 class NumaNode(Record, frozen=True):
-    """``cpus`` is in the kernel's list format, as everywhere in this module."""
+    """``cpus`` is a kernel list, as everywhere in this module. ``distances`` are in id order."""
 
     id: _NodeId
     cpus: str = ""
+    distances: tuple[int, ...] = ()
 
 
 class InactiveFeature(Record, frozen=True):
@@ -86,7 +91,7 @@ class DeviceGroup(Record, frozen=True):
     """The devices of one resource on the same NUMA nodes.
 
     ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices
-    in use; older daemons omit it.
+    in use, and ``positions`` the devices by their position (``_positions_of``); older daemons omit both.
     """
 
     resource: ResourceName
@@ -95,12 +100,15 @@ class DeviceGroup(Record, frozen=True):
     unhealthy: _Count = 0
     unlisted: _Count = 0
     allocated: _Count | None = None
+    kind: DeviceKind = DeviceKind.OTHER
+    positions: dict[_Position, _Count] = {}  # noqa: RUF012 - msgspec copies it
 
 
 class HeldDevices(Record, frozen=True):
     """A container's devices of one group; ``unhealthy`` is a part of ``count``.
 
     If containers share devices of the resource, ``numbers`` tell the healthy ones apart within the group.
+    ``positions`` has one entry for each device, in the same order, if any is known.
     """
 
     resource: ResourceName
@@ -108,6 +116,7 @@ class HeldDevices(Record, frozen=True):
     count: _Count = 0
     unhealthy: _Count = 0
     numbers: tuple[_Count, ...] = ()
+    positions: tuple[_Position, ...] = ()
 
 
 class Container(Record, frozen=True):
@@ -176,7 +185,7 @@ class State(Endpoint, frozen=True):
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
         snapshot = view.snapshot
-        numbers = _shared_numbers(snapshot)
+        numbers, positions = _shared_numbers(snapshot), _positions_of(view.located)
         scoring = (view.policy and view.policy.scoring) or PolicyOptions()
         return msgspec.structs.replace(
             self,
@@ -193,9 +202,11 @@ class State(Endpoint, frozen=True):
                 for node, sizes in view.machine_memory.items()
                 for name, size in sizes.items()
             ),
-            devices=tuple(_write_groups(snapshot)),
+            devices=tuple(_write_groups(view, positions)),
             pods=tuple(
-                _write_pod(snapshot, pod, created_seconds.get(pod.key, 0), numbers=numbers)
+                _write_pod(
+                    snapshot, pod, created_seconds.get(pod.key, 0), numbers=numbers, positions=positions
+                )
                 for pod in snapshot.pods
                 if pod.holds_resources
             ),
@@ -207,11 +218,12 @@ class State(Endpoint, frozen=True):
             return None
         numbered = _NumberedDevices(self)
         pods = [_read_pod(pod, numbered) for pod in self.pods]
+        devices = numbered.placed(self.devices)
         view = NodeView.of(
             _read_topology(self.numa_nodes),
             Allocatable(cpus=_read_cpus(self.cpus.allocatable), memory=_read_memory(self.memory)),
             pods,
-            devices=numbered.devices,
+            devices=devices,
             granted=numbered.unlisted,
         )
         machine: dict[int, dict[ResourceName, int]] = defaultdict(dict)
@@ -229,11 +241,13 @@ class State(Endpoint, frozen=True):
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),
             machine_memory=dict(machine),
+            located={name: locate(name, found.values()) for name, found in devices.items()},
         )
 
 
 def numa_nodes_of(topology: NumaTopology) -> tuple[NumaNode, ...]:
-    return tuple(NumaNode(node, ranges(topology.cpus.get(node, ()))) for node in topology.nodes)
+    rows = {node: tuple(topology.distance(node, to) for to in topology.nodes) for node in topology.nodes}
+    return tuple(NumaNode(node, ranges(topology.cpus.get(node, ())), row) for node, row in rows.items())
 
 
 def _write_cpus(view: NodeView) -> Cpus:
@@ -255,7 +269,20 @@ def _write_memory(blocks: Iterable[MemoryBlock]) -> tuple[Memory, ...]:
     return tuple(Memory(block.type, block.size_bytes, block.nodes) for block in blocks)
 
 
-def _write_groups(snapshot: Snapshot) -> Iterator[DeviceGroup]:
+def _positions_of(located: LocatedResources) -> _Positions:
+    """Return PCI paths of numbers, with the real levels between them. An address could be a device's id."""
+    numbers: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(count().__next__))
+    found = {}
+    for resource, there in sorted(located.items()):
+        for id_, site in there.sites.items():
+            host, root, switch, card = (numbers[""][area] for area in site[Level.PHB :: -1])
+            function = numbers[site[Level.CARD]][there.port_of[id_]] % 8
+            found[resource, id_] = f"{host}/{root}/{switch}/{card}/{card}.{function}"
+    return found
+
+
+def _write_groups(view: NodeView, positions: _Positions) -> Iterator[DeviceGroup]:
+    snapshot = view.snapshot
     listed = ids_by_resource(
         block for pod in snapshot.pods for container in pod.containers for block in container.devices
     )
@@ -264,9 +291,13 @@ def _write_groups(snapshot: Snapshot) -> Iterator[DeviceGroup]:
         counts = Counter((device.mask, device.healthy) for device in devices.values())
         allocated = Counter(devices[id_].mask for id_ in in_use if devices[id_].healthy)
         unlisted = Counter(devices[id_].mask for id_ in in_use.difference(listed.get(resource, ())))
+        kind = view.located.get(resource, NOT_LOCATED).kind
+        places = Counter((device.mask, positions.get((resource, id_))) for id_, device in devices.items())
         for mask in sorted({mask for mask, _ in counts}):
             healthy, unhealthy = counts[mask, True], counts[mask, False]
-            yield DeviceGroup(resource, nodes_of(mask), healthy, unhealthy, unlisted[mask], allocated[mask])
+            here = {place: n for (where, place), n in places.items() if place and where == mask}
+            amounts = (healthy, unhealthy, unlisted[mask], allocated[mask])
+            yield DeviceGroup(resource, nodes_of(mask), *amounts, kind, here)
 
 
 def _shared_numbers(snapshot: Snapshot) -> _Numbers:
@@ -288,33 +319,43 @@ def _shared_numbers(snapshot: Snapshot) -> _Numbers:
     return numbers
 
 
-def _write_pod(snapshot: Snapshot, pod: PodUse, created_seconds: int, *, numbers: _Numbers) -> Pod:
+def _write_pod(
+    snapshot: Snapshot, pod: PodUse, created_seconds: int, *, numbers: _Numbers, positions: _Positions
+) -> Pod:
     containers = tuple(
         Container(
             container.name,
             ranges(container.cpus),
             _write_memory(container.memory),
-            tuple(_write_held(snapshot, container, numbers)),
+            tuple(_write_held(snapshot, container, numbers=numbers, positions=positions)),
         )
         for container in pod.containers
     )
     return Pod(*pod.key, created_seconds, containers, ranges(pod.cpus), _write_memory(pod.memory))
 
 
-def _write_held(snapshot: Snapshot, container: ContainerUse, numbers: _Numbers) -> Iterator[HeldDevices]:
+def _write_held(
+    snapshot: Snapshot, container: ContainerUse, *, numbers: _Numbers, positions: _Positions
+) -> Iterator[HeldDevices]:
     for resource, ids in sorted(ids_by_resource(container.devices).items()):
         devices = snapshot.devices(resource)
         for mask in sorted({devices[id_].mask for id_ in ids}):
-            group = [id_ for id_ in ids if devices[id_].mask == mask]
+            group = sorted(id_ for id_ in ids if devices[id_].mask == mask)
+            group.sort(key=lambda id_: not devices[id_].healthy)
+            places = tuple(positions.get((resource, id_), "") for id_ in group)
             unhealthy = sum(not devices[id_].healthy for id_ in group)
             numbered = sorted(numbers[resource, id_] for id_ in group if (resource, id_) in numbers)
-            yield HeldDevices(resource, nodes_of(mask), len(group), unhealthy, tuple(numbered))
+            known = places if any(places) else ()
+            yield HeldDevices(resource, nodes_of(mask), len(group), unhealthy, tuple(numbered), known)
 
 
 @lru_cache(maxsize=1024)
 def _read_topology(nodes: tuple[NumaNode, ...]) -> NumaTopology:
     cpus = {node.id: _read_cpus(node.cpus) for node in nodes}
-    return NumaTopology(tuple(sorted(node.id for node in nodes)), cpus)
+    ids = tuple(sorted(node.id for node in nodes))
+    return NumaTopology(
+        ids, cpus, {n.id: dict(zip(ids, n.distances, strict=True)) for n in nodes if n.distances}
+    )
 
 
 @lru_cache(maxsize=1024)
@@ -369,15 +410,16 @@ class _NumberedDevices:
             listed[held.resource, held.numa_nodes] += held.count
         if max(sum(g.healthy + g.unhealthy for g in state.devices), listed.total()) > MAX_DEVICES:
             raise ValueError("too many devices")
-        self.devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        self._ids: list[list[DeviceId]] = []
+        self._positions: dict[DeviceId, str] = {}
         self._unlisted: dict[ResourceName, set[DeviceId]] = defaultdict(set)
         self._in_use: dict[tuple[ResourceName, tuple[int, ...]], tuple[Iterator[DeviceId], ...]] = {}
         self._by_number: dict[tuple[ResourceName, tuple[int, ...]], list[DeviceId]] = {}
+        numbers = count()
         for group in state.devices:
-            key, devices = (group.resource, group.numa_nodes), self.devices.setdefault(group.resource, {})
-            ids = [DeviceId(str(len(devices) + index)) for index in range(group.healthy + group.unhealthy)]
-            for index, id_ in enumerate(ids):
-                devices[id_] = Device(id_, group.numa_nodes, healthy=index < group.healthy)
+            key = (group.resource, group.numa_nodes)
+            ids = [DeviceId(str(number)) for number in islice(numbers, group.healthy + group.unhealthy)]
+            self._ids.append(ids)
             if group.allocated is None:
                 # An older daemon does not report the health of held devices: assume the healthy ones first.
                 in_use = ids[: listed[key] + group.unlisted]
@@ -394,7 +436,21 @@ class _NumberedDevices:
             healthy = (in_use[number] for number in held.numbers if number < len(in_use))
         ids = (*islice(healthy, held.count - held.unhealthy), *islice(unhealthy, held.unhealthy))
         self._unlisted[held.resource].difference_update(ids)
+        self._positions.update(zip(ids, held.positions, strict=False))
         return DeviceBlock(held.resource, ids, held.numa_nodes)
+
+    def placed(self, groups: Iterable[DeviceGroup]) -> dict[ResourceName, dict[DeviceId, Device]]:
+        """Return the devices once all containers have taken theirs. The others get the positions left."""
+        found: dict[ResourceName, dict[DeviceId, Device]] = {}
+        for group, ids in zip(groups, self._ids, strict=True):
+            taken = Counter(self._positions.get(id_, "") for id_ in ids)
+            left = (Counter(group.positions) - taken).elements()
+            devices = found.setdefault(group.resource, {})
+            for index, id_ in enumerate(ids):
+                position = self._positions[id_] if id_ in self._positions else next(left, "")
+                healthy, path = index < group.healthy, tuple(filter(None, position.split("/")))
+                devices[id_] = Device(id_, group.numa_nodes, healthy=healthy, pci_path=path, kind=group.kind)
+        return found
 
     @property
     def unlisted(self) -> Mapping[ResourceName, frozenset[DeviceId]]:

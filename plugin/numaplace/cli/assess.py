@@ -17,12 +17,13 @@ from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
-from numaplace.cli.measures import LEGEND, measures_document, measures_table
+from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
 from numaplace.cli.table import BOLD, paint
 from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
 from numaplace.core.model.text import counted
+from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.measures import Measures, combined, measure
 from numaplace.core.state.view import NodeView
 from numaplace.simulate.assessment import STRATEGIES, NodeKind, ObservedNode, recommended, replay, totals
@@ -155,7 +156,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
             )
-        elif len(node.view.topology.nodes) < 2:
+        elif len(node.view.topology.nodes) < 2 and not gpu_nics(node.view.snapshot, node.view.located):
             skipped.append(FleetNode(node.name, problem="one NUMA node: there is nothing to choose"))
         else:
             kind, claims = NodeKind.of(node.view, claimed=node.state.claimed), bool(node.state.claimed)
@@ -190,7 +191,7 @@ def _observed(state: State, view: NodeView) -> ObservedNode:
 
 
 def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
-    now = measure(node.view.snapshot, node.specs())
+    now = measure(node.view.snapshot, node.specs(), located=node.view.located)
     containers = {
         (pod.key, one.name) for pod in node.view.pods for one in pod.containers if one.devices or one.cpus
     }
@@ -269,6 +270,8 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         paint(f"{title}: {', '.join((*facts, *kind.resources))}", BOLD, colour=colour),
         f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
     ]
+    if now.gpus:
+        lines.append(gpus_text(now.gpus, now.far, now.sharing))
     if now.imbalance:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
     yield "\n".join(lines)

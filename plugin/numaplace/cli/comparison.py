@@ -9,6 +9,7 @@ from numaplace.cli.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.outcome import percent
 from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, paint, render_table
 from numaplace.core.model.names import CPU
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
@@ -57,15 +58,19 @@ def _not_steered(compared: Compared) -> str:
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
     headings = ("POD", "REQUEST", *(one.setting.title.replace(", ", ",\n") for one in found))
     columns = [{(one.step, one.container): one for one in compared.spreads} for compared in found]
+    kinds = {name: device.kind for name, devices in scenario.machine.devices.items() for device in devices}
     rows = []
     for number, step in enumerate(scenario.steps):
         if not isinstance(step, Create):
             continue
+        # NICs follow GPUs across NUMA nodes, so only the measures can tell whether such a pod is split.
+        requested = {kinds.get(name) for one in step.pod.in_order for name in one.limits if one.limits[name]}
+        paired = requested >= {DeviceKind.GPU, DeviceKind.NIC}
         several = len(step.pod.in_order) > 1
         for container in step.pod.in_order:
             name = f"{step.pod.name}/{container.name}" if several else step.pod.name
             cells = (
-                _cell(column[number, container.name], compared.runs, colour=colour)
+                _cell(column[number, container.name], compared.runs, paired=paired, colour=colour)
                 for column, compared in zip(columns, found, strict=True)
             )
             rows.append((name, _request(container), *cells))
@@ -85,11 +90,11 @@ def _request(container: Container) -> str:
     return " + ".join(texts) or NOTHING
 
 
-def _cell(spread: Spread, runs: int, *, colour: bool) -> str:
+def _cell(spread: Spread, runs: int, *, paired: bool, colour: bool) -> str:
     """Return the outcomes, the most frequent first; with shares if there are several."""
     outcomes: dict[str, int] = {}
     for nodes, count in spread.nodes.items():
-        outcomes[_nodes(nodes, colour=colour)] = count
+        outcomes[_nodes(nodes, paired=paired, colour=colour)] = count
     if spread.admitted < runs:
         outcomes[paint(REFUSED, YELLOW, colour=colour)] = runs - spread.admitted
     ranked = sorted(outcomes.items(), key=lambda item: (-item[1], item[0]))
@@ -101,8 +106,8 @@ def _cell(spread: Spread, runs: int, *, colour: bool) -> str:
     return "\n".join(lines)
 
 
-def _nodes(nodes: tuple[int, ...], *, colour: bool) -> str:
-    if len(nodes) > 1:
+def _nodes(nodes: tuple[int, ...], *, paired: bool, colour: bool) -> str:
+    if len(nodes) > 1 and not paired:
         return paint(f"{ranges(nodes)} (split)", YELLOW, colour=colour)
     return ranges(nodes) or NOTHING
 

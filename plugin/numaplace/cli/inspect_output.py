@@ -30,6 +30,7 @@ from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
 from numaplace.core.model.ranges import ranges
+from numaplace.core.state.gpu_nics import Kinds
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.usage import NO_USAGE, Usage
@@ -140,7 +141,8 @@ def _memory(blocks: Iterable[MemoryBlock]) -> list[dict[str, Any]]:
 def as_tables(snapshot: Snapshot, daemon: DaemonDetails, *, colour: bool = False) -> str:
     holders = list(_holders(snapshot, colour=colour))
     idle = sum(not pod.holds_resources and pod.key not in daemon.unlocated for pod in snapshot.pods)
-    parts = [*_drawing(snapshot, colour=colour), _resource_table(snapshot, colour=colour)]
+    kinds = {ResourceName(one.resource): one.kind for one in (daemon.topology or PciTopology()).devices}
+    parts = [*_drawing(snapshot, kinds, colour=colour), _resource_table(snapshot, colour=colour)]
     if holders:
         headings = ("POD", "CONTAINER", "NUMA NODES", "CPUS", "MEMORY", "DEVICES")
         parts.append(table_or_list(headings, holders, colour=colour))
@@ -220,9 +222,9 @@ def reserved_text(cpus: Iterable[int]) -> str:
     )
 
 
-def _drawing(snapshot: Snapshot, *, colour: bool) -> Iterator[str]:
+def _drawing(snapshot: Snapshot, kinds: Kinds, *, colour: bool) -> Iterator[str]:
     if slots := slots_of(snapshot):
-        split = sorted({"/".join(found.pod.key) for found in misaligned_containers(snapshot)})
+        split = sorted({"/".join(found.pod.key) for found in misaligned_containers(snapshot, kinds)})
         text = draw({"SLOTS": slots}, split={"SLOTS": split}, colour=colour)
         line = filled(f"Split over NUMA nodes: {', '.join(split)}")
         yield f"{text}\n{line}" if split else text

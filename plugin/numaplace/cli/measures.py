@@ -12,23 +12,31 @@ LEGEND = (
     "SPLIT: on more NUMA nodes than needed. UNPINNED: eligible for exclusive CPUs, but without them.\n"
     "IMBALANCE: the used share of the fullest NUMA node minus that of the emptiest."
 )
+GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT")
+
+
+def gpus_text(gpus: float, far: float, sharing: float) -> str:
+    return f"GPUs with NICs: {gpus:.0f}. Without a near NIC: {far:.0f}. Sharing a port: {sharing:.0f}."
 
 
 def measures_table(rows: Mapping[str, Measures], *, colour: bool) -> str:
     """Return a table with a row for each title."""
     resources = sorted({name for measures in rows.values() for name in measures.imbalance})
+    paired = any(measures.gpus for measures in rows.values())
     headings = (
         "SETTING",
         "REJECTED\nPODS",
         "SPLIT\nCONTAINERS",
         "UNPINNED\nCONTAINERS",
         "EMPTY\nNUMA NODES",
+        *(GPU_HEADINGS if paired else ()),
         *(f"IMBALANCE\n{name}" for name in resources),
     )
     cells = [
         (
             title,
             *(f"{round(count, 1):g}" for count in (one.rejected, one.split, one.unpinned, one.empty)),
+            *(f"{round(count, 1):g} of {round(one.gpus, 1):g}" for count in (one.far, one.sharing) if paired),
             *(f"{one.imbalance[name]:.0f} %" if name in one.imbalance else NOTHING for name in resources),
         )
         for title, one in rows.items()
@@ -43,4 +51,12 @@ def measures_document(measures: Measures) -> dict[str, Any]:
         "unpinnedContainers": round(measures.unpinned, 2),
         "emptyNumaNodes": round(measures.empty, 2),
         "imbalancePercent": {name: round(gap, 1) for name, gap in measures.imbalance.items()},
+    } | gpus_document(measures.gpus, measures.far, measures.sharing)
+
+
+def gpus_document(gpus: float, far: float, sharing: float) -> dict[str, Any]:
+    return {
+        "gpusWithNics": round(gpus, 2),
+        "gpusWithoutNearNic": round(far, 2),
+        "gpusSharingPort": round(sharing, 2),
     }

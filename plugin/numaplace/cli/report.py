@@ -1,4 +1,4 @@
-"""``numaplace report``: running containers on more NUMA nodes than they need, and the pods to evict."""
+"""``numaplace report``: split containers with the pods to evict, and GPUs with far or shared NICs."""
 
 from __future__ import annotations
 
@@ -13,13 +13,16 @@ from numaplace.cli.cause import pods_document
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fit import claim_caveats, pods_text
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.measures import GPU_HEADINGS, gpus_document, gpus_text
 from numaplace.cli.table import NOTHING, render_table
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
+from numaplace.core.state.gpu_nics import GpuNics, gpu_nics
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology, misaligned_containers
 
 
@@ -40,7 +43,8 @@ def parser() -> ArgumentParser:
         "report",
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
-        "aligned. The kubelet never moves a running container: its pod must be recreated.",
+        "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
+        "Also shows the containers whose GPUs have no near NIC, or share a port.",
         epilog="example: numaplace report",
     )
     add_fleet_options(made)
@@ -50,21 +54,30 @@ def parser() -> ArgumentParser:
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     cases: list[Case] = []
+    teams: list[tuple[str, GpuNics]] = []
     failed, responded = [], 0
     for node in read_fleet(arguments, console):
         cases += _cases(node)
+        if node.view is not None:
+            teams += [(node.name, one) for one in gpu_nics(node.view.snapshot, node.view.located)]
         responded += node.state is not None
         if node.problem:
             failed.append(node)
+    faulty = [(name, one) for name, one in teams if one.far or one.sharing]
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in failed]
-        document = {"containers": list(map(_document, cases)), "problems": problems}
+        gpus = [_gpu_document(*one) for one in faulty]
+        document = {"containers": list(map(_document, cases)), "gpus": gpus, "problems": problems}
         console.say_result(document, arguments.output)
     else:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
         containers, nodes = counted(len(cases), "container"), counted(responded, "node")
         summary = f"{containers} on more NUMA nodes than needed, on {nodes}."
-        console.say("\n\n".join(filter(None, (text, summary, problems_text(failed)))))
+        parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
+        if teams:
+            counts = [(one.gpus, one.far, one.sharing) for _, one in teams]
+            parts.append(gpus_text(*map(sum, zip(*counts, strict=True))))
+        console.say("\n\n".join(filter(None, (*parts, problems_text(failed)))))
     return 0
 
 
@@ -73,7 +86,7 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         return
     snapshot = node.view.snapshot
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
-    for found in misaligned_containers(snapshot):
+    for found in misaligned_containers(snapshot, kinds_of(node.view.located)):
         amounts = amounts_with_topology(snapshot, found.container)
         room = find_room(node.view, amounts, but={found.pod.key})
         if room.mask and (caveats := claim_caveats(node, amounts)):
@@ -113,6 +126,20 @@ def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
     ]
     headings = ("NODE", "POD", "CONTAINER", "NUMA NODES", "NEEDS", "AGE", "PODS TO EVICT")
     return render_table(headings, rows, right=("NEEDS", "AGE"), colour=colour)
+
+
+def _gpu_document(node: str, found: GpuNics) -> dict[str, Any]:
+    names = [one.name for one in found.team]
+    where = {"node": node, "namespace": found.pod.namespace, "pod": found.pod.name, "containers": names}
+    return where | gpus_document(found.gpus, found.far, found.sharing)
+
+
+def _gpu_table(teams: Sequence[tuple[str, GpuNics]], *, colour: bool) -> str:
+    rows = [
+        (node, "/".join(one.pod.key), ",".join(c.name for c in one.team), str(one.far), str(one.sharing))
+        for node, one in teams
+    ]
+    return render_table(("NODE", "POD", "CONTAINERS", *GPU_HEADINGS), rows, right=GPU_HEADINGS, colour=colour)
 
 
 def age_text(seconds: float) -> str:

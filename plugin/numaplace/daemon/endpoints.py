@@ -119,7 +119,7 @@ class NodeEndpoints:
     def _refresh(self) -> None:
         """Update the gauges that are computed only for a scrape."""
         if view := self._view():
-            self._services.metrics.set_snapshot(view.snapshot)
+            self._services.metrics.set_snapshot(view.snapshot, view.located)
         elsewhere = self._services.resources.served_elsewhere
         for name, registered in self._services.resources.registered.items():
             self._services.metrics.set_registered(name, registered=registered)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from numaplace.core.model.located import LocatedResources
 from numaplace.core.state.measures import measure
 from numaplace.core.state.snapshot import Snapshot
 
@@ -29,6 +30,7 @@ class SnapshotCollector(Collector):
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.snapshot: Snapshot | None = None
+        self.located: LocatedResources = {}
         self.cluster_connected: bool | None = None
         self._clock = clock
 
@@ -48,6 +50,7 @@ class SnapshotCollector(Collector):
         )
         misaligned = _gauge("misaligned_containers", "Running containers on more NUMA nodes than they need.")
         aligned = _gauge("aligned_containers", "Running containers on no more NUMA nodes than they need.")
+        gpus = _gauge("gpus_with_nics", "GPUs of containers with NICs, by their link to a NIC.", "link")
         imbalance = _gauge(
             "imbalance_ratio", "Used share of the fullest NUMA node minus that of the emptiest.", "resource"
         )
@@ -61,15 +64,18 @@ class SnapshotCollector(Collector):
             _add_resources(snapshot, per_node, fit)
             for node, count in snapshot.containers_per_node().items():
                 containers.add_metric((str(node),), count)
-            measures = measure(snapshot, ())
+            measures = measure(snapshot, (), located=self.located)
             placed = sum(
                 bool(snapshot.container_mask(one)) for pod in snapshot.pods for one in pod.containers
             )
             misaligned.add_metric((), measures.split)
             aligned.add_metric((), placed - measures.split)
+            gpus.add_metric(("near",), measures.gpus - measures.far - measures.sharing)
+            gpus.add_metric(("shared",), measures.sharing)
+            gpus.add_metric(("far",), measures.far)
             for resource, percent in measures.imbalance.items():
                 imbalance.add_metric((resource,), percent / 100)
-        return (age, *per_node, fit, containers, misaligned, aligned, imbalance, connected)
+        return (age, *per_node, fit, containers, misaligned, aligned, gpus, imbalance, connected)
 
 
 def _gauge(name: str, text: str, *labels: str) -> GaugeMetricFamily:

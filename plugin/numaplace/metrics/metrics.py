@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 
 from prometheus_client import CONTENT_TYPE_PLAIN_0_0_4, Gauge, ProcessCollector, generate_latest
 
+from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.pci import Level
 from numaplace.core.placement.reasons import PlacementOutcome, VendorChoice
@@ -233,9 +234,9 @@ class Metrics:
         self._fallbacks.at(resource, reason).inc()
         self._durations.at(resource).observe(duration_seconds)
 
-    def set_snapshot(self, snapshot: Snapshot) -> None:
-        """Take the newest snapshot; it is read when scraped."""
-        self._live.snapshot = snapshot
+    def set_snapshot(self, snapshot: Snapshot, located: LocatedResources | None = None) -> None:
+        """Take the newest snapshot and the devices' positions; they are read when scraped."""
+        self._live.snapshot, self._live.located = snapshot, located or {}
 
     def set_devices(self, resource: ResourceName, *, healthy: int, unhealthy: int) -> None:
         self._devices.at(resource, "healthy").set(healthy)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, replace
 from itertools import count
 
+from numaplace.adapters.host.places import Place
 from numaplace.core.model.names import CPU, PodKey, ResourceName, Strategy
 from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
@@ -129,6 +130,7 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         view=replace(view, snapshot=replace(view.snapshot, pods=tuple(pods.values()))),
         cpu_topology=view.cpu_policy.topology if view.cpu_policy else None,
         specs=specs,
+        places={d.id: Place(d.pci_path, d.kind) for known in view.devices.values() for d in known.values()},
         kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),
     )
     scenario = scenario_of(live).parsed()

@@ -55,4 +55,6 @@ def test_more_numa_nodes_than_needed(container: ContainerUse, found: tuple[int, 
         devices={},
         taken_at_seconds=0.0,
     )
-    assert [(one.mask, one.needed) for one in misaligned_containers(snapshot)] == ([found] if found else [])
+    assert [(one.mask, one.needed) for one in misaligned_containers(snapshot, {})] == (
+        [found] if found else []
+    )

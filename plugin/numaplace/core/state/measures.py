@@ -7,8 +7,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import fsum
 
+from numaplace.core.model.located import LocatedResources, kinds_of
 from numaplace.core.model.names import PodKey, ResourceName, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod, QosClass
+from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 
@@ -20,6 +22,7 @@ class Measures:
     ``split`` containers use more NUMA nodes than they need. ``unpinned`` containers are eligible for
     exclusive CPUs and have none. ``empty`` NUMA nodes have no device or exclusive CPU in use. ``imbalance``
     is the used percentage of the fullest NUMA node minus that of the emptiest, by resource, except memory.
+    ``gpus``, ``far`` and ``sharing`` are the sums of ``GpuNics``.
     """
 
     rejected: float = 0
@@ -27,9 +30,14 @@ class Measures:
     unpinned: float = 0
     empty: float = 0
     imbalance: Mapping[ResourceName, float] = field(default_factory=dict)
+    gpus: float = 0
+    far: float = 0
+    sharing: float = 0
 
 
-def measure(snapshot: Snapshot, specs: Iterable[Pod], *, rejected: int = 0) -> Measures:
+def measure(
+    snapshot: Snapshot, specs: Iterable[Pod], *, located: LocatedResources, rejected: int = 0
+) -> Measures:
     """Return the measures of a node whose running pods have these specs."""
     imbalance: dict[ResourceName, float] = {}
     usable, used = set[int](), set[int]()
@@ -45,12 +53,16 @@ def measure(snapshot: Snapshot, specs: Iterable[Pod], *, rejected: int = 0) -> M
         used.update(node for node, share in shares.items() if share)
         if len(shares) > 1 and any(shares.values()):
             imbalance[resource] = max(shares.values()) - min(shares.values())
+    teams = gpu_nics(snapshot, located)
     return Measures(
         rejected=rejected,
-        split=sum(1 for _ in misaligned_containers(snapshot)),
+        split=sum(1 for _ in misaligned_containers(snapshot, kinds_of(located))),
         unpinned=sum(map(len, unpinned_containers(snapshot, specs).values())),
         empty=len(usable - used),
         imbalance=imbalance,
+        gpus=sum(one.gpus for one in teams),
+        far=sum(one.far for one in teams),
+        sharing=sum(one.sharing for one in teams),
     )
 
 
@@ -82,4 +94,7 @@ def combined(measures: Sequence[Measures], *, runs: int = 1) -> Measures:
         unpinned=sum(one.unpinned for one in measures) / runs,
         empty=sum(one.empty for one in measures) / runs,
         imbalance={resource: fsum(gaps[resource]) / len(gaps[resource]) for resource in sorted(gaps)},
+        gpus=sum(one.gpus for one in measures) / runs,
+        far=sum(one.far for one in measures) / runs,
+        sharing=sum(one.sharing for one in measures) / runs,
     )

@@ -1,16 +1,22 @@
-"""Finds containers that use more NUMA nodes than their resources would need on an empty node."""
+"""Finds containers that use more NUMA nodes than their resources would need on an empty node.
+
+NICs follow GPUs wherever they are, so NICs that are as near to GPUs as their resource allows split nothing.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from itertools import combinations
 from math import comb
 
 from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
 from numaplace.core.model.names import Amounts, ResourceName, is_memory
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ContainerUse, PodUse
+from numaplace.core.state.gpu_nics import Kinds, Team, kind_of, numa_distance, teams_of
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_COMBINATIONS = 256
@@ -27,15 +33,40 @@ class Misaligned:
     needed: int
 
 
-def misaligned_containers(snapshot: Snapshot) -> Iterator[Misaligned]:
+def misaligned_containers(snapshot: Snapshot, kinds: Kinds) -> Iterator[Misaligned]:
+    """Yield the containers. The name tells the kind of a resource that is not in ``kinds``."""
     for pod in snapshot.pods:
         for container in pod.containers:
-            if width(snapshot.container_mask(container)) < 2:
+            if not (needed := _needed(snapshot, container)):
                 continue
-            mask = _least_mask(snapshot, container)
-            needed = least_width(snapshot, amounts_with_topology(snapshot, container), below=width(mask))
-            if needed:
-                yield Misaligned(pod, container, mask, needed)
+            team = next((team for team in teams_of(pod, kinds) if container in team), None)
+            if team and _nics_follow(snapshot, team, container, kinds=kinds):
+                rest = (
+                    one for one in container.devices if kind_of(one.resource, kinds) is not DeviceKind.NIC
+                )
+                if not _needed(snapshot, replace(container, devices=tuple(rest))):
+                    continue
+            yield Misaligned(pod, container, _least_mask(snapshot, container), needed)
+
+
+def _needed(snapshot: Snapshot, container: ContainerUse) -> int:
+    if width(snapshot.container_mask(container)) < 2:
+        return 0
+    amounts = amounts_with_topology(snapshot, container)
+    return least_width(snapshot, amounts, below=width(_least_mask(snapshot, container)))
+
+
+def _nics_follow(snapshot: Snapshot, team: Team, container: ContainerUse, *, kinds: Kinds) -> bool:
+    """Return whether each NIC is on the NUMA node of its resource that is nearest to a GPU of the team."""
+    held = (one for member in team for one in snapshot.held(member))
+    gpus = {mask for name, mask, _ in held if mask and kind_of(name, kinds) is DeviceKind.GPU}
+    distance = partial(numa_distance, snapshot.topology)
+    for name, mask, _ in set(snapshot.held(container)):
+        if mask and kind_of(name, kinds) is DeviceKind.NIC:
+            others = {device.mask for device in snapshot.devices(name).values()} - {0}
+            if not any(all(distance(gpu, mask) <= distance(gpu, one) for one in others) for gpu in gpus):
+                return False
+    return True
 
 
 def amounts_with_topology(snapshot: Snapshot, container: ContainerUse) -> Amounts:

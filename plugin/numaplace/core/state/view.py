@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import CPU, Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.core.model.topology import NumaTopology
@@ -45,7 +46,7 @@ class NodeView:
     ``policy`` is ``None`` if unknown. ``cpu_policy`` has the cores and options of the CPU manager, if known.
     ``machine_memory`` is each NUMA node's physical memory in bytes, empty if it was not read. ``nri`` is
     true if numaplace manages the CPUs. ``kubelet_minor`` is the kubelet's minor version; 0 if it is unknown,
-    and under ``nri``.
+    and under ``nri``. ``located`` has the devices' positions.
     """
 
     snapshot: Snapshot
@@ -57,6 +58,7 @@ class NodeView:
     machine_memory: Mapping[int, Amounts] = field(default_factory=dict)
     nri: bool = False
     kubelet_minor: int = 0
+    located: LocatedResources = field(default_factory=dict)
     _cache: ContributionCache = field(default_factory=ContributionCache, compare=False, repr=False)
 
     @classmethod
@@ -93,6 +95,7 @@ class NodeView:
             allocatable=state.observation.allocatable,
             devices={name: known for name, known in state.devices.items() if name not in state.elsewhere},
             granted=state.ledger.in_flight(),
+            located=state.located,
         )
 
     @property

@@ -270,5 +270,6 @@ def simulate(
             progress(number + 1)
     node = simulator.node
     rejected = sum(isinstance(result, Created) and not result.admitted for result in results)
-    measures = measure(node.view().snapshot, node.kubelet.pods.values(), rejected=rejected)
+    specs = node.kubelet.pods.values()
+    measures = measure(node.view().snapshot, specs, located=node.located, rejected=rejected)
     return Run(tuple(results), node.use(), node.reserved_in_use, measures)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import io
 import json
 from collections import Counter
 from contextlib import asynccontextmanager
@@ -10,11 +12,13 @@ from dataclasses import replace
 import pytest
 import servers
 from cluster_site import connected, created, known, settled
-from daemon_site import GPU, MACHINE, VF, Site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, VF, Site, http_anywhere, pod, total, until
 from doubles.runtime import FakeRuntime
 from nri_site import Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Resources
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
 from numaplace.core.model.device import Device
 from numaplace.daemon.preference import decider
 from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
@@ -139,3 +143,35 @@ async def test_in_a_burst_cpus_are_reserved_beside_the_chosen_devices(root):
             limits = Resources(cpu_shares=1024 * sizes[name][1], memory_limit_bytes=1 << 30, **quota)
             container = await node.start(node.sandbox(specs[name], admissions[name]), "main", limits)
         assert Counter(cpu // 8 for cpu in parse_cpulist(node.now(container).cpus)) == {0: 2, 1: 2}
+
+
+@pytest.mark.parametrize("closeness", ["auto", "off"])
+async def test_the_metric_and_the_commands_count_the_same_gpus(root, closeness):
+    async def command(*argv):
+        console = Console(
+            out=io.StringIO(), err=io.StringIO(), env={"NUMAPLACE_CONFIG": str(root / "config.yaml")}
+        )
+        assert await asyncio.to_thread(main, (*argv, "-o", "json"), console) == 0, console.err.getvalue()
+        return json.loads(console.out.getvalue())
+
+    settings = {"closeness": closeness, "strategy": "most-allocated", "http": http_anywhere()}
+    async with server(root, ["(GGNN) (GN)", "(GGNN) (GN)"]) as site:
+        kubelet = {**site.document()["kubelet"], "configFile": str(site.kubelet_file())}
+        async with site.serving(kubelet=kubelet, **settings) as served:
+            for name, size in (("a", 3), ("b", 2), ("c", 1)):
+                await site.admit(name, {GPU: size, VF: size}, resource_order=(GPU, VF))
+            await served.listed(2)
+            metrics = await served.scrape()
+            report, assessed = await command("report"), await command("assess")
+            (root / "node.json").write_text(json.dumps(await command("simulate", "--from-node")))
+    compared = await command("simulate", str(root / "node.json"), "--compare", "--runs", "1")
+    near, far, shared = (
+        total(metrics, "numaplace_gpus_with_nics", link=one) for one in ("near", "far", "shared")
+    )
+    assert near + far + shared == 6
+    assert (far > 0, shared > 0) == (closeness == "off",) * 2
+    expected = {"gpusWithoutNearNic": far, "gpusSharingPort": shared}
+    assert {key: sum(one[key] for one in report["gpus"]) for key in expected} == expected
+    expected |= {"gpusWithNics": 6, "splitContainers": total(metrics, "numaplace_misaligned_containers")}
+    assert expected.items() <= assessed["groups"][0]["now"].items()
+    assert expected.items() <= compared["now"].items()

@@ -1,0 +1,117 @@
+"""Counts the GPUs without a near NIC, and those that share a port. docs/gpudirect.md defines both terms.
+
+Both counts are relative to the machine and the request, so that every machine can reach 0.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import cache
+
+from numaplace.core.model.located import LocatedResources, Port, kinds_of
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import ResourceName
+from numaplace.core.model.pairs import usual_kind
+from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, level_between
+from numaplace.core.model.podresources import ContainerUse, PodUse, ids_by_resource
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.snapshot import Snapshot
+
+Kinds = Mapping[ResourceName, DeviceKind]
+Team = tuple[ContainerUse, ...]
+_PAIR = frozenset({DeviceKind.GPU, DeviceKind.NIC})
+
+
+@dataclass(frozen=True, slots=True)
+class GpuNics:
+    """A team's GPUs, at most one per NIC. ``far`` of them have no near NIC; ``sharing`` share a port."""
+
+    pod: PodUse
+    team: Team
+    gpus: int
+    far: int
+    sharing: int
+
+
+def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
+    return kinds.get(resource) or usual_kind(resource)
+
+
+def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
+    """Return the least distance between two masks of NUMA nodes; 0 if one is empty."""
+    return min((topology.distance(a, b) for a in nodes_of(one) for b in nodes_of(other)), default=0)
+
+
+def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
+    """Return each container with GPUs and NICs, and together those that have only one of the two."""
+    has = [(one, _PAIR & {kind_of(block.resource, kinds) for block in one.devices}) for one in pod.containers]
+    teams: list[Team] = [(one,) for one, found in has if found == _PAIR]
+    if len({found for _, found in has if len(found) == 1}) > 1:
+        teams.append(tuple(one for one, found in has if len(found) == 1))
+    return teams
+
+
+def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
+    """Return the counts of each team. Devices without a PCI path are left out."""
+    machine, kinds = _Machine(snapshot.topology, located), kinds_of(located)
+    users: dict[Port, set[Port]] = defaultdict(set)
+    used, found = set[Port](), []
+    for pod, team in ((one, team) for one in snapshot.pods for team in teams_of(one, kinds)):
+        held = ids_by_resource(block for one in team for block in one.devices)
+        own = {
+            port for name in held.keys() & located for port in located[name].by_port(frozenset(held[name]))
+        }
+        nics = frozenset(held.keys() & machine.nics)
+        near = {gpu: machine.near(gpu, nics) for gpu in own & machine.gpus}
+        rails = sum(len(held[name]) for name in nics & machine.rails)
+        if count := min(len(near), max([rails, *(len(held[name]) for name in nics)])):
+            choices = {gpu: ports & own for gpu, ports in near.items() if ports & own}
+            used.update(*choices.values())
+            found.append(
+                (pod, team, count, [(port, near[gpu]) for gpu, port in _spread(choices, count, users)])
+            )
+    return [
+        GpuNics(pod, team, count, far=count - len(links), sharing=sharing)
+        for pod, team, count, links in found
+        for sharing in [sum(len(users[port]) > 1 and not others <= used for port, others in links)]
+    ]
+
+
+def _spread(
+    left: dict[Port, set[Port]], count: int, users: dict[Port, set[Port]]
+) -> Iterator[tuple[Port, Port]]:
+    """Move at most ``count`` GPUs from ``left`` to the ``users`` of their least used port, and yield both."""
+    for _ in range(min(count, len(left))):
+        *_, gpu, port = min((len(users[p] - {g}), len(left[g]), g, p) for g in left for p in left[g])
+        users[port].add(gpu)
+        del left[gpu]
+        yield gpu, port
+
+
+class _Machine:
+    """The ports with a PCI path. ``rails`` are the resources of one card each that are nearest to a GPU."""
+
+    def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:
+        ports = {name: {p for p in there.ports if p.site[Level.CARD]} for name, there in located.items()}
+        self._topology, self._nearest = topology, cache(self._find_nearest)
+        self.gpus = {port for name in ports if located[name].kind is DeviceKind.GPU for port in ports[name]}
+        self.nics = {name: at for name, at in ports.items() if at and located[name].kind is DeviceKind.NIC}
+        cards = frozenset(name for name, at in self.nics.items() if len({port.site for port in at}) == 1)
+        self.rails = {name for name in cards if any(self._nearest(g, cards) & ports[name] for g in self.gpus)}
+
+    def near(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:
+        """Return the near ports of the resources. A rail is compared with all rails."""
+        nearest = self._nearest(gpu, resources | self.rails if resources & self.rails else resources)
+        return {port for name in resources for port in self.nics[name] & nearest}
+
+    def _find_nearest(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:
+        far = {
+            port: (level, numa_distance(self._topology, gpu.mask, port.mask) if level is Level.SYS else 0)
+            for name in resources
+            for port in self.nics[name]
+            for level in [max(level_between(gpu.site, port.site), GPUDIRECT)]
+        }
+        least = min(far.values(), default=None)
+        return {port for port in far if far[port] == least}
