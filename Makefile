@@ -120,6 +120,7 @@ bench: $(STAMP)
 
 study: $(STAMP)
 	$(BIN)/python -m study
+	$(BIN)/python -m study.servers
 
 proto: $(STAMP)
 	proto/generate.sh

@@ -28,8 +28,9 @@ def test_split_gpu_jobs_in_clusters() -> None:
 
 def test_close_pairs() -> None:
     text = section("Pairs of GPU and NIC")
-    nvidia, packed = (row(text, name)[0] for name in ("NVIDIA's plugin", "numaplace most-allocated"))
-    assert f"| {nvidia:.0f} % with NVIDIA's plugin | **{packed:.0f} %**" in README
+    pool, rails = (row(text, f"XE9680, {name}") for name in ("one pool", "rails"))
+    assert f"XE9680 | {pool[0]} % with NVIDIA's plugin | **{pool[1]} %**" in README
+    assert f"per rail | {rails[0]} % | {rails[1]} % |" in README
 
 
 def test_the_balance_of_vfs_and_its_cost() -> None:
