@@ -16,12 +16,12 @@ from pathlib import Path
 import yaml
 from numaplace.adapters.kubelet.api import deviceplugin_pb2, deviceplugin_pb2_grpc, pods_pb2
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
-from numaplace.demo.host.tree import FakeHost
 
 from bench.latency import CALLS_PER_SECOND
 from bench.nri import RESOURCE, ROUNDS, WARM_UP, GoRuntime, go_program
 from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon, PodResources, channel
 from bench.stats import Row, middle_round
+from tests.doubles.host import FakeHost
 
 MAX_RATIO = 4.0
 DEVICES_PER_POD = CPUS_PER_POD = 2

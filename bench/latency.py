@@ -18,11 +18,11 @@ from pathlib import Path
 import yaml
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.demo.host.tree import FakeHost
 
 from bench.machine import RESOURCE, Machine, Request
 from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon, PodResources, channel
 from bench.stats import Row, middle_round
+from tests.doubles.host import FakeHost
 
 CALLS_PER_SECOND = 33.0
 """Below the daemon's own rate limit for PodResources: what is measured is latency, not waiting."""

@@ -20,10 +20,10 @@ from typing import Any
 
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
-from numaplace.demo.host.tree import FakeHost
 
 from bench.parts import ROOT, Child, Daemon, PodResources, channel, rss_mib
 from bench.stats import Row, middle_round, percentile
+from tests.doubles.host import FakeHost
 
 BUILD = ROOT / "bench" / "gonri" / "build.sh"
 NODES, CPUS_PER_NODE = 2, 16

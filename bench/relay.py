@@ -17,11 +17,11 @@ from typing import Any
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.demo.host.tree import FakeHost
 
 from bench.child import CONTROL_SERVICE
 from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon, channel
 from bench.stats import Row, middle_round
+from tests.doubles.host import FakeHost
 
 RESOURCE = "example.com/gpu"
 MAX_RATIO = 1.45

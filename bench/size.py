@@ -8,11 +8,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from numaplace.demo.host.tree import FakeHost
-
 from bench.machine import Machine, Request
 from bench.parts import Child, Daemon, PodResources, channel, cpu_seconds, rss_mib
 from bench.stats import Row, middle_round
+from tests.doubles.host import FakeHost
 
 NODES = 4
 LISTED = Request(nodes=NODES, devices_per_node=64, pods=110, devices_per_pod=2)

@@ -28,10 +28,10 @@ from numaplace.core.model.names import CPU, MEMORY, ResourceName
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.demo.emulator import ContainerSpec, EmulatedNode, KubeletEmulator, PodSpec
-from numaplace.demo.host.tree import FakeHost
 
 from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon
 from bench.stats import Row, middle_round
+from tests.doubles.host import FakeHost
 
 NODES, RESOURCES, DEVICES_PER_NODE, CPUS_PER_NODE = 8, 6, 8, 16
 KEPT_PODS = 30

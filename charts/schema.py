@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from numaplace.adapters.host.declared.load import DEVICE_KEYS, TOP_KEYS
-from numaplace.config.json_schema import config_schema
 from numaplace.config.yamlfile.names import NUMA_NODE
 
+from charts.config_schema import config_schema
 from charts.generated import write_or_check
 
 FILE = Path(__file__).parent / "numaplace/values.schema.json"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import servers
+from doubles.host import FakeHost
 from harness.backend import Tools
 from harness.equipped import EquippedNode, equipped_node
 from harness.flows import run_burst
@@ -19,7 +20,6 @@ from harness.pods import Pod, unique
 from harness.topology import SimulatedTopology
 from harness.waiters import until
 from numaplace.core.model.device import Device
-from numaplace.demo.host.tree import FakeHost
 from personas import NVIDIA as NVIDIA_PLUGIN
 from personas import SRIOV
 

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from doubles.host import FakeHost
 from in_memory import PLACE
-from numaplace.demo.host.tree import FakeHost
 
 _Entry = dict[str, "_Entry"] | bytes | str
 """A directory's entries, a file's content, or a link's target."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import count
 
-from numaplace.demo.host.tree import FakeHost
+from doubles.host import FakeHost
 
 XE9680 = ["(GN) (GN) (GN) (GN)"] * 2
 """Dell PowerEdge XE9680, as in the presets of github.com/NVIDIA/k8s-launch-kit, without its storage card."""

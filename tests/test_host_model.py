@@ -7,8 +7,8 @@ import shutil
 from pathlib import Path
 
 import pytest
+from doubles.host import FakeHost
 from host_model import HostModel
-from numaplace.demo.host.tree import FakeHost
 
 GPU = "0000:17:00.0"
 CHANGES = {

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from doubles.lowest import prefer_lowest
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
-from numaplace.simulate.simulator.preferred import prefer_lowest
 from numaplace.simulate.simulator.run import simulate
 from numaplace.util.errors import NumaplaceError
 

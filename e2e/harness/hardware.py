@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import yaml
-from numaplace.demo.host.tree import FakeHost
+from doubles.host import FakeHost
 
 from harness.topology import SimulatedTopology
 

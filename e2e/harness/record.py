@@ -1,6 +1,6 @@
 """Records what the kubelet's own managers do with some scenarios, for the fast tests.
 
-    cd e2e && ../.venv/bin/python -m harness.record
+    cd e2e && PYTHONPATH=../tests ../.venv/bin/python -m harness.record
 
 Rewrites tests/cases/scenarios/recorded.json. Only scenarios whose outcome is determined are kept.
 """

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import yaml
+from doubles.host import FakeHost
 from harness.hardware import Hardware
 from harness.topology import SimulatedTopology
-from numaplace.demo.host.tree import FakeHost
 from vendors.plugins import AMD, GADGET, INTEL, NVIDIA, SRIOV, UPLINKS, VFS_PER_UPLINK, WIDGET, Installed
 
 GPUS_PER_NODE = 2

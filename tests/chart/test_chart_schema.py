@@ -14,7 +14,6 @@ import yaml
 from chart_tools import API, CASES, CHART, ROOT, VALUES, api_problems
 from numaplace import __version__
 from numaplace.config.fields import fields_of
-from numaplace.config.json_schema import config_schema
 from numaplace.config.load import load_config
 from numaplace.config.schema import (
     ClusterMode,
@@ -29,6 +28,8 @@ from numaplace.config.settings import setting_names
 from numaplace.core.model.names import Strategy
 from numaplace.util.errors import ConfigError
 from yaml_text import read_yaml
+
+from charts.config_schema import config_schema
 
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 DEFAULTS = read_yaml((CHART / "values.yaml").read_text())

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 from cli_runner import Runner
+from doubles.host import FakeHost
 from numaplace.api.codec import decode
 from numaplace.api.topology import PciTopology
 from numaplace.cli.inspect_output import pairs_section
 from numaplace.cli.matrix import as_document, as_text, matrix_of
 from numaplace.core.model.topology import NumaTopology
-from numaplace.demo.host.tree import FakeHost
 
 PAGE = (Path(__file__).parents[2] / "docs/cli.md").read_text()
 

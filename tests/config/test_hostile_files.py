@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from doubles.host import FakeHost
 from effort import EFFORT, examples
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -24,7 +25,6 @@ from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.config.load import load_config
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.memory import VendorMemory
-from numaplace.demo.host.tree import FakeHost
 from numaplace.simulate.scenario.load import load_scenario
 from numaplace.util.errors import MAX_PROBLEM_LENGTH, MAX_PROBLEMS, ConfigError
 from yaml_text import read_yaml, write_yaml

@@ -19,6 +19,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from doubles.host import FakeHost
 from host_model import HostModel
 from in_memory import short_folder
 from msgspec.structs import replace
@@ -46,7 +47,6 @@ from numaplace.demo.emulator import (
     KubeletEmulator,
     PodSpec,
 )
-from numaplace.demo.host.tree import FakeHost
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.listener import listen_on
 from numaplace.util.logs import EventLog

@@ -3,11 +3,11 @@
 import shutil
 
 import pytest
+from doubles.host import FakeHost
 from numaplace.adapters.host.source import make_source
 from numaplace.adapters.host.spec import GpuSpec, SriovSelectors, SriovSpec
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.resources.host_look import HostLook
-from numaplace.demo.host.tree import FakeHost
 
 RESOURCE = ResourceName("example.com/device")
 PF, GPU = "0000:3b:00.0", "0000:17:00.0"

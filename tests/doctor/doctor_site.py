@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from daemon.daemon_site import Site, build_site
+from doubles.host import FakeHost
 from numaplace.cli.doctor import reach_of
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator import EmulatedNode, KubeletEmulator
-from numaplace.demo.host.tree import FakeHost
 from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.collect import collect
 from numaplace.doctor.facts import Facts

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from demo.emulator.smallplugin import SmallPlugin, device
 from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
+from doubles.host import FakeHost
 from numaplace.core.model.topology import NumaTopology
-from numaplace.demo.host.tree import FakeHost
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Sample
 from numaplace.doctor.findings import Level

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 
 import pytest
+from doubles.lowest import prefer_lowest
 from numaplace.simulate.simulator.document import run_document
-from numaplace.simulate.simulator.preferred import prefer_lowest
 from numaplace.simulate.simulator.run import simulate
 from scenario_cases import FOLDER, parse
 

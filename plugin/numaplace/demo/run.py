@@ -1,6 +1,6 @@
 """``numaplace demo``: the same pods under each setting, on an emulated kubelet with the real daemon.
 
-The daemon is a child process. It reads sysfs and procfs trees, and gets the pods' specs from the Pods API, as
+The daemon is a child process. Its devices are declared, and it gets the pods' specs from the Pods API, as
 in an installation. The emulator follows the kubelet's allocation steps for Topology Manager policy ``none``,
 and the result is read back through PodResources. The machine is simulated, and random choices have a seed.
 """
@@ -29,9 +29,9 @@ from numaplace.demo.story import (
     VF,
     DemoPod,
     DemoSetting,
-    build_host,
     configuration,
     machine,
+    write_host,
 )
 from numaplace.util.errors import InputError, PeerError
 
@@ -103,9 +103,9 @@ def _short_tmpdir() -> str:
 
 
 async def _run(setting: DemoSetting, root: Path) -> DemoRun:
-    host = build_host(root / "host")
+    write_host(root)
     config = root / "config.yaml"
-    config.write_text(yaml_text(configuration(setting, root=root, host=host)))
+    config.write_text(yaml_text(configuration(setting, root=root)))
     emulator = KubeletEmulator(root, machine(), seed=SEED, ask_plugins=setting.strategy is not None)
     async with emulator as kubelet, running_daemon(config) as daemon:
         client = connect(f"unix:{kubelet.pod_resources_socket}", observe=lambda *_: None)

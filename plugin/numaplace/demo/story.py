@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from uuid import NAMESPACE_OID, uuid5
 
+from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import ResourceName, Strategy
+from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator.values import ContainerSpec, EmulatedNode, PodSpec
-from numaplace.demo.host.tree import FakeHost
 
 GPU = ResourceName("nvidia.com/gpu")
 VF = ResourceName("intel.com/sriov_vf")
 PER_NODE: Mapping[ResourceName, int] = {GPU: 4, VF: 8}
 """How many devices each of the two NUMA nodes has of each resource."""
 
-_CPUS = {0: "0-15", 1: "16-31"}
 _MEMORY_BYTES = 64 << 30
 
 
@@ -79,35 +80,40 @@ def machine() -> EmulatedNode:
     )
 
 
-def build_host(root: Path) -> FakeHost:
-    """Write the node's sysfs, procfs and devfs: per NUMA node a dual-port NIC with 8 VFs, and 4 GPUs."""
-    host = FakeHost(root)
-    for node, cpus in _CPUS.items():
-        distances = (10, 21) if node == 0 else (21, 10)
-        host.numa_node(node, cpus=cpus, memory_bytes=_MEMORY_BYTES, distances=distances)
-        for port in (0, 1):
-            host.pf(
-                f"0000:{node + 1}b:00.{port}",
-                f"ens{node + 1}f{port}",
-                numa=node,
-                vfs=4,
-                vf_offset=0x80,
-                vf_stride=2,
-            )
-        for slot in range(4):
-            host.gpu("nvidia", f"0000:{node + 5}{slot}:00.0", numa=node)
-    return host
+def write_host(root: Path) -> None:
+    """Write the NUMA nodes to sysfs, and declare 4 GPUs and a dual-port NIC with 8 VFs on each."""
+    topology = machine().topology
+    files = {"sys/devices/system/node/online": ranges(topology.nodes)}
+    for node in topology.nodes:
+        directory = f"sys/devices/system/node/node{node}"
+        files[f"{directory}/cpulist"] = ranges(topology.cpus[node])
+        files[f"{directory}/distance"] = " ".join(str(topology.distance(node, one)) for one in topology.nodes)
+        files[f"{directory}/meminfo"] = f"Node {node} MemTotal: {_MEMORY_BYTES >> 10} kB"
+    gpus = [
+        {"id": f"GPU-{uuid5(NAMESPACE_OID, f'0000:{node + 5}{slot}:00.0')}", "numaNode": node}
+        for node in topology.nodes
+        for slot in range(PER_NODE[GPU])
+    ]
+    vfs = [
+        {"id": f"0000:{node + 1}b:10.{number}", "numaNode": node, "group": f"ens{node + 1}f{number % 2}"}
+        for node in topology.nodes
+        for number in range(PER_NODE[VF])
+    ]
+    files |= {"gpus.yaml": yaml_text({"devices": gpus}), "vfs.yaml": yaml_text({"devices": vfs})}
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(f"{text}\n")
 
 
-def configuration(setting: DemoSetting, *, root: Path, host: FakeHost) -> dict[str, object]:
+def configuration(setting: DemoSetting, *, root: Path) -> dict[str, object]:
     return {
         "strategy": str(setting.strategy or Strategy.NONE),
         "weights": setting.weights,
         # A late List on a busy machine would split a container, but the demo shows placement.
         "deadline": "10s",
         "resources": [
-            {"name": VF, "sriov": {"drivers": ["iavf"]}},
-            {"name": GPU, "gpu": {"vendor": "nvidia"}},
+            {"name": VF, "declared": {"file": str(root / "vfs.yaml")}},
+            {"name": GPU, "declared": {"file": str(root / "gpus.yaml")}},
         ],
         "kubelet": {
             "devicePluginDirectory": str(root / "device-plugins"),
@@ -115,10 +121,10 @@ def configuration(setting: DemoSetting, *, root: Path, host: FakeHost) -> dict[s
             "podsSocket": str(root / "pods-api/pods-api.sock"),
         },
         "host": {
-            "sysfs": str(host.roots.sysfs),
-            "devfs": str(host.roots.devfs),
-            "procfs": str(host.roots.procfs),
-            "deviceInfoDirectory": str(root / "devinfo"),
+            "sysfs": str(root / "sys"),
+            "devfs": str(root),
+            "procfs": str(root),
+            "deviceInfoDirectory": "",
         },
         "http": {"address": ""},
     }

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 from device_cases import record
+from doubles.host import FakeHost
 from numaplace.adapters.host.scan import Source
 from numaplace.adapters.host.source import make_source
 from numaplace.core.model.names import ResourceName
-from numaplace.demo.host.tree import FakeHost
 
 
 @pytest.fixture

@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from doubles.host.files import FakeTree
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.adapters.host.cpu_topology import read_cpu_topology
 from numaplace.core.managers.cpu.topology import CpuDetail
-from numaplace.demo.host.files import FakeTree
 
 CPU = "sys/devices/system/cpu"
 

@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from doubles.host import FakeHost
 from effort import in_chunks
 from host_model import HostModel
 from in_memory import short_folder
@@ -24,7 +25,6 @@ from numaplace.adapters.host.sriov.spec import SriovSelectors
 from numaplace.adapters.host.vendor_numa import HOST_RULES, make_numa_lookup
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.demo.host.tree import FakeHost
 
 NODES = (0, 1)
 SPECS: Mapping[str, SourceSpec] = {

@@ -2,9 +2,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from doubles.host import FakeHost
 from numaplace.adapters.host.host import parse_cpulist, read_topology
 from numaplace.core.model.topology import NumaTopology
-from numaplace.demo.host.tree import FakeHost
 
 
 def test_sparse_nodes_with_cpus_and_distances(root: Path) -> None:

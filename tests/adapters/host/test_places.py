@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from doubles.host import FakeHost
 from numaplace.adapters.host.functions_by_id import find_places
 from numaplace.adapters.host.places import PciPlaces, Place, topology_file_problems
 from numaplace.adapters.host.topology_file import load_topology_file
@@ -11,7 +12,6 @@ from numaplace.adapters.host.vendor_numa import topology_file_lookup
 from numaplace.core.model.located import locate
 from numaplace.core.model.names import DeviceId
 from numaplace.core.model.pci import DeviceKind, Level, level_between
-from numaplace.demo.host.tree import FakeHost
 from numaplace.util.errors import ConfigError
 
 SWITCH = ("pci0000:15", "0000:15:01.0", "0000:16:00.0")

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from doubles.host import FakeHost
 from numaplace.adapters.host.files import noting_trouble
 from numaplace.adapters.host.scan import Scan, Source
 from numaplace.adapters.host.source import make_source
@@ -16,7 +17,6 @@ from numaplace.adapters.host.spec import DeclaredSpec, GpuSpec, NumaFromSpec, So
 from numaplace.adapters.host.sriov.spec import SriovSelectors
 from numaplace.adapters.host.vendor_numa import make_numa_lookup
 from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.demo.host.tree import FakeHost
 
 OURS = (errno.EMFILE, errno.ENOMEM, errno.EACCES, errno.EPERM, errno.EIO, errno.ETIMEDOUT, errno.ESTALE)
 CALLS = ("open", "read", "readlink", "listdir", "scandir", "stat", "fstat")

@@ -1,7 +1,7 @@
 from typing import Any
 
 import pytest
-from numaplace.demo.host.tree import INFINIBAND
+from doubles.host import INFINIBAND
 
 PF = "0000:3b:00.0"
 

@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 from device_cases import cases
-from numaplace.demo.host.tree import INFINIBAND
+from doubles.host import INFINIBAND
 
 
 def build_host(host: Any) -> None:

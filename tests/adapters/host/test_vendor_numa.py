@@ -4,10 +4,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from doubles.host import FakeHost
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.host.spec import NumaFromSpec
 from numaplace.adapters.host.vendor_numa import NumaLookup, make_numa_lookup
-from numaplace.demo.host.tree import FakeHost
 from numaplace.util.errors import InputError
 
 GPU = "0000:5e:00.0"

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 from doubles.apiserver import FakeApiServer
+from doubles.host import FakeHost
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.demo.emulator import KubeletEmulator
 from numaplace.demo.emulator.values import ContainerSpec, PodSpec
-from numaplace.demo.host.tree import FakeHost
 from smallplugin import GIB, VF, SmallPlugin
 from yaml_text import read_yaml
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.managers.devices import PreferredCall, natural_order
+from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName
@@ -139,9 +139,3 @@ def _reusable(pod: Pod, held: Mapping[str, IdsByResource]) -> IdsByResource:
             before = found.get(name, NO_IDS)
             found[name] = before | ids if container.kind is ContainerKind.INIT else before - ids
     return found
-
-
-def prefer_lowest(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:
-    """Prefer the lowest ids in natural order: a plugin that makes the kubelet deterministic."""
-    rest = [id_ for id_ in natural_order(call.available) if id_ not in call.must_include]
-    return (*call.must_include, *rest)[: call.size]

@@ -13,6 +13,7 @@ import pytest
 import servers
 from cluster_site import connected, created, known, settled
 from daemon_site import GPU, MACHINE, VF, Site, http_anywhere, pod, total, until
+from doubles.host import FakeHost
 from doubles.runtime import FakeRuntime
 from nri_site import Node
 from numaplace.adapters.host.host import parse_cpulist
@@ -22,7 +23,6 @@ from numaplace.cli.main import main
 from numaplace.core.model.device import Device
 from numaplace.daemon.preference import decider
 from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
-from numaplace.demo.host.tree import FakeHost
 from personas import SRIOV
 from relay_site import relay_site
 

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from attach_site import attach_site
 from daemon_site import GPU, MACHINE, VF, Served, Site, until
+from doubles.host import FakeHost
 from in_memory import short_folder
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId
 from numaplace.demo.emulator import KubeletEmulator
-from numaplace.demo.host.tree import FakeHost
 from personas import NVIDIA, SRIOV, Persona
 from relay_site import relay_site
 

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 from daemon_site import Site
+from doubles.host import FakeHost
 from doubles.runtime import FakeRuntime
 from nri_site import Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator import ContainerSpec, EmulatedNode, KubeletEmulator, PodSpec
-from numaplace.demo.host.tree import FakeHost
 from yaml_text import read_yaml
 
 CASES = Path(__file__).parents[3] / "cases" / "scenarios"

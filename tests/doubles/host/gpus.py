@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from numaplace.demo.host.files import FakeTree
+from .files import FakeTree
 
 FIRST_RENDER_MINOR = 128
 

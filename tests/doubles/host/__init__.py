@@ -1,6 +1,6 @@
 """A fake host: sysfs, procfs and devfs trees that look like real cards to the sources.
 
-For tests, ``numaplace demo`` and the e2e suite. Everything is written below one directory::
+Everything is written below one directory::
 
     host = FakeHost(tmp_path)
     host.numa_node(0, cpus="0-7", memory_bytes=16 << 30, distances=(10, 21))
@@ -26,8 +26,9 @@ from pathlib import Path
 
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.host.roots import HostRoots
-from numaplace.demo.host.files import FakeTree
-from numaplace.demo.host.gpus import FAKE_GPUS, FakeGpu, nvidia_uuid
+
+from .files import FakeTree
+from .gpus import FAKE_GPUS, FakeGpu, nvidia_uuid
 
 ETHER = 1
 INFINIBAND = 32

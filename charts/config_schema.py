@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Any
 
 import msgspec
-
 from numaplace.config.fields import Field, fields_of
 from numaplace.config.schema import Config
 
