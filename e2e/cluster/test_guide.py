@@ -47,10 +47,9 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     assessment = readme.run("assess")
     assert sorted(node.sockets()) == before[1]
     assert f"Split over NUMA nodes: {len(fresh.numa_nodes(large)) - 1} of 2 containers" in assessment
-    split = dict(
-        re.findall(r"^(NVIDIA's plugin alone|relay, most-allocated) +\S+ +(\S+)", assessment, re.MULTILINE)
-    )
-    assert float(split["NVIDIA's plugin alone"]) >= float(split["relay, most-allocated"]) == 0
+    assert assessment.startswith(f'Node {node.name}: use "pack".')
+    ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", assessment, re.MULTILINE)
+    assert float(alone) >= float(packed) == 0
 
     (fresh.checkout / "values.yaml").write_text(printed_values(assessment))
     assert printed_values(assessment) == "goal: pack\n"
@@ -60,7 +59,7 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     fresh.shell(f"kubectl delete pod {large}")
     assert_gpus_are_packed(fresh, small)
     again = fresh.shell("kubectl numaplace assess").out
-    assert '"relay, most-allocated" is already active.' in again
+    assert '"pack" is already active.' in again
     assert "chart values" not in again
 
 

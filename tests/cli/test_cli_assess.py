@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from dataclasses import replace
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -145,7 +147,7 @@ def test_nodes_are_grouped_by_kind_and_only_a_sample_is_replayed(assess):
 def test_the_values_accept_a_resource_of_another_vendor_by_name(assess):
     node = state([pod("a", ["0a"], resource="x.io/fpga")], resource="x.io/fpga")
     text = assess({"n": node}, "--strategy", "most-allocated")
-    block = "\n".join(line for line in text.partition("chart values:\n")[2].splitlines() if line[:2] == "  ")
+    block = re.search(r"chart values:\n((?:  .*\n)+)", text)[1]
     assert yaml.safe_load(block) == {"goal": "pack", "config": {"relay": {"accept": ["x.io/fpga"]}}}
 
 
@@ -185,8 +187,8 @@ def test_the_baseline_of_nvidias_gpus_is_its_plugin_and_of_other_devices_chance(
 
     (linked, gpu_text), (at_random, vf_text) = baseline(GPU), baseline(VF)
     assert (linked, at_random) == (0, 1)
-    assert "\nNVIDIA's plugin alone " in gpu_text
-    assert "\nkubelet alone " in vf_text
+    assert re.search(r"\nSETTING +now +NVIDIA's +pack +spread +pack +spread\n", gpu_text)
+    assert re.search(r"\nSETTING +now +kubelet +pack ", vf_text)
 
 
 PACKING = {"strategy": Strategy.MOST_ALLOCATED, "served": (GPU,)}
@@ -201,14 +203,14 @@ GATED = {
 @pytest.mark.parametrize(
     ("running", "node", "title"),
     [
-        (SCATTERED, PACKING, "relay, most-allocated"),
-        (SCATTERED, {"strategies": {GPU: "most-allocated"}, "served": (GPU,)}, "relay, most-allocated"),
-        (SCATTERED[:2], GATED, "gate, least-allocated"),  # A tie does not change the strategy.
+        (SCATTERED, PACKING, "pack"),
+        (SCATTERED, {"strategies": {GPU: "most-allocated"}, "served": (GPU,)}, "pack"),
+        (SCATTERED[:2], GATED, "spread"),  # A tie does not change the strategy.
     ],
 )
 def test_an_active_setting_is_not_advised_again(assess, running, node, title):
     text = assess({"gpu-1": state(running, **node)})
-    assert f'"{title}" is already active.' in text
+    assert text.startswith(f'Node gpu-1: change nothing.\n"{title}" is already active.')
     assert "chart values" not in text
 
 
@@ -236,9 +238,47 @@ def test_nodes_without_the_active_setting_still_get_values(assess):
 
 def test_a_better_strategy_needs_only_new_values(assess):
     text = assess({"a": state(SCATTERED, **{**PACKING, "strategy": Strategy.LEAST_ALLOCATED})})
-    assert '"relay, least-allocated" is already active.\n\nFor "relay, most-allocated", add' in text
+    assert text.startswith('Node a: use "pack". ')
+    assert '\n"spread" is already active.\n' in text
     assert "docs/relay.md" not in text
     assert "config.strategy, remove it" in text
+
+
+@pytest.mark.parametrize(
+    ("node", "verdict"),
+    [
+        (
+            {"running": SCATTERED},
+            r'use "pack"\. Split containers: about 0 with it, 0\.\d without numaplace\.',
+        ),
+        ({"running": SCATTERED[:1]}, r'use "pack"\. It would not improve the pods that run now\.'),
+        (
+            {"running": PILED, "resource": VF, "kubelet": STATIC, "policy": "single-numa-node"},
+            r'use "spread"\. Imbalance of cpu in %: about 0 with it, 53\.3 without numaplace\.',
+        ),
+        ({"running": SCATTERED, "policy": None}, r"no advice\."),
+    ],
+)
+def test_the_verdict_comes_first(assess, node, verdict):
+    assert re.match(f"Node n: {verdict}\n", assess({"n": state(**node)}))
+
+
+def test_the_manual_shows_real_output(assess):
+    page = (Path(__file__).parents[2] / "docs/cli.md").read_text()
+    shown = page.partition("$ kubectl numaplace assess\n")[2].partition("```")[0]
+    assert shown
+    assert assess({"gpu-1": state(SCATTERED)}).startswith(shown)
+
+
+def test_the_text_fits_100_columns(assess):
+    name = "openshift.io/a_long_name_of_sriov_netdevices"
+    running = [pod("a", ["0a", "1a"], resource=name)]
+    states = {f"worker-{n}.cluster.example.com": state(running, resource=name) for n in range(2)}
+    states |= {f"small-{n}.cluster.example.com": state([], numa_nodes=1) for n in range(5)}
+    states |= {"gpu": state(SCATTERED, unpinned=[UnpinnedPod("default", "train", 1002, {"main": 8})])}
+    text = assess(states)
+    assert name in text
+    assert max(map(len, text.splitlines())) <= 100
 
 
 def test_nodes_that_are_not_replayed_in_time_are_named(assess):

@@ -224,7 +224,7 @@ async def test_assess_replays_the_running_pods(root: Path) -> None:
         config = str(site.write(site.document(http=http)))
         code, out, _ = await command("assess", "--config", config, "-o", "json")
         _, text, _ = await command("assess", "--config", config)
-    assert '"relay, least-allocated" is already active.' in text
+    assert '"spread" is already active.' in text
     found = json.loads(out)
     (group,) = found["groups"]
     assert (code, found["problems"], group["now"]["splitContainers"]) == (0, [], 1)

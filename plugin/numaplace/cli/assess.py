@@ -18,7 +18,7 @@ from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
-from numaplace.cli.table import BOLD, paint
+from numaplace.cli.table import BOLD, filled, paint
 from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
@@ -33,7 +33,6 @@ from numaplace.simulate.vendor_choice import NVIDIA_GPU
 from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
-WIDTH = 110
 SAMPLE = 10
 TIMEOUT_SECONDS = 60
 PROGRESS_SECONDS = 3.0
@@ -46,9 +45,7 @@ POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and the right values depend on it. To find out why, run:\n"
     "  kubectl numaplace doctor {node}"
 )
-NO_REPLAY = (
-    "No node was replayed, so the gain is unknown. The values below are the usual choice for this hardware."
-)
+NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
 GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
 VENDORS = {one.removesuffix("/*"): name for name, patterns in chart.VENDORS.items() for one in patterns}
@@ -179,8 +176,8 @@ def main(argv: Sequence[str], console: Console) -> int:
     else:
         parts = [part for one in assessed for part in _text(one, colour=console.colour)]
         if any(one.results for one in assessed):
-            parts += [LEGEND, textwrap.fill(ESTIMATE, WIDTH)]
-        console.say("\n\n".join(filter(None, (*parts, problems_text(skipped)))))
+            parts += [LEGEND, _prose(ESTIMATE)]
+        console.say("\n\n".join(filter(None, (*parts, _prose(problems_text(skipped))))))
     return 0
 
 
@@ -263,57 +260,82 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         if len(group.names) > 1
         else f"Node {group.names[0]}"
     )
+    verdict, *advice = _advice(assessed)
+    yield "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
     facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
     facts += ["static CPU manager"] if kind.static_cpus else []
     now, containers = combined(group.now), counted(group.containers, "container")
     lines = [
-        paint(f"{title}: {', '.join((*facts, *kind.resources))}", BOLD, colour=colour),
+        f"{', '.join((*facts, *kind.resources))}.",
         f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
     ]
     if now.gpus:
         lines.append(gpus_text(now.gpus, now.far, now.sharing))
     if now.imbalance:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
-    yield "\n".join(lines)
+    yield _prose("\n".join(lines))
     if assessed.results:
-        rows = {"now": assessed.before} | {
+        columns = {"now": assessed.before} | {
             _title(one, kind): found for one, found in assessed.results.items()
         }
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
-        yield f"{heading}\n{measures_table(rows, colour=colour)}"
-    yield from _advice(assessed)
-    if now.unpinned and assessed.advice and assessed.advice.enforcement is Enforcement.PREFERRED:
-        yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+        yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
 
 
 def _advice(assessed: Assessed) -> Iterator[str]:
+    """Yield the verdict, then the lines that explain it."""
     group, kind, advice = assessed.group, assessed.group.kind, assessed.advice
     if advice is None:
+        yield "no advice."
         yield with_installed_paths(NO_SETTING) if kind.policy else POLICY_UNKNOWN.format(node=group.names[0])
         return
+    settled = group.active[advice] == len(group.names) and not group.unserved
+    yield "change nothing." if settled else f'use "{_title(advice, kind)}". {_gain(assessed.results, advice)}'
     for setting, nodes in group.active.items():
         where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
         but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved else ""
         yield f'"{_title(setting, kind)}" is already active{where}{but}.'
-    if group.active[advice] == len(group.names) and not group.unserved:
-        return
-    if not assessed.results:
-        yield NO_REPLAY
-    values = textwrap.indent(yaml_text(_values(group, advice)), "  ")
-    switches = not group.unserved and any(
-        one.enforcement is advice.enforcement and nodes == len(group.names)
-        for one, nodes in group.active.items()
-    )
-    attaches = group.attaches and advice.enforcement is Enforcement.PREFERRED
-    step = ATTACHES if attaches else with_installed_paths(NEXT_STEP[advice.enforcement])
-    step = OVERRIDDEN if switches else step
-    yield f'For "{_title(advice, kind)}", add these chart values:\n{values}{step}'
+    if not settled:
+        switches = not group.unserved and any(
+            one.enforcement is advice.enforcement and nodes == len(group.names)
+            for one, nodes in group.active.items()
+        )
+        attaches = group.attaches and advice.enforcement is Enforcement.PREFERRED
+        step = ATTACHES if attaches else with_installed_paths(NEXT_STEP[advice.enforcement])
+        values = textwrap.indent(yaml_text(_values(group, advice)), "  ")
+        yield f"Add these chart values:\n{values}{OVERRIDDEN if switches else step}"
+    if advice.enforcement is Enforcement.PREFERRED and any(one.unpinned for one in group.now):
+        yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+
+
+def _gain(results: Mapping[Setting, Measures], advice: Setting) -> str:
+    """Return the first count that differs from the replay's baseline, else an imbalance that falls."""
+    if not results:
+        return NO_REPLAY
+    alone, placed = next(found for one, found in results.items() if one.by_chance), results[advice]
+    gaps = ((name, gap, placed.imbalance.get(name, 0)) for name, gap in alone.imbalance.items())
+    for measured, before, after in (
+        ("Rejected pods", alone.rejected, placed.rejected),
+        ("Split containers", alone.split, placed.split),
+        ("GPUs without a near NIC", alone.far, placed.far),
+        ("Unpinned containers", alone.unpinned, placed.unpinned),
+        *((f"Imbalance of {name} in %", before, after) for name, before, after in gaps if after < before),
+    ):
+        if round(after, 1) != round(before, 1):
+            return f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
+    return "It would not improve the pods that run now."
 
 
 def _title(setting: Setting, kind: NodeKind) -> str:
-    if setting.by_chance and NVIDIA_GPU in kind.resources:
-        return "NVIDIA's plugin alone"
-    return f"relay, {setting.strategy}" if setting.enforcement is Enforcement.PREFERRED else setting.title
+    if setting.by_chance:
+        return "NVIDIA's plugin alone" if NVIDIA_GPU in kind.resources else setting.title
+    goal = GOALS.get(setting.strategy, "no goal")
+    return f"{goal} with NRI" if setting.enforcement is Enforcement.NRI else goal
+
+
+def _prose(text: str) -> str:
+    """Wrap each line, except the indented ones, which users copy."""
+    return "\n".join(line if line.startswith(" ") else filled(line) for line in text.splitlines())
 
 
 def _setting_document(setting: Setting) -> dict[str, str]:

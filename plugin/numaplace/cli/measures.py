@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Mapping
 from typing import Any
 
@@ -13,14 +14,16 @@ LEGEND = (
     "IMBALANCE: the used share of the fullest NUMA node minus that of the emptiest."
 )
 GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT")
+_LABEL_COLUMNS, _CELL_COLUMNS = 28, 8
+"""With six settings, a turned table then has at most 100 columns."""
 
 
 def gpus_text(gpus: float, far: float, sharing: float) -> str:
     return f"GPUs with NICs: {gpus:.0f}. Without a near NIC: {far:.0f}. Sharing a port: {sharing:.0f}."
 
 
-def measures_table(rows: Mapping[str, Measures], *, colour: bool) -> str:
-    """Return a table with a row for each title."""
+def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool = False) -> str:
+    """Return a table with a row for each title, or ``turned``, with a row for each measure."""
     resources = sorted({name for measures in rows.values() for name in measures.imbalance})
     paired = any(measures.gpus for measures in rows.values())
     headings = (
@@ -41,6 +44,10 @@ def measures_table(rows: Mapping[str, Measures], *, colour: bool) -> str:
         )
         for title, one in rows.items()
     ]
+    if turned:
+        labels = (textwrap.fill(heading, _LABEL_COLUMNS, subsequent_indent="  ") for heading in headings)
+        columns = ([textwrap.fill(cell, _CELL_COLUMNS) for cell in row] for row in cells)
+        headings, *cells = zip(labels, *columns, strict=True)
     return render_table(headings, cells, right=headings[1:], colour=colour)
 
 
