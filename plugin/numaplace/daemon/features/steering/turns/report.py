@@ -109,7 +109,7 @@ class TurnReport:
             return
         pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
         refusal = entry.interrupted or turn.refusal
-        if refusal is None:
+        if refusal is None or refusal.reason is Reason.NOTHING_TO_GAIN:
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)
         elif refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask:
@@ -144,6 +144,10 @@ def _marker_notes(pod: Pod, turn: Turn, snapshot: Snapshot) -> Iterator[Note]:
             continue
         mask = union_of(snapshot.container_mask(one) for one in listed if step.container in ("", one.name))
         if otherwise := _otherwise(step, mask):
-            subject = f"Container {step.container}" if step.container else "Pod"
-            text = f"{subject}: {steered_text(mask, instead_of=otherwise, strategy=step.strategy)}"
-            yield Note(pod.namespace, pod.name, pod.uid, step.container, STEERED, text, "")
+            text = steered_text(mask, instead_of=otherwise, strategy=step.strategy)
+        elif mask and mask == step.decision.requests[0].wanted.mask:
+            text = f"on {numa_text(mask)}, where the kubelet and {step.strategy} agree"
+        else:
+            continue
+        subject = f"Container {step.container}" if step.container else "Pod"
+        yield Note(pod.namespace, pod.name, pod.uid, step.container, STEERED, f"{subject}: {text}", "")
