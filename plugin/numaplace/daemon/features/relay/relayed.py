@@ -34,12 +34,12 @@ _T = TypeVar("_T")
 class RelayedResource:
     """Connects to the device plugins of one resource, one at a time, while ``run`` runs.
 
-    - A resource that a living plugin holds stays with it; another one waits until it has gone.
-    - Of one socket name the newest process wins: the older one can no longer be reached by that name.
-    - Its older stream stays open, unheard: to some plugins its end is the end of the process.
-    - When the plugin goes, its devices stay as they are for a grace, in which calls wait briefly for its
+    - A running plugin keeps its resource. A second plugin waits until the first has exited.
+    - A newer process with the same socket name replaces the older one, which can no longer be dialled. The
+      older stream stays open and is ignored, because some plugins exit when their stream ends.
+    - When the plugin exits, its devices stay listed for a grace period, in which calls wait briefly for its
       return. After that the resource is ``withdrawn``.
-    - Our own restart is such an outage: it begins with the devices that were there at our end.
+    - A restart of the daemon is such an outage, and begins with the devices that the last daemon listed.
     """
 
     def __init__(
