@@ -1,9 +1,10 @@
 # numaplace: values of the chart. Installation: docs/install.md. Invalid values fail the rendering.
 
 # observe, pack or spread. pack keeps whole NUMA nodes free for large pods, spread balances their load, and observe
-# changes nothing. pack and spread fill in config.strategy, config.relay.attach, config.cluster.fitLabels, gate.enabled,
-# gate.marker and gate.injectMarker where these are unset. Before Kubernetes 1.37, under the Topology Manager policy
-# none, they also need relay.vendors, config.resources or config.nri.mode.
+# turns nothing on; other values, such as relay.vendors, still apply. pack and spread fill in config.strategy,
+# config.relay.attach, config.cluster.fitLabels, gate.enabled, gate.marker and gate.injectMarker where these are unset.
+# Before Kubernetes 1.37, under the Topology Manager policy none, they also need relay.vendors, config.resources or
+# config.nri.mode.
 goal: ""
 
 relay:
