@@ -254,6 +254,7 @@ class World:
 
     def _list(self):
         self.list = snapshot = self.machine.snapshot()
+        self._sleep(0.001)
         masks = {use.key: [snapshot.container_mask(one) for one in use.containers] for use in snapshot.pods}
         self.send(m.Listed(self.now, masks.keys(), holders(snapshot), masks))
 

@@ -815,6 +815,23 @@ async def test_a_pod_that_is_deleted_during_its_binding_delays_nobody(root, api,
         assert not queue_of(served).unused
 
 
+async def test_a_pod_that_ends_right_after_its_admission_costs_no_plan_while_the_api_server_lags(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        short, second, shell = spec("short"), spec("second", box(cpus=2)), served.steerer.mode._shell
+        for pod in (short, second):
+            await allowed_and_stored(api, served, pod)
+        shell._listed = lambda: None
+        await site.kubelet.admit(short)
+        await site.kubelet.remove(short)
+        await served.listed(2)
+        del shell._listed
+        await ended(served, "gone")
+        assert served.exposure.withheld
+        [home] = homes(await site.kubelet.admit(second))
+        assert (await turn(served, spec("next")))["numaNodes"] == [1 - home]
+
+
 async def test_a_lookup_that_fails_ends_no_turn(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api), lookups=True) as served:

@@ -258,7 +258,7 @@ class _Change:
             at = step.grants.index(event.grant)
             left = replace(step, grants=step.grants[:at] + step.grants[at + 1 :])
             steps = (left, *entry.plan.steps[1:]) if left.grants else entry.plan.steps[1:]
-            self._put(replace(entry, plan=replace(entry.plan, steps=steps, begun=True)))
+            self._put(replace(entry, plan=replace(entry.plan, steps=steps, granted_at=self.now)))
             self.effects.append(step)
 
     def _listed(self, event: m.Listed) -> None:
@@ -268,7 +268,10 @@ class _Change:
             self._set(state=None)
         if event.holders - before - {one.pod.key for one in expected}:
             self._interrupt(_UNANNOUNCED)
-        for pod in [one.pod for one in expected if one.phase is Phase.LISTED or one.pod.key in event.pods]:
+        due = {
+            one.pod.key for one in expected if one.phase is Phase.LISTED or one.is_allocated(event.taken_at)
+        }
+        for pod in [one.pod for one in expected if one.pod.key in event.pods or one.pod.key in due]:
             self._bind(pod)
             if (entry := self.queue.find(pod)) is None or entry.phase < Phase.BOUND:
                 continue
@@ -305,7 +308,7 @@ class _Change:
         """Forget a pod that will not be admitted as planned. An ``overdue`` pod may still come."""
         entry = self.queue.find(entry.pod) or entry
         state = self.queue.state if entry.phase is Phase.ALLOWED and end != "overdue" else None
-        if entry.plan is not None:
+        if entry.plan is not None and not entry.is_allocated():
             last = next(one for one in reversed(self.queue.expected) if one.plan)
             if entry.phase is last.phase is Phase.ALLOWED and last.plan and not last.plan.begun:
                 # If the kubelet has begun a plan of this shape, it may have been for this pod.

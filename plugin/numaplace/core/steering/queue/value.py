@@ -55,7 +55,11 @@ class Plan:
     turn: Turn
     before: ManagersState
     steps: tuple[Step, ...]
-    begun: bool = False
+    granted_at: float = inf  # The time of its last Allocate call so far.
+
+    @property
+    def begun(self) -> bool:
+        return self.granted_at < inf
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +83,11 @@ class Entry:
 
     def after(self, share: float) -> float:
         return self.since + share * (self.until - self.since)
+
+    def is_allocated(self, before: float = inf) -> bool:
+        """Return whether the kubelet has made all planned calls for this pod, so that Lists have it."""
+        done = self.plan is not None and not self.plan.steps and self.plan.granted_at < before
+        return done and self.phase >= Phase.BOUND and not self.interrupted
 
     @property
     def blameless(self) -> bool:

@@ -105,7 +105,7 @@ class Shell:
         entry, end = ended.entry, TurnEnd(ended.end)
         self.blameless.put(entry.pod.key, entry.blameless)
         if entry.phase >= Phase.BOUND:
-            self._ended_at.put(entry.pod.uid, self._context.clock())
+            self._ended_at.put(entry.pod.uid, self._context.clock() if end is TurnEnd.OVERDUE else -inf)
         if end is TurnEnd.GONE and (entry.phase >= Phase.BOUND or (entry.plan and entry.plan.begun)):
             self._context.node.pod_lost()
         if entry.by_gate:
