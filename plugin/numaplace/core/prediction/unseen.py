@@ -34,13 +34,9 @@ def unseen_of(
 
     A ``readmitted`` pod may have run when the kubelet started.
     """
-    containers = [
-        (one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order
-    ]
-    for resource in sorted({name for is_init, _, amounts in containers if is_init for name in amounts}):
-        uses = [
-            (is_init, home, amounts[resource]) for is_init, home, amounts in containers if resource in amounts
-        ]
+    asked = [(one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order]
+    for resource in sorted({name for is_init, _, amounts in asked if is_init for name in amounts}):
+        uses = [(is_init, home, amounts[resource]) for is_init, home, amounts in asked if resource in amounts]
         masks = {home for is_init, home, _ in uses if is_init}
         if not is_memory(resource):
             least = most = _left((is_init, amount) for is_init, _, amount in uses)
@@ -53,9 +49,7 @@ def unseen_of(
         elif isinstance(node.memory, StaticMemoryPolicy):
             for mask in sorted(masks):
                 reused = width(mask) == 1 and not readmitted
-                same = (
-                    (is_init, size) for is_init, home, size in uses if home == mask and (is_init or reused)
-                )
+                same = ((init, size) for init, home, size in uses if home == mask and (init or reused))
                 if most := _left(same):
                     yield Unseen(resource, mask, most)
 

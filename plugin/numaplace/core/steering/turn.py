@@ -7,7 +7,7 @@ true topology, and fits as planned whatever init containers hold. A rejection mu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
@@ -109,12 +109,6 @@ def plan_turn(
     ``stale`` is withheld for earlier pods. ``should_stop`` is called before each merge of hints. Once
     it returns true, the plan is abandoned, and the pod is neither steered nor rejected.
     """
-
-    def merge_in_time(hints: ProvidersHints, options: PolicyOptions) -> PolicyResult:
-        if should_stop():
-            raise _OutOfTimeError
-        return merge(node.policy or PolicyName.NONE, hints, node.topology, options)
-
     refusal = off or node_refusal(node)
     if node.policy is None or node.cpu is None or node.memory is None:
         return Turn(refusal=refusal)
@@ -123,8 +117,9 @@ def plan_turn(
     if len(pod.in_order) > MAX_CONTAINERS:
         return Turn(refusal=Refusal(Reason.TOO_MANY, what=f"more than {MAX_CONTAINERS} containers"))
     try:
-        turn = _planned(node, state, pod, settings=settings, refusal=refusal, merge_hints=merge_in_time)
-        return replace(turn, fragile=_is_fragile(node, state, pod, turn, stale, merge_in_time))
+        planning = _Planning(node, state, pod, settings, should_stop)
+        turn = planning.turn(refusal)
+        return replace(turn, fragile=planning.is_fragile(turn, stale))
     except _OutOfTimeError:
         return Turn(refusal=Refusal(Reason.OUT_OF_TIME))
 
@@ -141,105 +136,96 @@ class _OutOfTimeError(Exception):
     """The caller's deadline has passed."""
 
 
-_Merge = Callable[[ProvidersHints, PolicyOptions], PolicyResult]
+@dataclass(frozen=True, slots=True)
+class _Planning:
+    """The predictions for one pod on one state."""
 
+    node: KubeletModel
+    state: ManagersState
+    pod: Pod
+    settings: PlacementSettings
+    should_stop: Callable[[], bool]
 
-def _planned(
-    node: KubeletModel,
-    state: ManagersState,
-    pod: Pod,
-    *,
-    settings: PlacementSettings,
-    refusal: Refusal | None,
-    merge_hints: _Merge,
-) -> Turn:
-    def merge_alone(hints: ProvidersHints) -> PolicyResult:
-        return merge_hints(hints, node.options)
+    def merge(self, hints: ProvidersHints, options: PolicyOptions | None = None) -> PolicyResult:
+        if self.should_stop():
+            raise _OutOfTimeError
+        node = self.node
+        return merge(node.policy or PolicyName.NONE, hints, node.topology, options or node.options)
 
-    aligns = node.policy is not PolicyName.NONE
-    alone = LoadedKubelet(node, state, merge=merge_alone if aligns else None)
-    stock = prediction_of(alone.admit_once(pod), pod, alone)
-    holds = partial(holds_at_worst, node, state, pod, merge=merge_alone)
-    requested = [resource for resource, _ in grants_of(pod.in_order, node)]
-    if refusal is None and not requested:
-        refusal = Refusal(
-            Reason.NOTHING_STEERABLE, mask=_missed(node, state, pod, stock, settings, merge_hints)
+    def options_for(self, resources: Sequence[ResourceName]) -> PolicyOptions:
+        """Return the options of a kubelet that applies the pod's strategy itself."""
+        asked = self.settings.options_for(self.pod, resources)
+        return replace(self.node.options, strategy=asked.strategy, weights=asked.weights)
+
+    def turn(self, refusal: Refusal | None) -> Turn:
+        node, state, pod = self.node, self.state, self.pod
+        aligns = node.policy is not PolicyName.NONE
+        alone = LoadedKubelet(node, state, merge=self.merge if aligns else None)
+        stock = prediction_of(alone.admit_once(pod), pod, alone)
+        requested = [resource for resource, _ in grants_of(pod.in_order, node)]
+        if refusal is None and not requested:
+            refusal = Refusal(Reason.NOTHING_STEERABLE, mask=self._missed(stock))
+        refusal = refusal or shares_refusal(state, requested, self.settings)
+        steps: tuple[Step, ...] = ()
+        if refusal is None:
+            admission = _SteeredAdmission(self)
+            steered = prediction_of(admission.model.kubelet.admit(pod), pod)
+            turn = Turn(steered, tuple(admission.steps))
+            if not turn.steers:
+                steps, refusal = turn.steps, self._why_unsteered(turn.steps, stock)
+            elif (worse := _harm(steered, stock)) is not None:
+                refusal = Refusal(Reason.UNSAFE, request=Request.of(amounts_of(pod, None)), harm=worse)
+            elif not self._holds(steered):
+                refusal = Refusal(Reason.UNSEEN, mask=turn.mask)
+            else:
+                return replace(turn, after=state_after(node, state, admission.model, pod, steered))
+        if not aligns or self._holds(stock):
+            return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
+        if stock.admitted:
+            # The kubelet may take other NUMA nodes.
+            unsure = refusal.reason is Reason.NOTHING_TO_GAIN
+            return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
+        # Earlier containers may be placed elsewhere, and leave room for the one that is rejected.
+        last = Request.of(amounts_of(pod, pod.in_order[len(stock.units) - 1])).pod()
+        alone_too = node.scope is Scope.POD or not predict_pod(node, state, last, merge=self.merge).admitted
+        return Turn(replace(stock, certain=stock.certain and alone_too), steps, refusal)
+
+    def is_fragile(self, turn: Turn, stale: Withheld) -> bool:
+        node, pod = self.node, self.pod
+        met = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
+        if not met or turn.prediction is None or len(turn.steps) != 1:
+            return bool(met)
+
+        def decide(hints: ProvidersHints) -> PolicyResult:
+            return self.merge(with_marker(hints, met, node.topology))
+
+        found = prediction_of(
+            LoadedKubelet(node, self.state, withheld=met, merge=decide).admit_once(pod), pod
         )
-    refusal = refusal or shares_refusal(state, requested, settings)
-    steps: tuple[Step, ...] = ()
-    if refusal is None:
-        admission = _SteeredAdmission(node, state, pod, settings, merge_hints)
-        steered = prediction_of(admission.model.kubelet.admit(pod), pod)
-        turn, total = Turn(steered, tuple(admission.steps)), Request.of(amounts_of(pod, None))
-        if not turn.steers:
-            refusals = (one for step in turn.steps for one in step.decision.refusals)
-            refusal = next((one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN), None)
-            if refusal is None and _follows_init_container(node, pod):
-                missed = _missed(node, state, pod, stock, settings, merge_hints)
-                refusal = Refusal(Reason.INIT_CONTAINER, mask=missed) if missed else None
-            steps, refusal = turn.steps, refusal or Refusal(Reason.NOTHING_TO_GAIN)
-        elif (worse := _harm(steered, stock)) is not None:
-            refusal = Refusal(Reason.UNSAFE, request=total, harm=worse)
-        elif not holds(steered):
-            refusal = Refusal(Reason.UNSEEN, request=total, mask=turn.mask)
-        else:
-            return replace(turn, after=state_after(node, state, admission.model, pod, steered))
-    if not aligns or holds(stock):
-        return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
-    if stock.admitted:
-        # The kubelet may take other NUMA nodes.
-        unsure = refusal.reason is Reason.NOTHING_TO_GAIN
-        return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
-    # Earlier containers may be placed elsewhere, and leave room for the one that is rejected.
-    last = Request.of(amounts_of(pod, pod.in_order[len(stock.units) - 1])).pod()
-    alone_too = node.scope is Scope.POD or not predict_pod(node, state, last, merge=merge_alone).admitted
-    return Turn(replace(stock, certain=stock.certain and alone_too), steps, refusal)
+        return _harm(found, turn.prediction) is not None or not self._holds(found)
 
+    def _holds(self, prediction: PodPrediction) -> bool:
+        return holds_at_worst(self.node, self.state, self.pod, prediction, merge=self.merge)
 
-def _follows_init_container(node: KubeletModel, pod: Pod) -> bool:
-    """Return whether the kubelet places an init container with exclusive CPUs without a call to us."""
-    return node.scope is Scope.CONTAINER and any(
-        one.kind is ContainerKind.INIT and CPU in amounts_of(pod, one) and not grants_of((one,), node)
-        for one in pod.init_containers
-    )
+    def _why_unsteered(self, steps: Iterable[Step], stock: PodPrediction) -> Refusal:
+        refusals = (one for step in steps for one in step.decision.refusals)
+        if notable := next((one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN), None):
+            return notable
+        # The kubelet places such a container without a call to us, and later ones may reuse its CPUs.
+        inits = (one for one in self.pod.init_containers if one.kind is ContainerKind.INIT)
+        tied = any(CPU in amounts_of(self.pod, one) and not grants_of((one,), self.node) for one in inits)
+        missed = self._missed(stock) if tied and self.node.scope is Scope.CONTAINER else 0
+        return Refusal(Reason.INIT_CONTAINER if missed else Reason.NOTHING_TO_GAIN, mask=missed)
 
-
-def _missed(
-    node: KubeletModel,
-    state: ManagersState,
-    pod: Pod,
-    stock: PodPrediction,
-    settings: PlacementSettings,
-    merge_hints: _Merge,
-) -> int:
-    """Return the NUMA nodes that the strategy prefers for a pod with CPUs or devices; 0 if it gets them."""
-    managed = managed_part(Request.of(amounts_of(pod, None)), node).total
-    devices = [name for name in managed if name in state.devices]
-    if not stock.admitted or not (devices or CPU in managed):
-        return 0
-    asked = settings.options_for(pod, devices)
-    options = replace(node.options, strategy=asked.strategy, weights=asked.weights)
-    wanted = Turn(predict_pod(node, state, pod, merge=lambda hints: merge_hints(hints, options))).mask
-    return 0 if wanted == Turn(stock).mask else wanted
-
-
-def _is_fragile(
-    node: KubeletModel, state: ManagersState, pod: Pod, turn: Turn, stale: Withheld, merge_hints: _Merge
-) -> bool:
-    met = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
-    if not met:
-        return False
-    if turn.prediction is None or len(turn.steps) != 1:
-        return True
-
-    def decide(hints: ProvidersHints) -> PolicyResult:
-        return merge_hints(with_marker(hints, met, node.topology), node.options)
-
-    managers = LoadedKubelet(node, state, withheld=met, merge=decide)
-    met_it = prediction_of(managers.admit_once(pod), pod)
-    return _harm(met_it, turn.prediction) is not None or not holds_at_worst(
-        node, state, pod, met_it, merge=lambda hints: merge_hints(hints, node.options)
-    )
+    def _missed(self, stock: PodPrediction) -> int:
+        """Return the NUMA nodes that the strategy prefers for CPUs or devices; 0 if the pod gets them."""
+        managed = managed_part(Request.of(amounts_of(self.pod, None)), self.node).total
+        devices = [name for name in managed if name in self.state.devices]
+        if not stock.admitted or not (devices or CPU in managed):
+            return 0
+        strategic = partial(self.merge, options=self.options_for(devices))
+        wanted = Turn(predict_pod(self.node, self.state, self.pod, merge=strategic)).mask
+        return 0 if wanted == Turn(stock).mask else wanted
 
 
 def grants_of(containers: Iterable[Container], node: KubeletModel) -> tuple[Grant, ...]:
@@ -267,20 +253,11 @@ def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
 class _SteeredAdmission:
     """Takes the Topology Manager's place in the model, and notes a step at each of its decisions."""
 
-    def __init__(
-        self,
-        node: KubeletModel,
-        state: ManagersState,
-        pod: Pod,
-        settings: PlacementSettings,
-        merge_hints: _Merge,
-    ) -> None:
+    def __init__(self, planning: _Planning) -> None:
+        node, state, pod = planning.node, planning.state, planning.pod
         self.steps: list[Step] = []
         self.model = LoadedKubelet(node, state, merge=self._decide)
-        self._node = node
-        self._pod = pod
-        self._settings = settings
-        self._merge = merge_hints
+        self._planning, self._node, self._pod = planning, node, pod
         self._hardware = {name: self.model.devices.published(name) or {} for name in state.devices}
         self._units = iter((None,) if node.scope is Scope.POD else pod.in_order)
         markers = tuple(DeviceGroup(1 << numa, 1, 1) for numa in node.topology.nodes)
@@ -288,14 +265,13 @@ class _SteeredAdmission:
 
     def _decide(self, hints: ProvidersHints) -> PolicyResult:
         node, pod, container = self._node, self._pod, next(self._units)
-        stock = self._merge(hints, node.options)
+        stock = self._planning.merge(hints)
         grants = grants_of(pod.in_order if container is None else (container,), node)
         if not grants:
             return stock
         aligned = [name for name, offered in hints[0].items() if offered is not None]
-        asked = self._settings.options_for(pod, aligned)
-        strategic = replace(node.options, strategy=asked.strategy, weights=asked.weights)
-        wanted = self._merge(hints, strategic)
+        asked = self._planning.options_for(aligned)
+        wanted = self._planning.merge(hints, asked)
         results: dict[tuple[tuple[ResourceName, int], ...], PolicyResult] = {(): stock}
 
         def result(withheld: Withheld) -> PolicyResult:
@@ -304,7 +280,7 @@ class _SteeredAdmission:
                 published = with_marker(
                     (self._device_hints(container, withheld), *hints[1:]), withheld, node.topology
                 )
-                results[key] = self._merge(published, node.options)
+                results[key] = self._planning.merge(published)
             return results[key]
 
         unit = Request.of(amounts_of(pod, container))
@@ -336,7 +312,7 @@ class _SteeredAdmission:
         if width(wanted.mask or 0) > 1:
             # Markers with topology prefer one NUMA node, and the kubelet needs all resources to agree.
             node = replace(node, steerable=node.steerable - {MARKER})
-        headroom = self._settings.headroom
+        headroom = self._planning.settings.headroom
         return Search(node, [unit], forecast=forecast, others=(), kept={}, headroom=headroom).run(
             rivals=rivals
         )

@@ -160,11 +160,8 @@ class Shell:
         async def work() -> None:
             with suppress(PeerError):
                 for pod in pods:
-                    if (
-                        may_be_bound
-                        and any(one.pod is pod for one in self.queue.unbound)
-                        and not await may_be_bound(pod)
-                    ):
+                    unbound = any(one.pod is pod for one in self.queue.unbound)
+                    if may_be_bound and unbound and not await may_be_bound(pod):
                         self.send(m.Deleted(pod))
 
         await asyncio.gather(*(work() for _ in range(LOOKUPS_AT_ONCE)))
@@ -186,11 +183,8 @@ class Shell:
         model, snapshot = self._controller.probe.model, self._context.snapshot
         allowed = {one.pod.uid for one in self.queue.expected if one.phase >= Phase.ALLOWED}
         others = (pod for pod in self._context.state.coming(self._context.specs) if pod.uid not in allowed)
-        return [
-            pod
-            for pod in others
-            if snapshot and self._is_aligned(pod) and not is_admitted(pod, model, snapshot)
-        ]
+        aligned = filter(self._is_aligned, others)
+        return [pod for pod in aligned if snapshot and not is_admitted(pod, model, snapshot)]
 
     def _is_aligned(self, pod: Pod) -> bool:
         snapshot = self._context.snapshot

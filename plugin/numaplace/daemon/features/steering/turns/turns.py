@@ -56,9 +56,7 @@ class Turns(Mode):
             if not check and not pod.effective_limits.keys().isdisjoint(self._context.resources()):
                 self._unfollowed_at = self._context.clock()
             return response_of(m.Verdict(unsteered))
-        return response_of(
-            await (self._check(pod, wait_seconds) if check else self._queued(pod, wait_seconds))
-        )
+        return response_of(await (self._check if check else self._queued)(pod, wait_seconds))
 
     def _needs_no_turn(self, pod: Pod) -> Turn | None:
         """Return the result if the pod can be neither steered nor rejected, and affects no other plan."""
@@ -146,9 +144,8 @@ class Turns(Mode):
         # No List is needed if the pod is planned for one NUMA node, and has no other devices.
         for entry, _ in self._shell.queue.steps[:1]:
             devices = {name for name in entry.pod.effective_limits if is_device(name)} - {MARKER}
-            return not (entry.plan and entry.plan.turn.after and devices == {resource}) or bool(
-                entry.pod.claims
-            )
+            if entry.plan and entry.plan.turn.after and devices == {resource} and not entry.pod.claims:
+                return False
         return True
 
     def preferred(self, granted: Granted) -> None:
@@ -165,9 +162,8 @@ class Turns(Mode):
         (resource, ids), expected = granted, self._shell.queue.expected
         self.report.grants.pop(granted, None)
         if expected or self._takes_turns:
-            self.report.allocated(
-                announced=any(one.by_gate and resource in one.pod.effective_limits for one in expected)
-            )
+            announced = any(one.by_gate and resource in one.pod.effective_limits for one in expected)
+            self.report.allocated(announced=announced)
             devices = self._context.state.devices.get(resource, {})
             masks = [devices[one].mask for one in ids if one in devices and devices[one].mask]
             self._shell.send(m.Allocated((resource, len(ids)), masks), granted)
