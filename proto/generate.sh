@@ -17,6 +17,13 @@ generate() {
     shift
     "$python" -m grpc_tools.protoc --proto_path=proto --python_out="$target" --mypy_out=quiet:"$target" "$@" \
         "proto/$folder"/*.proto
+    # After each service, protoc adds a class for gRPC's experimental calls without a channel. Nothing uses them.
+    find "$target/$folder" -name '*_pb2_grpc.py' -exec "$python" -c '
+import pathlib, re, sys
+unused = re.compile(r" # This class is part of an EXPERIMENTAL API.\n.*\n(?:(?: .*)?\n)*")
+for path in map(pathlib.Path, sys.argv[1:]):
+    path.write_text(unused.sub("", path.read_text()).rstrip() + "\n")
+' {} +
     printf '"""Generated from proto/%s by proto/generate.sh; never edited."""\n' "$folder" \
         > "$target/$folder/__init__.py"
     if [ "$target" != plugin ] && ! diff -r --exclude=__pycache__ "$target/$folder" "plugin/$folder"; then

@@ -63,35 +63,3 @@ def add_PodsServicer_to_server(servicer, server):
             'v1alpha1.Pods', rpc_method_handlers)
     server.add_generic_rpc_handlers((generic_handler,))
     server.add_registered_method_handlers('v1alpha1.Pods', rpc_method_handlers)
-
-
- # This class is part of an EXPERIMENTAL API.
-class Pods:
-    """Missing associated documentation comment in .proto file."""
-
-    @staticmethod
-    def ListPods(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/v1alpha1.Pods/ListPods',
-            numaplace_dot_adapters_dot_kubelet_dot_api_dot_pods__pb2.ListPodsRequest.SerializeToString,
-            numaplace_dot_adapters_dot_kubelet_dot_api_dot_pods__pb2.ListPodsResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
