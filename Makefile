@@ -65,7 +65,7 @@ collect: $(STAMP)
 e2e: $(STAMP)
 	e2e/run.sh -n 2 --dist loadfile --no-loadscope-reorder
 	e2e/cluster/run.sh --chaos
-	e2e/cluster/run.sh --gate_twin test_gate.py
+	e2e/cluster/run.sh --gate_twin test_fit_labels.py test_gate.py
 	e2e/cluster/run.sh --twin -k generated
 	e2e/cluster/run.sh --cause -k each_rejection
 
@@ -75,7 +75,7 @@ e2e-guest: $(STAMP)
 
 # The chart and the image on a real cluster (e2e/cluster/README.md).
 e2e-cluster: $(STAMP)
-	for suite in '' attached cause dra gate_faults gate_kep guide oldest releases twin upgrades; do \
+	for suite in '' attached cause dra fit_waves gate_faults gate_kep guide oldest releases twin upgrades; do \
 	    e2e/cluster/run.sh $${suite:+--$$suite} || failed="$$failed $${suite:-default}"; \
 	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }
 

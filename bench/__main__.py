@@ -16,6 +16,7 @@ from bench.bounds import measure_bounds
 from bench.closeness import measure_closeness
 from bench.clustered import measure_clustered
 from bench.exclusive import measure_exclusive
+from bench.fit_labels import measure_fit_labels
 from bench.fleet import measure_fleet
 from bench.gate import measure_gate
 from bench.latency import SETTINGS, measure, measure_pods_api
@@ -50,6 +51,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "exclusive": lambda folder, calls: measure_exclusive(folder, calls=calls // 4),
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),
     "admission": lambda *_: measure_admission(),
+    "labels": lambda *_: measure_fit_labels(),
     "fleet": lambda folder, _: measure_fleet(folder),
 }
 """Each part takes a directory that does not exist yet, and the number of calls."""

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import re
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,8 +13,10 @@ import pytest
 import yaml
 from affinity_cases import CASES, expected, manifest
 from cluster.api import Api, ApiError
+from cluster.builds import built
 from cluster.fit_chart import admitted, fit_labels, node_kubeconfig, policies
 from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
+from cluster.shell import REPOSITORY
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod
 
@@ -68,6 +73,8 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
     gated.wait_running(2 * NUMA_NODES)
     gated.create("twin", {VF: 4})
     gated.wait(lambda: "node n1 would reject" in denial_of(gated.pods()["twin"]), "a denial")
+    explained = _as_developer(gated, "explain", "twin")
+    assert (explained.count("Denied: node n1 would reject"), explained.count("UTC")) == (1, 1), explained
     gated.api.delete(f"{PODS}/twin", grace_seconds=0)
     with policies(gated, "spread"), _labelling(gated):
         gated.create("wide", {VF: 4})
@@ -88,6 +95,29 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
         assert len(n2.numa_nodes()["pinned"]) == 1
         denied = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=FailedScheduling")
         assert not {one["involvedObject"]["name"] for one in denied} & {"wide", "pinned"}
+
+
+def _as_developer(cluster: GatedCluster, *arguments: str) -> str:
+    """Run the kubectl plugin as a user who may only read the namespace."""
+    cluster.kubectl("create", "rolebinding", "developer", "--clusterrole=view", "--user=developer")
+    env = os.environ | {
+        "KUBECTL": str(built("kubectl")),
+        "KUBECONFIG": str(cluster.plane.kubeconfig("admin")),
+    }
+    command = [str(REPOSITORY / "kubectl-plugin/kubectl-numaplace"), *arguments, "--as=developer"]
+    done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+    cluster.kubectl("delete", "rolebinding", "developer")
+    return done.stdout + done.stderr
+
+
+def test_doctors_command_removes_stale_labels(gated: GatedCluster) -> None:
+    stale = {"free.numaplace.io/cpu": "3", FREE_VFS: "1"}
+    gated.api.patch("/api/v1/nodes/n1", {"metadata": {"labels": stale}})
+    with policies(gated, "pack"):
+        assert "fit labels" not in gated.doctor()
+    (command,) = re.findall(r"^  kubectl (label nodes .*)", gated.doctor(), re.MULTILINE)
+    gated.kubectl(*command.split())
+    assert _labels(gated, gated.workers[0]) == {}
 
 
 def _burstable(name: str, *, cpus: int, node: str) -> dict:

@@ -276,3 +276,9 @@ def test_the_manifests_carry_the_warnings_for_tools_that_show_no_notes(version, 
     chart = render(IMAGE | {"goal": "pack", **ALL_VENDORS}, tmp_path, f"--kube-version={version}")
     text = chart.one("ConfigMap")["metadata"].get("annotations", {}).get("numaplace.io/warnings", "")
     assert text.partition(",")[0] == ("- relay.vendors: redirects no plugin" if warned else "")
+
+
+@pytest.mark.parametrize(("version", "advised"), [("1.35.0", True), ("1.36.0", False)])
+def test_the_notes_name_the_command_where_no_policy_adds_the_affinity(version, advised, tmp_path):
+    text = notes({"goal": "spread"}, tmp_path, f"--kube-version={version}")
+    assert ("--goal spread -f FILE" in text) == advised

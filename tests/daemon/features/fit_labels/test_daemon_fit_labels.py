@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 
 import pytest
 from cluster_site import NODE, connected, created, env_of
-from daemon_site import GPU, build_site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, build_site, http_anywhere, pod, until
+from doubles.runtime import FakeRuntime
 from gated_site import gated, spec
+from nri_site import PATIENT_RUNTIME, Node
 from numaplace.daemon.features.fit_labels import feature
 from numaplace.daemon.features.fit_labels.arrivals import BINDING_SECONDS
 from turn_requests import turn
@@ -90,6 +93,17 @@ async def test_a_pod_counts_once_the_gate_has_allowed_it(root, api):
         await until(lambda: room(api) == (4, 3))
         served.clock.skip(BINDING_SECONDS + 1)
         await until(lambda: room(api) == (4, 0), "the pod that was never bound to be forgotten")
+
+
+async def test_cpus_that_numaplace_pins_count_beside_the_devices(root, api):
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    node = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME))
+    async with site.kubelet, node.runtime.running(), node.serving("exclusive", env=env_of(site, api), **ON):
+        await node.run_whole(pod("all-gpus", {GPU: 4}), 1)
+        await node.run_whole(pod("many-cpus", {GPU: 1}), 5)
+        await until(lambda: room(api) == (3, 3))
+        beside = "cpus-1.nvidia.com.numaplace.io/gpu"
+        await until(lambda: int(labels(api)[beside]) <= 3 < int(labels(api)["free.numaplace.io/cpu"]))
 
 
 async def test_labels_of_an_earlier_daemon_are_replaced(site, api):

@@ -175,7 +175,9 @@ class FitLabelsFeature(Feature):
     def _failed(self, error: PeerError) -> None:
         # A write without a response may have been applied.
         self._verify_at = 0.0
-        self._problem, self._advice = str(error), _ADVICE if error.code in NOT_PERMITTED else ""
+        self._problem, self._advice = str(error), ""
+        if error.code in NOT_PERMITTED:
+            self._advice, self._sent = _ADVICE, frozenset()
         self.services.metrics.fit_labels_written(failed=True)
         self._trouble.happened(error.code, reason=self._problem, advice=self._advice)
 

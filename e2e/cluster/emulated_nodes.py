@@ -1,0 +1,250 @@
+"""Many nodes in the cluster of the gate's tests: real daemons on emulated kubelets, which follow the pods."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import threading
+from collections import Counter
+from collections.abc import Coroutine, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, TypeVar
+
+import aiohttp
+import yaml
+from cluster.api import Json
+from cluster.fit_chart import daemon_settings, fit_labels, node_kubeconfig
+from cluster.gated import NAMESPACE, PODS, GatedCluster, denial_of
+from cluster.kubeconfig import read_credentials
+from cluster.trees import simulate, simulated_hardware
+from harness.forked import ForkedDaemon
+from harness.hardware import NVIDIA, SOURCES, VF
+from harness.pages import samples_of
+from harness.pods import unique
+from harness.waiters import until
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.demo.emulator import ContainerSpec, EmulatedNode, KubeletEmulator, PodSpec
+
+T = TypeVar("T")
+
+CPUS_EACH = 33
+"""Of each of the two NUMA nodes; the first is reserved."""
+EACH = {"cpu": CPUS_EACH - 1, NVIDIA: 4, VF: 8}
+POOL = {"example.com/pool": "emulated"}
+RESERVED = frozenset({0, CPUS_EACH})
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+@dataclass(frozen=True)
+class Placed:
+    """An admitted pod: its node, and its exclusive CPUs and devices by NUMA node and resource."""
+
+    node: str
+    held: Counter[tuple[int, str]]
+
+    @property
+    def split(self) -> bool:
+        return len({numa for numa, _ in self.held}) > 1
+
+
+class EmulatedNodes:
+    """Nodes with 2 NUMA nodes of ``EACH``, and one device ``resource``.
+
+    The sets and ``placed`` have the names of the pods so far; ``running`` are the admitted ones that exist.
+    """
+
+    def __init__(self, cluster: GatedCluster, loop: asyncio.AbstractEventLoop, resource: str) -> None:
+        self._cluster, self._api, self._loop, self.resource = cluster, cluster.api, loop, resource
+        self._folder = cluster.plane.folder.parent / unique("e")
+        self._host = self._folder / "host"
+        simulate(self._host, 2, cpus_each=CPUS_EACH)
+        self._numa_of = simulated_hardware(self._host).node_of
+        self.kubelets: dict[str, KubeletEmulator] = {}
+        self.daemons: dict[str, ForkedDaemon] = {}
+        self.placed: dict[str, Placed] = {}
+        self.running: dict[str, Placed] = {}
+        self.bound: dict[str, str] = {}
+        self._on_kubelet: dict[str, str] = {}
+        self.denied, self.unschedulable, self.rejected = set[str](), set[str](), set[str]()
+
+    def call(self, work: Coroutine[Any, Any, T]) -> T:
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result(120)
+
+    def add(self, name: str, policy: PolicyName, settings: Mapping[str, object]) -> None:
+        """Create the Node, and start its kubelet and its daemon."""
+        folder = self._folder / name
+        cpus = {numa: frozenset(range(numa * CPUS_EACH, (numa + 1) * CPUS_EACH)) for numa in (0, 1)}
+        pins = self.resource == VF
+        machine = EmulatedNode(
+            NumaTopology((0, 1), cpus=cpus),
+            reserved_cpus=RESERVED,
+            static_cpus=pins,
+            static_memory=False,
+            topology_policy=policy,
+        )
+        kubelet = self.kubelets[name] = KubeletEmulator(folder, machine)
+        self.call(kubelet.start())
+        file = folder / "kubelet.yaml"
+        managers = {"cpuManagerPolicy": "static", "reservedSystemCPUs": f"0,{CPUS_EACH}"} if pins else {}
+        file.write_text(
+            json.dumps({"kind": "KubeletConfiguration", "topologyManagerPolicy": policy} | managers)
+        )
+        os.utime(file, (0, 0))
+        config = {
+            **settings,
+            "resources": [{"name": self.resource, **SOURCES[self.resource]}],
+            "kubelet": {
+                "devicePluginDirectory": str(kubelet.device_plugins_dir),
+                "podResourcesSocket": str(kubelet.pod_resources_socket),
+                "podsSocket": str(kubelet.pods_socket),
+                "configFile": str(file),
+            },
+            "host": {f"{tree}fs": str(self._host / tree) for tree in ("sys", "proc", "dev")}
+            | {"deviceInfoDirectory": ""},
+        }
+        daemon = self.daemons[name] = ForkedDaemon(
+            folder / "daemon", config, env={"NODE_NAME": name}, host=""
+        )
+        self._register(name, daemon.port)
+        daemon.env["KUBECONFIG"] = node_kubeconfig(self._cluster, name)
+        daemon.start()
+
+    def _register(self, name: str, port: int) -> None:
+        amounts = {"cpu": str(2 * EACH["cpu"]), "memory": "64Gi", "pods": "110"}
+        amounts[self.resource] = str(2 * EACH[self.resource])
+        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": amounts}
+        status |= {"capacity": amounts, "nodeInfo": {"kubeletVersion": "v1.37.2"}}
+        labels = {"kubernetes.io/hostname": name, **POOL}
+        self._api.create("/api/v1/nodes", {"metadata": {"name": name, "labels": labels}, "status": status})
+        self._api.create(_LEASES, {"metadata": {"name": name}, **_renewal()})
+        ports = [{"name": "http", "containerPort": port}]
+        self._cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, nodeName=name)
+        running = {"status": {"phase": "Running", "podIP": "192.0.2.1"}}
+        self._api.patch(f"/api/v1/namespaces/{NAMESPACE}/pods/daemon-{name}/status", running)
+
+    def nodes(self) -> list[Json]:
+        return [one for one in self._api.items("/api/v1/nodes") if one["metadata"]["name"] in self.kubelets]
+
+    def set_labels(self, *, on: bool) -> None:
+        for daemon in self.daemons.values():
+            daemon.configure(yaml.safe_load(daemon.config_file.read_text()) | {"cluster": {"fitLabels": on}})
+            daemon.reload()
+        self._cluster.wait(lambda: all(bool(fit_labels(one)) == on for one in self.nodes()), "the labels")
+        self._cluster.wait_for_gate()
+
+    def writes(self) -> int:
+        name = "numaplace_fit_label_writes_total"
+        return int(sum(n for one in self.daemons.values() for _, n in samples_of(one.metrics(), name)))
+
+    def delete(self, pods: list[str]) -> None:
+        """Delete pods, after their kubelets have ended them."""
+        for pod in pods:
+            self.call(self._end(pod))
+            self._api.delete(f"{PODS}/{pod}", grace_seconds=0)
+
+    async def _end(self, pod: str) -> None:
+        if node := self._on_kubelet.pop(pod, None):
+            await self.kubelets[node].remove(("default", pod))
+            self.running.pop(pod, None)
+
+    async def _admit(self, pod: Json) -> None:
+        name, node = pod["metadata"]["name"], pod["spec"]["nodeName"]
+        limits = pod["spec"]["containers"][0]["resources"]["limits"]
+        main = ContainerSpec("main", {self.resource: int(limits[self.resource])}, int(limits.get("cpu", 0)))
+        admission = await self.kubelets[node].admit(PodSpec("default", name, (main,)))
+        if not admission.admitted:
+            self.rejected.add(name)
+            return
+        held = Counter(
+            (self._numa_of[one], self.resource) for one in admission.containers["main"][self.resource]
+        )
+        held.update((cpu // CPUS_EACH, "cpu") for cpu in admission.cpus.get("main", ()))
+        self.running[name] = self.placed[name] = Placed(node, held)
+
+    async def follow(self) -> None:
+        """Do the kubelets' part at the API server until cancelled."""
+        known = read_credentials(self._cluster.plane.kubeconfig("admin"))
+        connector, forever = aiohttp.TCPConnector(ssl=known.context), aiohttp.ClientTimeout()
+        api = aiohttp.ClientSession(known.server, connector=connector, headers=known.headers, timeout=forever)
+        async with api, asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._renew_leases(api))
+            version = ""
+            # The API server closes the watches of slow readers.
+            while True:
+                async with api.get(f"{PODS}?watch=1&resourceVersion={version}") as watch:
+                    async for line in watch.content:
+                        event = json.loads(line)
+                        version = event["object"]["metadata"]["resourceVersion"]
+                        self._changed(event["object"], tasks, deleted=event["type"] == "DELETED")
+
+    def _changed(self, pod: Json, tasks: asyncio.TaskGroup, *, deleted: bool) -> None:
+        name, node = pod["metadata"]["name"], pod["spec"].get("nodeName")
+        if deleted:
+            tasks.create_task(self._end(name))
+        elif node in self.kubelets and name not in self.bound:
+            self.bound[name] = self._on_kubelet[name] = node
+            tasks.create_task(self._admit(pod))
+        elif denial_of(pod):
+            self.denied.add(name)
+        elif any(one.get("reason") == "Unschedulable" for one in pod["status"].get("conditions", ())):
+            self.unschedulable.add(name)
+
+    async def _renew_leases(self, api: aiohttp.ClientSession) -> None:
+        merge = {"Content-Type": "application/merge-patch+json"}
+        while True:
+            await asyncio.sleep(10)
+            body = json.dumps(_renewal())
+            for name in list(self.kubelets):
+                async with api.patch(f"{_LEASES}/{name}", data=body, headers=merge) as response:
+                    await response.read()
+
+    def close(self) -> None:
+        for name, daemon in self.daemons.items():
+            daemon.kill()
+            self._api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/daemon-{name}", grace_seconds=0)
+            self._api.delete(f"/api/v1/nodes/{name}")
+            self._api.delete(f"{_LEASES}/{name}")
+        for kubelet in self.kubelets.values():
+            self.call(kubelet.stop())
+
+
+def _renewal() -> Json:
+    return {"spec": {"renewTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"}}
+
+
+@contextlib.contextmanager
+def _event_loop() -> Iterator[asyncio.AbstractEventLoop]:
+    """Run an event loop in a thread. Its tasks are cancelled when the block ends."""
+    with asyncio.Runner() as runner:
+        loop = runner.get_loop()
+        thread = threading.Thread(target=loop.run_forever, name="kubelets")
+        thread.start()
+        try:
+            yield loop
+        finally:
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+
+
+@contextlib.contextmanager
+def emulated_nodes(
+    cluster: GatedCluster, count: int, *, resource: str, policy: PolicyName, goal: str
+) -> Iterator[EmulatedNodes]:
+    """Run the nodes until the block ends. Their labels are off."""
+    settings = daemon_settings(goal) | {"cluster": {"fitLabels": False}}
+    with _event_loop() as loop, contextlib.closing(EmulatedNodes(cluster, loop, resource)) as nodes:
+        following = asyncio.run_coroutine_threadsafe(nodes.follow(), loop)
+        for number in range(count):
+            nodes.add(f"e{number}", policy, settings)
+        for daemon in nodes.daemons.values():
+            daemon.wait_ready(limit_seconds=300)
+        until(lambda: not any(one["spec"].get("taints") for one in nodes.nodes()), "the nodes to be ready")
+        cluster.wait_for_gate()
+        try:
+            yield nodes
+        finally:
+            assert not following.done(), following.result()

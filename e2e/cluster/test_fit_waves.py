@@ -1,0 +1,223 @@
+"""Waves of mixed pods on many nodes, with the fit labels and without: real control plane, gate and daemons.
+
+Each wave replaces a quarter of the pods, up to 90 % load. ``python -m bench`` reads the lines with "fit:".
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import time
+from collections import Counter
+from collections.abc import Container, Mapping, Sequence
+from dataclasses import dataclass
+
+import pytest
+from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, emulated_nodes
+from cluster.fit_chart import apply_roles, fit_labels, policies
+from cluster.gated import PODS, GatedCluster
+from harness.hardware import NVIDIA, VF
+from harness.pods import Pod, unique
+from harness.waiters import until
+from numaplace.core.topology_manager.options import PolicyName
+
+NODES = int(os.environ.get("NUMAPLACE_E2E_FIT_NODES", "32"))
+WAVES = int(os.environ.get("NUMAPLACE_E2E_FIT_WAVES", "40"))
+LOAD = 0.9
+GPU_PODS = [{NVIDIA: 1}] * 5 + [{NVIDIA: 2}] * 3 + [{NVIDIA: 4}] * 2
+VF_PODS = [{VF: vfs, "cpu": cpus} for vfs in (1, 2) for cpus in (4, 6, 8)]
+
+pytestmark = pytest.mark.timeout(1200)
+Request = Mapping[str, int]
+
+
+@dataclass
+class Result:
+    """The pods of the waves, without the first fill. ``seconds`` is the time until the scheduler was done."""
+
+    pods: int = 0
+    split: int = 0
+    denied: int = 0
+    rejected: int = 0
+    seconds: float = 0.0
+
+    @property
+    def rate(self) -> float:
+        return self.pods / self.seconds
+
+
+class Waves:
+    """The same seed gives the same sequence of requests."""
+
+    def __init__(self, cluster: GatedCluster, nodes: EmulatedNodes, mix: Sequence[Request]) -> None:
+        self._cluster, self._nodes, self._mix = cluster, nodes, mix
+        self._requests, self._victims = random.Random(1), random.Random(2)
+        self._scarce = "cpu" if "cpu" in mix[0] else NVIDIA
+        self._next = self._requests.choice(mix)
+        # Pods with CPUs are more, and so need fewer waves.
+        self._waves = -(-WAVES // 4) if self._scarce == "cpu" else WAVES
+        self.created = 0
+
+    def play(self, *, labels: bool, at_once: bool) -> Result:
+        """Fill the nodes, run the waves, and empty the nodes."""
+        nodes, result = self._nodes, Result()
+        for wave in range(self._waves + 1):
+            running = sorted(nodes.running)
+            nodes.delete(self._victims.sample(running, len(running) // 4))
+            if labels:
+                self.wait_for_labels()
+            pods, seconds = (self.at_once if at_once or not wave else self.in_a_row)(self.refill())
+            assert nodes.running, "no pod runs"
+            nodes.delete([pod for pod in pods if pod not in nodes.running])
+            if wave:
+                result.pods += len(pods)
+                result.split += sum(pod in nodes.placed and nodes.placed[pod].split for pod in pods)
+                result.denied += len(nodes.denied.intersection(pods))
+                result.rejected += len(nodes.rejected.intersection(pods))
+                result.seconds += seconds
+        nodes.delete(sorted(nodes.running))
+        return result
+
+    def refill(self) -> list[Request]:
+        held = (one.held for one in list(self._nodes.running.values()))
+        left = LOAD * NODES * 2 * EACH[self._scarce] - sum(
+            one[n, self._scarce] for one in held for n in (0, 1)
+        )
+        requests = []
+        while (left := left - self._next[self._scarce]) >= 0:
+            requests.append(self._next)
+            self._next = self._requests.choice(self._mix)
+        return requests
+
+    def at_once(self, requests: Sequence[Request]) -> tuple[list[str], float]:
+        """Queue all pods before the scheduler sees one. Return their names, and the scheduler's time."""
+        with self._cluster.plane.scheduler_paused():
+            names = list(map(self._create, requests))
+        began = time.monotonic()
+        self._wait(names, self._nodes.bound)
+        seconds = time.monotonic() - began
+        self._wait(names, self._nodes.placed, self._nodes.rejected)
+        return names, seconds
+
+    def in_a_row(self, requests: Sequence[Request]) -> tuple[list[str], float]:
+        """Create each pod as soon as the scheduler is done with the one before."""
+        names, began = [], time.monotonic()
+        for request in requests:
+            names.append(self._create(request))
+            self._wait(names[-1:], self._nodes.bound)
+        seconds = time.monotonic() - began
+        self._wait(names, self._nodes.placed, self._nodes.rejected)
+        return names, seconds
+
+    def _wait(self, names: Sequence[str], *done: Container[str]) -> None:
+        """Wait until each pod is in one of ``done``, denied or unschedulable."""
+        ends = (*done, self._nodes.denied, self._nodes.unschedulable)
+        left = list(names)
+
+        def over() -> bool:
+            while left and any(left[-1] in one for one in ends):
+                left.pop()
+            return not left
+
+        until(over, "the pods", limit_seconds=120, every_seconds=0.005, detail=lambda: left)
+
+    def _create(self, request: Request) -> str:
+        self.created += 1
+        name = unique(f"p{self.created:05}")
+        pod = Pod.of(
+            name, {**request, "memory": f"{request['cpu']}Gi"} if "cpu" in request else request
+        ).manifest()
+        pod["spec"]["nodeSelector"] = POOL
+        if gpus := request.get(NVIDIA):
+            # The scheduler's default scores count only CPUs and memory.
+            requests = {NVIDIA: str(gpus), "cpu": str(7 * gpus), "memory": f"{7 * gpus}Gi"}
+            pod["spec"]["containers"][0]["resources"]["requests"] = requests
+        self._cluster.api.create(PODS, pod)
+        return name
+
+    def wait_for_labels(self) -> None:
+        """Wait until each Node's labels say what its kubelet has free."""
+        nodes = self._nodes
+        domain, _, name = nodes.resource.partition("/")
+
+        def wrong() -> list[str]:
+            used = {node: Counter() for node in nodes.kubelets}
+            for one in list(nodes.running.values()):
+                used[one.node].update(one.held)
+            found = []
+            for node in nodes.nodes():
+                held, labels = used[node["metadata"]["name"]], fit_labels(node)
+                free = [EACH[nodes.resource] - held[numa, nodes.resource] for numa in (0, 1)]
+                true = {
+                    f"free.{domain}.numaplace.io/{name}": max(free),
+                    f"leftover.{domain}.numaplace.io/{name}": max(n % EACH[nodes.resource] for n in free),
+                }
+                if self._scarce == "cpu":
+                    true["free.numaplace.io/cpu"] = EACH["cpu"] - min(held[0, "cpu"], held[1, "cpu"])
+                if any(labels.get(key) != str(value) for key, value in true.items()):
+                    found.append(f"{node['metadata']['name']}: {labels}, not {true}")
+            return found
+
+        until(lambda: not wrong(), "true labels", every_seconds=0.25, detail=wrong)
+
+
+def _compared(
+    cluster: GatedCluster, mix: Sequence[Request], policy: PolicyName, goal: str, *, at_once: bool = True
+) -> tuple[Result, Result]:
+    """Return the results with the labels and without."""
+    with emulated_nodes(cluster, NODES, resource=next(iter(mix[0])), policy=policy, goal=goal) as nodes:
+        off = Waves(cluster, nodes, mix).play(labels=False, at_once=at_once)
+        print(f"\nwithout labels: {off}")
+        with policies(cluster, goal):
+            nodes.set_labels(on=True)
+            waves, before = Waves(cluster, nodes, mix), nodes.writes()
+            on = waves.play(labels=True, at_once=at_once)
+            waves.wait_for_labels()
+            writes = (nodes.writes() - before) / waves.created
+            print(f"with labels: {on}")
+            print(f"fit: {on.rate:.1f} pods/s (off {off.rate:.1f}), {writes:.2f} writes")
+            assert writes <= 2
+            return on, off
+
+
+def test_fewer_pods_are_split(gated: GatedCluster) -> None:
+    on, off = _compared(gated, GPU_PODS, PolicyName.NONE, "pack")
+    assert 4 * on.split <= off.split > 0
+
+
+def test_fewer_pods_are_denied(gated: GatedCluster) -> None:
+    on, off = _compared(gated, GPU_PODS, PolicyName.SINGLE_NUMA_NODE, "pack")
+    assert 4 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
+
+
+def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster) -> None:
+    """Not at once: each node would get several pods on the same labels, which then help only the retries."""
+    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread", at_once=False)
+    assert 2 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
+
+
+def test_wrong_or_missing_labels_keep_no_pod_from_a_node(gated: GatedCluster) -> None:
+    """Without numaplace, pods of one size take all GPUs."""
+    with (
+        emulated_nodes(gated, NODES, resource=NVIDIA, policy=PolicyName.NONE, goal="pack") as nodes,
+        policies(gated, "pack"),
+    ):
+        waves, all_gpus = Waves(gated, nodes, GPU_PODS), [{NVIDIA: 4}] * 2 * NODES
+        nodes.set_labels(on=True)
+        waves.at_once(all_gpus[:NODES] + [{NVIDIA: 3}] * (NODES // 2))
+        waves.wait_for_labels()
+        frozen = list(map(fit_labels, nodes.nodes()))
+        apply_roles(gated, gated.chart)
+        account = "--as=system:serviceaccount:numaplace:numaplace"
+        gated.wait(lambda: "patch" not in gated.kubectl("auth", "can-i", "--list", account), "the new role")
+        nodes.delete(sorted(nodes.running))
+        pods, _ = waves.at_once(all_gpus)
+        assert nodes.running.keys() == set(pods)
+        assert list(map(fit_labels, nodes.nodes())) == frozen
+        nodes.delete(pods)
+        for daemon in nodes.daemons.values():
+            daemon.kill()
+        # While it runs, the gate holds back the pods of a daemon that may be restarting.
+        gated.stop_gate()
+        pods, _ = waves.at_once(all_gpus)
+        assert nodes.bound.keys() >= set(pods)
