@@ -262,6 +262,7 @@ def test_the_notes_tell_only_what_applies(values, arguments, topics, tmp_path):
         ({"goal": "pack", "config": {"strategy": "least-allocated"}}, "config.strategy is least-allocated"),
         ({"goal": "pack", "gate": {"enabled": False}}, "gate.enabled is false"),
         ({"goal": "observe", **ALL_VENDORS}, "observe turns nothing off"),
+        ({"goal": "observe", "config": {"cluster": {"fitLabels": True}}}, "observe turns nothing off"),
         ({"relay": {"vendors": ["sriov"]}}, "VFs with another prefix"),
         ({"gate": {"replicas": 3}}, "gate.replicas: has no effect"),
         ({"networkPolicy": {"betweenDaemons": True}}, "networkPolicy.betweenDaemons: has no effect"),

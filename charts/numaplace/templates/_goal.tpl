@@ -77,12 +77,12 @@ type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $c
 - goal: gate.marker is false, so only containers with served or relayed devices follow it.
 {{- end }}
 {{- if eq (toString .Values.goal) "observe" }}
-{{- $acts := $gate.enabled }}
+{{- $acts := or $gate.enabled (include "numaplace.fitLabels" .) }}
 {{- range include "numaplace.daemonSets" . | fromJsonArray }}
 {{- $acts = or $acts (include "numaplace.serves" .config) (include "numaplace.nri" .config) }}
 {{- end }}
 {{- if $acts }}
-- goal: observe turns nothing off. Remove relay.vendors, gate.enabled, and resources, relay and nri in config.
+- goal: observe turns nothing off. Remove relay.vendors, gate.enabled, and resources, relay, nri and cluster.fitLabels in config.
 {{- end }}
 {{- end }}
 {{- if and (.Values.relay).vendors (ne (toString .Values.relay.redirect) "false") (not (include "numaplace.policyApi" .)) }}
