@@ -30,6 +30,7 @@ OTHER_VALUES = {
     "deadline": "50ms",
     "rescanInterval": "30s",
     "pollInterval": "30s",
+    "relay.attach": "true",
     "relay.directory": "/r/device-plugins",
     "placement.policy": "restricted",
     "placement.scope": "pod",

@@ -492,10 +492,16 @@ CARRIED = {
     "steering.headroom.memory": "1Gi",
     "gate.serviceAccount": "numaplace/gate",
 }
-NOTED = {"nri.mode": "follow", "relay.accept": ["example.com/*"], "resources[].relay.chooser": "numaplace"}
+NOTED = {
+    "nri.mode": "follow",
+    "relay.accept": ["example.com/*"],
+    "relay.attach": True,
+    "resources[].relay.chooser": "numaplace",
+}
 IRRELEVANT = {
     "the simulator has no clock": ("deadline", "rescanInterval", "pollInterval", "steering.backoff"),
     "the simulator has no container runtime to fail": ("nri.requireExclusiveCPUs",),
+    "the note for relay.attach covers it": ("relay.exclude",),
     "the scenario has the devices as the kubelet lists them": (
         "resources[].name",
         "resources[].sriov.*",
@@ -507,6 +513,7 @@ IRRELEVANT = {
     ),
     "paths, addresses and reporting": (
         "relay.directory",
+        "resources[].relay.socket",
         "nri.socket",
         "cluster.*",
         "kubelet.*",

@@ -125,7 +125,7 @@ async def test_the_gate_is_told_what_a_policy_would_reject(node: Node) -> None:
     async with node.serving("exclusive", **settings) as served:
         wide = await turn(served, spec("wide", 9, {VF: 1}))
         assert (wide["verdict"], wide["reason"]) == ("reject", "UnexpectedAdmissionError")
-        assert "cpu (9) fits" in wide["cause"]
+        assert "cpu (9) needs 2 NUMA nodes" in wide["cause"]
         assert (await turn(served, spec("no-devices", 9, {})))["verdict"] == "allow"
         assert (await turn(served, spec("fits", 6, {VF: 1})))["verdict"] == "allow"
 
