@@ -75,7 +75,7 @@ e2e-guest: $(STAMP)
 
 # The chart and the image on a real cluster (e2e/cluster/README.md).
 e2e-cluster: $(STAMP)
-	for suite in '' attached cause dra fit_waves gate_faults gate_kep guide oldest releases twin upgrades; do \
+	for suite in '' attached attached_gate cause dra fit_waves gate_faults gate_kep guide oldest releases twin upgrades; do \
 	    e2e/cluster/run.sh $${suite:+--$$suite} || failed="$$failed $${suite:-default}"; \
 	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }
 

@@ -15,6 +15,8 @@ _ADMISSION, _RUNNING = "a pod's creation to its admission", "a pod's creation to
 ROWS = {
     "admission_relay": (f"{_ADMISSION} with the relay, beside no numaplace: p50", 1.5),
     "running_relay": (f"{_RUNNING} with the relay, beside no numaplace: p50", 1.2),
+    # Both relays run the same code; the limit leaves room for the spread of two medians of 48 pods.
+    "attached": (f"{_ADMISSION} with the attached relay, beside the redirection: p50", 1.1),
     "admission_gate": (f"{_ADMISSION} with the gate, beside no numaplace: p50", 2.3),
     "running_gate": (f"{_RUNNING} with the gate, beside no numaplace: p50", 1.2),
     "admission_webhook": (f"{_ADMISSION} with a webhook that allows at once, beside no numaplace: p50", None),
@@ -32,13 +34,17 @@ def measure_admission() -> Iterator[Row]:
         print("bench: skipped the admissions on a real kubelet, which need root", file=sys.stderr)
         return
     figures = {
-        **_figures("--admission_time", NODES="4"),
+        **_figures("--admission_time", NODES="5"),
         **_figures("--gate_churn", "-k", "test_churn", NODES="1"),
         **_figures("--gate_cost", "-k", "ordinary", NODES="1"),
         **_figures("--gate_cost", "-k", "kubelets_work", NODES="1", POLICY="best-effort"),
     }
     for key, (name, max_ratio) in ROWS.items():
         yield Row(name, "ms", *figures[key], max_ratio=max_ratio)
+    attached, redirected = figures["attached_memory"]
+    yield Row(
+        "the attached daemon's memory, above the redirection's", "MiB", attached - redirected, 0, max_value=2
+    )
     yield Row("600 ordinary pods: reviews that fail open", "reviews", *figures["open"], max_value=0)
 
 

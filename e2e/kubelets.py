@@ -32,6 +32,7 @@ SUITES = {
     "relay": (
         "test_relay.py::test_pods_get_the_devices_of_all_six[single-numa-node]",
         "test_relay.py::test_the_kubelet_restarts",
+        "test_attach.py::test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost",
         "test_relay.py::test_a_vendor_restarts[nvidia-9]",
         "test_doctor.py::test_a_resource_that_another_plugin_serves",
     ),

@@ -22,6 +22,7 @@ site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 gated="kubelet etcd controlplane helm"
 declare -A needs=(
     [test_admission_time.py]=$gated
+    [test_attached_gate.py]=$gated
     [test_cause.py]="kubelet etcd controlplane"
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
     [test_twin.py]="kubelet pause etcd containerd controlplane"

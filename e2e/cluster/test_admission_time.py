@@ -1,6 +1,6 @@
-"""Times single pods to admission and to Running: with the gate, with the relay, and without numaplace.
+"""Times single pods to admission and to Running: with the gate, with both relays, and without numaplace.
 
-Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit. A fourth node has no
+Each has its own node, and the nodes take turns. ``python -m bench`` applies the limit. A further node has no
 daemon, so the gate allows its bindings at once: that is the cost of any webhook.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
-from itertools import cycle, islice, permutations
+from itertools import islice, permutations
 from pathlib import Path
 from statistics import median
 
@@ -17,6 +17,7 @@ import pytest
 import yaml
 from cluster.gated import NAMESPACE, NUMA_NODES, PODS, VFS_EACH, GatedCluster, Worker, setting
 from harness.hardware import VF
+from harness.pages import samples_of
 from harness.plugin import SmallPlugin
 from harness.pods import Pod, unique
 from harness.waiters import until
@@ -34,8 +35,10 @@ def _plugins_directory(worker: Worker) -> Path:
 
 
 @contextlib.contextmanager
-def _vendor_plugin(cluster: GatedCluster, worker: Worker, *, relay: Path | None) -> Iterator[None]:
-    """Replace the node's daemon by a device plugin, alone or behind a relay in the directory ``relay``."""
+def _vendor_plugin(
+    cluster: GatedCluster, worker: Worker, *, relay: Path | None, attach: bool = False
+) -> Iterator[None]:
+    """Replace the node's daemon by a device plugin: alone, or with a relay in the directory ``relay``."""
     cluster.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/daemon-{worker.name}", grace_seconds=0)
     daemon = worker.daemon
     daemon.terminate()
@@ -44,15 +47,18 @@ def _vendor_plugin(cluster: GatedCluster, worker: Worker, *, relay: Path | None)
         relay.mkdir(parents=True)
         config = yaml.safe_load(daemon.config_file.read_text())
         del config["gate"]
-        config |= {"resources": [{"name": VF, "relay": {}}], "relay": {"directory": str(relay)}}
+        config["resources"] = [{"name": VF, "relay": {"socket": "small-*.sock"} if attach else {}}]
+        config["relay"] = {"directory": str(relay), "attach": attach}
         config["steering"] = {"mode": "off"}
         daemon.configure(config)
         daemon.start()
         cluster.wait((relay / "kubelet.sock").exists, "the relay's socket", detail=daemon.tail)
-    plugin = SmallPlugin(relay or _plugins_directory(worker), VF, DEVICES)
+    plugin = SmallPlugin(relay if relay and not attach else _plugins_directory(worker), VF, DEVICES)
     try:
         plugin.register()
         cluster.wait(lambda: _vfs(cluster, worker) == len(DEVICES), "the devices", detail=daemon.tail)
+        if attach:
+            cluster.wait(lambda: worker.metric("vendor_attached"), "the daemon to attach", detail=daemon.tail)
         yield
     finally:
         plugin.stop()
@@ -82,15 +88,21 @@ def _start_ms(cluster: GatedCluster, worker: Worker, pods: str) -> tuple[float, 
     return 1000 * (admitted - began), 1000 * (time.monotonic() - began)
 
 
+def _resident_mib(worker: Worker) -> float:
+    ((_, size_bytes),) = samples_of(worker.daemon.metrics(), "process_resident_memory_bytes")
+    return size_bytes / 2**20
+
+
 @pytest.mark.timeout(900)
 def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
-    while len(gated.workers) < 4:
+    while len(gated.workers) < 5:
         gated.add_worker()
-    gate, relay, webhook, alone = gated.workers[:4]
-    paths = {gate: PODS, relay: EXEMPT_PODS, webhook: PODS, alone: EXEMPT_PODS}
+    gate, relay, attached, webhook, alone = gated.workers[:5]
+    paths = {gate: PODS, relay: EXEMPT_PODS, attached: EXEMPT_PODS, webhook: PODS, alone: EXEMPT_PODS}
     times: dict[Worker, list[tuple[float, float]]] = {worker: [] for worker in paths}
     with (
         _vendor_plugin(gated, relay, relay=tmp_path / "device-plugins"),
+        _vendor_plugin(gated, attached, relay=tmp_path / "a/device-plugins", attach=True),
         _vendor_plugin(gated, webhook, relay=None),
         _vendor_plugin(gated, alone, relay=None),
     ):
@@ -98,12 +110,14 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
         gated.start_gate()
         bindings = gated.metric("bindings_total")
         for _ in range(FILLS):
-            for order in islice(cycle(permutations(times)), PODS_EACH):
+            for order in islice(permutations(times), 0, 5 * PODS_EACH, 5):
                 for worker in order:
                     times[worker].append(_start_ms(gated, worker, paths[worker]))
                     time.sleep(PAUSE_SECONDS)
             gated.api.delete(EXEMPT_PODS, grace_seconds=0)
             gated.clear()
+        assert attached.metric("decisions_total").total() >= relay.metric("decisions_total").total() > 0
+        resident = [_resident_mib(worker) for worker in (attached, relay)]
     bindings = gated.metric("bindings_total") - bindings
     print(f"\nbindings {dict(bindings)}, turns {dict(gate.metric('turn_requests_total'))}")
     assert bindings.pop("no_daemon") == len(times[webhook])
@@ -113,3 +127,6 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
         for at, until_then in enumerate(("admission", "running")):
             ours, theirs = (median(pair[at] for pair in times[one]) for one in (worker, alone))
             print(f"figure {until_then}_{name}: {ours:.1f} ms (alone {theirs:.1f})")
+    ours, theirs = (median(pair[0] for pair in times[one]) for one in (attached, relay))
+    print(f"figure attached: {ours:.1f} ms (alone {theirs:.1f})")
+    print("figure attached_memory: {:.1f} MiB (alone {:.1f})".format(*resident))

@@ -104,6 +104,13 @@ class VendorSite:
             detail=lambda: (self.counts(), self.keeper.tails()),
         )
 
+    def wait_attached(self) -> None:
+        """Wait until numaplace is attached to the present process of each plugin."""
+        assert self.daemon is not None
+        wanted = [f'numaplace_vendor_attached{{resource="{resource}"}} 1' for resource in self.full]
+        metrics = self.daemon.metrics
+        until(lambda: all(map(metrics().__contains__, wanted)), "numaplace to attach", detail=self.tails)
+
     def counts(self) -> dict[str, int]:
         """Healthy devices at the kubelet; none while it does not answer."""
         try:
@@ -193,26 +200,31 @@ def vendor_site(
     installed: Installed,
     logs: LogKeeper,
     relayed: bool,
+    attached: bool = False,
     strategy: str = "least-allocated",
     options: KubeletOptions | None = None,
     resources: Mapping[str, object] | None = None,
     amd_numa: bool = True,
 ) -> Iterator[VendorSite]:
-    """Start a node with the cards of all vendors and, if ``relayed``, numaplace; no plugin runs yet."""
+    """Start a node with the cards of all vendors, and numaplace if ``relayed`` or ``attached``; no plugin."""
     topology = SimulatedTopology.uniform(NUMA_NODES)
     with contextlib.ExitStack() as stack:
         node = stack.enter_context(
             simulated_node(tools, scratch, topology=topology, options=options or KubeletOptions(), logs=logs)
         )
         hardware = install(node.folder / "host", topology, installed=installed, amd_numa=amd_numa)
-        directory, daemon = node.kubelet.device_plugins, None
-        if relayed:
-            directory = node.folder / "np/device-plugins"
-            config = configuration(node, hardware, directory, strategy=strategy, resources=resources or {})
+        directory, own, daemon = node.kubelet.device_plugins, node.folder / "np/device-plugins", None
+        if relayed or attached:
+            config = configuration(node, hardware, own, strategy=strategy, resources=resources or {})
+            if attached:
+                # The daemon learns the kubelet's version from its process.
+                config |= {"relay": {"attach": True}, "host": {"sysfs": str(hardware.root / "sys")}}
             daemon = Daemon(node.folder / "daemon", config)
             stack.enter_context(logs.watching("numaplace", daemon.log))
             stack.callback(daemon.kill)
             daemon.start()
-            until((directory / "kubelet.sock").exists, "numaplace to listen", detail=daemon.tail)
+            if relayed:
+                directory = own
+                until((directory / "kubelet.sock").exists, "numaplace to listen", detail=daemon.tail)
         keeper = stack.enter_context(kept_running(logs))
         yield VendorSite(node, hardware, installed, logs, keeper, directory, daemon)

@@ -15,11 +15,11 @@ from harness.flows import run_one_by_one
 from harness.logs import LogKeeper
 from harness.pods import Pod, unique
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from vendors.plugins import ALL, Installed, VendorPlugin
+from vendors.plugins import ALL, SMARTER, SQUAT, Installed, VendorPlugin
 from vendors.site import VendorSite, vendor_site
 
 
-@pytest.fixture(scope="module", params=["direct", "relayed"])
+@pytest.fixture(scope="module", params=["direct", "relayed", "attached"])
 def site(
     request: pytest.FixtureRequest,
     tools: Tools,
@@ -28,11 +28,16 @@ def site(
     installed: Installed,
     present: tuple[VendorPlugin, ...],
 ) -> Iterator[VendorSite]:
-    relayed = request.param == "relayed"
-    with vendor_site(tools, scratch, installed=installed, logs=logs, relayed=relayed) as site:
+    way = {name: request.param == name for name in ("relayed", "attached")}
+    named = {
+        one.resource: {"socket": one.socket} for one in (SQUAT, SMARTER) if one in present and way["attached"]
+    }
+    with vendor_site(tools, scratch, installed=installed, logs=logs, resources=named, **way) as site:
         for plugin in present:
             site.run(plugin)
         site.wait_full()
+        if way["attached"]:
+            site.wait_attached()
         yield site
 
 
