@@ -81,6 +81,7 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     assert not [name for name in chart.of(POLICY) if name.endswith("redirect")]
     paths = chart.host_paths()
     assert ("relay" in paths, "proc-driver" in paths) == (False, attach)
+    assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is attach
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):

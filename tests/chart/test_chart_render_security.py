@@ -19,6 +19,7 @@ VALUES = {
             {"name": "intel.com/vf", "sriov": {}},
             {"name": "amd.com/gpu", "relay": {}},
         ],
+        "relay": {"attach": True},
         "nri": {"mode": "exclusive"},
         "cluster": {"nodeResourceTopology": True, "fitLabels": True},
         "kubelet": {"configFile": "/etc/kubelet.yaml"},

@@ -164,6 +164,11 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $path := clean $api | dir -}}
 {{- $mounts = append $mounts (dict "name" "pods-api" "hostPath" $path "mountPath" $path "readOnly" true "create" true) -}}
 {{- end -}}
+{{/* The SR-IOV plugin has its sockets there. */}}
+{{- if include "numaplace.attach" . -}}
+{{- $path := printf "%s/plugins_registry" (dir $plugins) | clean -}}
+{{- $mounts = append $mounts (dict "name" "plugins-registry" "hostPath" $path "mountPath" $path "readOnly" true "create" true) -}}
+{{- end -}}
 {{- $relay := include "numaplace.relayDirectory" . | dir -}}
 {{- if and (include "numaplace.relayed" . | fromJsonArray) (ne $relay $plugins) -}}
 {{- $mounts = append $mounts (dict "name" "relay" "hostPath" $relay "mountPath" $relay "readOnly" false "create" true) -}}
