@@ -55,7 +55,8 @@ async def test_who_supplies_a_resource(running, state, level, code, values):
 async def test_what_to_change_where_none_has_registered(running: Patient) -> None:
     waiting = VendorPlugin("nvidia.com/gpu", state="waiting")
     page = RelayStatus(DIRECTORY, listening=True, resources=(waiting,))
-    assert DIRECTORY in (await examined(running, page)).warning("relay", "plugin-not-registered").advice
+    found = (await examined(running, page)).warning("relay", "plugin-not-registered")
+    assert (DIRECTORY in found.detail, "On all nodes" in found.advice) == (True, True)
 
 
 async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) -> None:
@@ -79,8 +80,7 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
     assert report.problem("other-plugins", "socket-conflict", "the NVIDIA device plugin").advice.startswith(
         command
     )
-    advice = old.problem("relay", "plugin-not-redirected").advice
-    assert "KUBELET_SOCKET to /var/lib/kubelet/device-plugins/numaplace/kubelet.sock" in advice
+    assert "On all nodes" in old.problem("relay", "plugin-not-redirected").advice
 
 
 @pytest.mark.parametrize(

@@ -76,8 +76,7 @@ def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettin
     settings = placement_settings(config)
     return {
         resource.name: ResourceSettings(
-            settings.for_resource(resource.name),
-            config.rescan_interval_seconds,
+            settings.for_resource(resource.name), config.rescan_interval_seconds, resource.exclude_topology
         )
         for resource in config.resources
     }

@@ -14,7 +14,6 @@ from numaplace.daemon.resources.host_supply import HostSupply
 from numaplace.daemon.resources.sources import numa_lookup_of, source_of
 from numaplace.daemon.resources.sriov_supply import SriovSupply
 from numaplace.daemon.resources.supply import Supply
-from numaplace.daemon.resources.without_topology import WithoutTopology
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.relay.relay import Relay
@@ -42,12 +41,9 @@ def _supply(
     *,
     relay: Relay | None,
 ) -> Supply:
-    supply: Supply
     if resource.relay is not None and relay is not None:
-        supply = relay.supply(resource.name, numa_lookup_of(resource.relay, host))
-    elif resource.sriov is not None and host.device_info_directory is not None:
+        return relay.supply(resource.name, numa_lookup_of(resource.relay, host))
+    if resource.sriov is not None and host.device_info_directory is not None:
         files = DeviceInfoFiles(host.device_info_directory, resource=resource.name, sysfs=host.sysfs)
-        supply = SriovSupply(resource.name, source_of(resource, host), context, settings, files=files)
-    else:
-        supply = HostSupply(resource.name, source_of(resource, host), context, settings)
-    return WithoutTopology(supply) if resource.exclude_topology else supply
+        return SriovSupply(resource.name, source_of(resource, host), context, settings, files=files)
+    return HostSupply(resource.name, source_of(resource, host), context, settings)

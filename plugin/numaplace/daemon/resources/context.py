@@ -71,3 +71,4 @@ class ResourceSettings:
 
     decision: PlacementSettings
     rescan_interval_seconds: float
+    exclude_topology: bool = False

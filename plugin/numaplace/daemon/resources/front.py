@@ -24,12 +24,13 @@ class Front:
     """One registration in front of a plugin that serves this ``kubelet``. It is never renewed.
 
     ``ended`` says why it must leave; ``at_once``: without waiting for a pause, because all calls fail.
+    ``refusal`` says why the registration has failed.
     """
 
     def __init__(self, kubelet: SocketIdentity) -> None:
         self.kubelet = kubelet
         self.changed = Signal()
-        self.ended = ""
+        self.ended = self.refusal = ""
         self.at_once = self.in_use = self.bypassed = False
         self._ignored: int | None = None
 

@@ -45,6 +45,9 @@ _HARDWARE_ID = re.compile(rf"{PCI_ADDRESS.pattern}|GPU-.+")
 class HostSupply:
     """Implements ``Supply`` with a device source."""
 
+    external = awaited = away = False
+    front = None
+
     def __init__(
         self, resource: ResourceName, source: Source, context: ResourceContext, settings: ResourceSettings
     ) -> None:
@@ -65,22 +68,6 @@ class HostSupply:
         self._hides_nothing: frozenset[str] = frozenset()
         self._retry = Backoff(first_seconds=RETRY_SECONDS, longest_seconds=math.inf)
         self._put: PutDevices = lambda _: None
-
-    @property
-    def external(self) -> bool:
-        return False
-
-    @property
-    def awaited(self) -> bool:
-        return False
-
-    @property
-    def away(self) -> bool:
-        return False
-
-    @property
-    def front(self) -> None:
-        return None
 
     @property
     def unusable(self) -> Ids:

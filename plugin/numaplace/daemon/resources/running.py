@@ -263,6 +263,8 @@ class RunningResource:
             self._log.info("registered", resource=resource, endpoint=detail)
             self._on_accepted()
         else:
+            if self._front is not None:
+                self._front.refusal = _SOCKET_TOKEN.sub("", detail)
             # The same failure again, but for the socket's name, is not logged.
             self._refused.happened(_SOCKET_TOKEN.sub("", detail), resource=resource, reason=detail)
 

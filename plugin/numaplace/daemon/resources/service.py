@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
@@ -33,7 +34,7 @@ class ResourceService:
         self.topology = PublishedTopology(resource, clock=context.clock)
         self._supply = supply
         self._former: Supply | None = None
-        self._settings: PlacementSettings = settings.decision
+        self._settings = settings
         self._index = index_devices(())
         self.in_front = False
         """Whether the kubelet has another endpoint's list. Steering then counts it as another plugin's."""
@@ -47,12 +48,12 @@ class ResourceService:
 
     @property
     def settings(self) -> PlacementSettings:
-        return self._settings
+        return self._settings.decision
 
     @property
     def facts(self) -> Resource:
         prefers = self.choose is not None and self._supply.options.get_preferred_allocation_available
-        return Resource(self._index, self._settings, prefers)
+        return Resource(self._index, self.settings, prefers)
 
     @property
     def choose(self) -> Choose | None:
@@ -70,7 +71,7 @@ class ResourceService:
         return self.topology.board
 
     def reload(self, settings: ResourceSettings) -> None:
-        self._settings = settings.decision
+        self._settings = settings
         self._supply.reload(settings)
 
     def use(self, supply: Supply) -> None:
@@ -82,6 +83,8 @@ class ResourceService:
             self._former, self._supply = self._supply, supply
 
     def put(self, devices: tuple[Device, ...]) -> None:
+        if self._settings.exclude_topology:
+            devices = tuple(replace(device, nodes=()) for device in devices)
         if not self._index.same_but_health(devices):
             self._index = index_devices(devices)
         self._decider.serves(self.resource, self)

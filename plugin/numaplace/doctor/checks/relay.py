@@ -86,12 +86,13 @@ def _stranded(facts: Facts) -> Iterator[Finding]:
 
 def _explained_elsewhere(facts: Facts, page: RelayStatus, one: VendorPlugin) -> bool:
     """Return whether no plugin is connected for the resource, and another finding says why."""
-    if one.endpoint:
-        return False
-    if one.resource in _kubelets_resources(facts):
-        return one.resource not in _named(facts) or any(one.resource == to.resource for to in page.unattached)
-    # Only an attached plugin, which has gone, has put it there.
-    return one.resource not in _named(facts) and not accepted(facts.config.relay.accept, one.resource)
+    if one.resource in _named(facts):
+        return any(one.resource == other.resource for other in page.unattached)
+    # A resource outside relay.accept is left from an attached plugin that has gone.
+    accept = facts.config.relay.accept
+    return not one.endpoint and (
+        one.resource in _kubelets_resources(facts) or not accepted(accept, one.resource)
+    )
 
 
 def _named(facts: Facts) -> set[ResourceName]:

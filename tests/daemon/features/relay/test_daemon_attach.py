@@ -12,6 +12,7 @@ from daemon_site import GPU, pod, until
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import RegistrationStub
 from numaplace.adapters.kubelet.channel import open_channel
+from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.core.model.device import Device
 from numaplace.core.model.podresources import Allocatable, DeviceBlock
 from numaplace.daemon.features.relay.attach import attacher
@@ -176,6 +177,17 @@ async def test_numaplace_stays_out_unless_the_kubelet_is_known_to_fall_back(node
         assert node.endpoints(GPU) == [plugin.endpoint]
         assert (await served.scrape())["numaplace_vendor_attached", frozenset({("resource", GPU)})] == 0
         assert (await served.page("/readyz"))[0] == 200
+
+
+async def test_a_failed_registration_is_reported_and_repeated_after_a_pause(node):
+    await node.vendor(NVIDIA)
+    (obstruction := node.kubelet.device_plugins_dir / OWN_FOLDER).touch()
+    async with node.serving() as served:
+        assert "registration with the kubelet failed" in (await node.obstacle(GPU, "unreachable"))["reason"]
+        assert len(reasons(served)) == 1
+        obstruction.unlink()
+        served.clock.skip(attacher.REFUSED_SECONDS)
+        await node.attached(GPU)
 
 
 async def test_no_socket_is_called_whose_resource_is_uncertain(node):

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 from numaplace.api.relay import (
     IgnoredRegistration,
     RelayStatus,
-    UnattachedResource,
     VendorPlugin,
     VendorWarning,
 )
@@ -15,7 +14,6 @@ from numaplace.api.state import InactiveFeature
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, ready_made
 from numaplace.daemon.features.relay.relay import Relay
 from numaplace.daemon.features.relay.relayed import RelayedResource
-from numaplace.daemon.features.relay.vendor import Vendor
 
 
 class RelayFeature(Feature):
@@ -58,7 +56,7 @@ def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
             for parked in relay.parked
         ),
         tuple(VendorWarning(resource, trouble.value, detail) for resource, trouble, detail in relay.troubles),
-        tuple(UnattachedResource(name, *obstacle) for name, obstacle in relay.attacher.obstacles.items()),
+        tuple(relay.attacher.obstacles.values()),
     )
 
 
@@ -66,10 +64,15 @@ def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
     plugin = resource.attached or resource
     devices = plugin.devices or ()
     endpoint, state, for_seconds, reason = (
-        (resource.endpoint, resource.state, resource.for_seconds, resource.reason)
-        if resource.attached is None
-        else _attached(resource.attached.vendor, now_seconds=now_seconds)
+        resource.endpoint,
+        resource.state,
+        resource.for_seconds,
+        resource.reason,
     )
+    if resource.attached is not None:
+        vendor = resource.attached.vendor
+        endpoint, state = vendor.socket.name, "hanging" if vendor.hangs else "serving"
+        for_seconds, reason = now_seconds - vendor.connected_at, vendor.trouble
     return VendorPlugin(
         resource=resource.name,
         endpoint=endpoint,
@@ -82,8 +85,3 @@ def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
         reason=reason,
         attached=resource.attached is not None,
     )
-
-
-def _attached(vendor: Vendor, *, now_seconds: float) -> tuple[str, str, float, str]:
-    state = "hanging" if vendor.hangs else "serving"
-    return vendor.socket.name, state, now_seconds - vendor.connected_at, vendor.trouble

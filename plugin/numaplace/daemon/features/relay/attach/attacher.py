@@ -13,15 +13,13 @@ devices healthy until the last one disconnects, also if that is numaplace's. So:
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET
-from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -30,20 +28,23 @@ from numaplace.adapters.kubelet.sockets import (
     some_listener,
 )
 from numaplace.adapters.kubelet.versions import minor_number
-from numaplace.api.relay import NotAttached
+from numaplace.api.relay import NotAttached, UnattachedResource
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets, sockets_in
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
-from numaplace.daemon.features.relay.rules import RelayRules
 from numaplace.daemon.features.relay.vendor import Vendor, VendorContext
 from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
-from numaplace.daemon.resources.front import KubeletFacts
+from numaplace.daemon.resources.front import Front
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
 from numaplace.util.supervise import end_tasks
+
+if TYPE_CHECKING:
+    from numaplace.daemon.features.relay.relay import Relay, RelayContext
 
 SETTLE_SECONDS = 0.05
 """Before each scan: the kubelet finishes the admission, or notices the endpoint that has just gone."""
@@ -54,50 +55,23 @@ SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
 """Each allocation changes the kubelet's directory, and each scan calls GetAllocatableResources."""
 UNCALLED_SECONDS = 1.0
 """An endpoint that was called more recently is not bypassed."""
-
-
-class Obstacle(NamedTuple):
-    """Why numaplace is not attached to the plugin of a resource."""
-
-    code: NotAttached
-    reason: str
-    endpoint: str = ""
-
-
-class Resources(Protocol):
-    """The relay's side."""
-
-    @property
-    def rules(self) -> RelayRules: ...
-
-    @property
-    def resources(self) -> Mapping[ResourceName, RelayedResource]: ...
-
-    def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
-        """Supply the plugin's resource from it; ``None`` if there are too many resources."""
-
-
-@dataclass(frozen=True, slots=True)
-class AttachContext:
-    """``kubelet`` returns the facts of the node that serves now."""
-
-    kubelet: Callable[[], KubeletFacts]
-    directories: DirectoryWatch
-    vendors: VendorContext
-    report: RelayReport
+REFUSED_SECONDS = 10.0
+"""The pause after a failed registration with the same kubelet."""
 
 
 class Attacher:
     """Attaches while ``run`` runs, and leaves in a pause of the admissions when it is cancelled."""
 
-    def __init__(self, relay: Resources, context: AttachContext) -> None:
+    def __init__(self, relay: Relay, context: RelayContext, report: RelayReport) -> None:
         self._relay = relay
         self._context = context
-        self._clock = context.vendors.clock
+        self._report = report
+        self._clock = context.clock
         self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
+        self._refused: dict[ResourceName, tuple[Front, float]] = {}
         self._due = asyncio.Event()
         self._retry = False
-        self.obstacles: Mapping[ResourceName, Obstacle] = {}
+        self.obstacles: Mapping[ResourceName, UnattachedResource] = {}
 
     def wake(self, _name: str = "") -> None:
         self._due.set()
@@ -148,24 +122,19 @@ class Attacher:
         rules, kubelet = self._relay.rules, self._kubelet()
         for name, (plugin, _) in self._attached.items():
             front, vendor = plugin.front, plugin.vendor
+            fits = match_sockets([name], [vendor.socket], named=rules.sockets)[0][name]
             if kubelet != front.kubelet:
                 front.end("the kubelet has restarted")
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
-            elif not rules.attaches(name) or self._needs_list(name) or not self._still_fits(plugin):
-                front.end("the configuration has changed")
-            elif self._is_redirected(name):
-                front.end("a plugin has registered the resource with numaplace")
+            elif not (fits and self._is_wanted(name)) or self._needs_list(name):
+                front.end("the configuration has changed, or a plugin has registered with numaplace")
             elif front.bypassed and self._clock() - plugin.called_at > UNCALLED_SECONDS:
                 front.end("a pod got devices without a call to numaplace")
 
-    def _still_fits(self, plugin: AttachedPlugin) -> bool:
-        found, _ = match_sockets([plugin.name], [plugin.vendor.socket], named=self._relay.rules.sockets)
-        return bool(found[plugin.name])
-
-    def _is_redirected(self, name: ResourceName) -> bool:
+    def _is_wanted(self, name: ResourceName) -> bool:
         resource = self._relay.resources.get(name)
-        return resource is not None and resource.redirected
+        return self._relay.rules.attaches(name) and not (resource and resource.redirected)
 
     def _needs_list(self, name: ResourceName) -> bool:
         """Return whether the kubelet would align by other NUMA nodes than numaplace's model of it."""
@@ -182,28 +151,24 @@ class Attacher:
         except PeerError:
             self._retry = True
             return
-        devices = healthy_devices(allocatable, known_nodes=self._context.vendors.known_nodes())
+        devices = healthy_devices(allocatable, known_nodes=self._context.known_nodes())
         attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
         changed = [plugin.take(devices.get(plugin.name, ())) for plugin in attached]
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
         if any(changed) or (attached and uncalled):
             # Also lists the pods, which shows a bypass.
             facts.poller.refresh_allocatable()
-        wanted = [
-            name
-            for name in devices.keys() - self._attached.keys()
-            if rules.attaches(name) and not self._is_redirected(name)
-        ]
-        vacant = [name for name in sorted(wanted) if self._is_vacant(name, before=ours)]
+        wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
+        vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
         sockets = [path for one in self._directories for path in sockets_in(one)] if vacant else []
         found, shared = match_sockets(devices, sockets, named=rules.sockets)
         results = await asyncio.gather(
             *(self._try(name, found[name], shared, kubelet=kubelet, devices=devices[name]) for name in vacant)
         )
-        obstacles = {name: obstacle for name, obstacle in zip(vacant, results, strict=True) if obstacle}
+        obstacles = {one.resource: one for one in results if one}
         for name, obstacle in obstacles.items():
             if obstacle != self.obstacles.get(name):
-                self._context.report.not_attached(name, obstacle.code, obstacle.reason)
+                self._report.not_attached(name, obstacle.code, obstacle.reason)
         self.obstacles = obstacles
 
     def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
@@ -224,66 +189,73 @@ class Attacher:
         *,
         kubelet: SocketIdentity,
         devices: Sequence[Device],
-    ) -> Obstacle | None:
+    ) -> UnattachedResource | None:
         refusals = {path: foreign_listener(path) for path in sockets}
         listening = [path for path in sockets if not refusals[path]]
-        if not listening:
-            reason = "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items())
-            if reason:
-                return Obstacle(NotAttached.UNREACHABLE, reason)
-            if name in self._relay.rules.named or any(device.nodes for device in devices):
-                return Obstacle(NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows")
-            # Devices such as KubeVirt's or FUSE's are all alike.
-            return None
-        if obstacle := self._obstacle(name, listening, shared):
-            return obstacle._replace(endpoint=listening[0].name)
-        try:
-            return await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
-        except PeerError as error:
-            self._retry = True
-            return Obstacle(NotAttached.UNREACHABLE, str(error), listening[0].name)
+        if listening:
+            found = self._obstacle(name, listening, shared, kubelet=kubelet)
+            found = found or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
+            return found and UnattachedResource(name, *found, listening[0].name)
+        if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):
+            return UnattachedResource(name, NotAttached.UNREACHABLE, reason)
+        # Devices without NUMA nodes, such as KubeVirt's or FUSE's, are all alike.
+        if name in self._relay.rules.named or any(device.nodes for device in devices):
+            return UnattachedResource(name, NotAttached.SOCKET_UNKNOWN, "no socket has a known name")
+        return None
 
     def _obstacle(
-        self, name: ResourceName, listening: Sequence[Path], shared: Collection[Path]
-    ) -> Obstacle | None:
-        version = self._context.kubelet().version()
-        if not version:
-            return Obstacle(NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known")
+        self,
+        name: ResourceName,
+        sockets: Sequence[Path],
+        shared: Collection[Path],
+        *,
+        kubelet: SocketIdentity,
+    ) -> tuple[NotAttached, str] | None:
+        if not (version := self._context.kubelet().version()):
+            return NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known"
         if minor_number(version) < ATTACH_FROM_MINOR:
-            reason = f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
-            return Obstacle(NotAttached.KUBELET_TOO_OLD, reason)
-        if len(listening) > 1:
-            names = ", ".join(path.name for path in listening[:5])
-            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}")
-        if listening[0] in shared:
-            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"{listening[0].name} may serve another resource")
+            return NotAttached.KUBELET_TOO_OLD, f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
+        if len(sockets) > 1:
+            names = listed(path.name for path in sockets)
+            return NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}"
+        if sockets[0] in shared:
+            return NotAttached.SOCKET_UNCERTAIN, f"{sockets[0].name} may serve another resource"
         if self._needs_list(name):
-            reason = "numaFrom and excludeTopology cannot change the NUMA nodes that the kubelet aligns by"
-            return Obstacle(NotAttached.NEEDS_REDIRECTION, reason)
+            return (
+                NotAttached.NEEDS_REDIRECTION,
+                "the kubelet aligns without numaFrom and excludeTopology",
+            )
+        front, until = self._refused.get(name, (None, 0.0))
+        if front is not None and front.kubelet == kubelet and self._clock() < until:
+            self._retry = True
+            return NotAttached.UNREACHABLE, f"the registration with the kubelet failed: {front.refusal}"
         return None
 
     async def _attach(
         self, name: ResourceName, socket: Path, *, kubelet: SocketIdentity, devices: Sequence[Device]
-    ) -> Obstacle | None:
-        report, resource = self._context.report, None
+    ) -> tuple[NotAttached, str] | None:
+        context, resource = self._context, None
 
         def changed(vendor: Vendor) -> None:
             if resource is not None:
                 if vendor.ended:
                     plugin.front.end(vendor.ended, at_once=True)
-                report.answering(name, vendor)
+                self._report.answering(name, vendor)
                 resource.changed.notify()
 
-        vendor = Vendor(socket, pb.DevicePluginOptions(), self._context.vendors, on_change=changed)
-        plugin = AttachedPlugin(name, vendor, report, kubelet=kubelet, clock=self._clock)
-        await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
+        vendors = VendorContext(context.known_nodes, context.clock, context.times)
+        vendor = Vendor(socket, pb.DevicePluginOptions(), vendors, on_change=changed)
+        plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, clock=self._clock)
+        try:
+            await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
+        except PeerError as error:
+            self._retry = True
+            return NotAttached.UNREACHABLE, str(error)
         plugin.take(devices)
-        if not self._is_redirected(name) and self._relay.rules.attaches(name):
-            resource = self._relay.attach(plugin)
-        if resource is None:
+        if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
             await vendor.close()
-            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource", socket.name)
-        report.attached(name, vendor)
+            return NotAttached.LIMIT, "the relay takes no further resource"
+        self._report.attached(name, vendor)
         self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
         return None
@@ -297,7 +269,9 @@ class Attacher:
             front.end("numaplace stops")
             await front.changed.until(lambda: not front.in_use or None)
             resource.attach(None)
-            self._context.report.detached(plugin.name, front.ended)
+            self._report.detached(plugin.name, front.ended)
             await plugin.vendor.close()
             del self._attached[plugin.name]
+            if front.refusal:
+                self._refused[plugin.name] = front, self._clock() + REFUSED_SECONDS
             self.wake()
