@@ -23,7 +23,9 @@ def test_marked_pods_are_spread_and_others_run_without_the_daemon(gated: GatedCl
         gated.wait(
             lambda: worker.metric("vendor_attached"), "the daemon to attach", detail=worker.daemon.tail
         )
-        gated.wait(lambda: "kubelet-started" not in str(worker.daemon.page("/steering")), "steering to start")
+        gated.wait(
+            lambda: "kubelet-just-started" not in str(worker.daemon.page("/steering")), "steering to start"
+        )
         gated.burst({f"marked-{number}": {**LIMITS, MARKER: 1} for number in range(12)}, node=worker.name)
         gated.wait_running(12)
         homes = Counter(DEVICES[one] for held in worker.held().values() for one in held.devices[CARD])
