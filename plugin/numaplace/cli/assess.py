@@ -37,9 +37,8 @@ SAMPLE = 10
 TIMEOUT_SECONDS = 60
 PROGRESS_SECONDS = 3.0
 ESTIMATE = (
-    "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
-    "gaps that terminated pods leave. NVIDIA's plugin is assumed to take the best-linked GPUs, those of one "
-    "NUMA node; without numaplace, other devices are random."
+    "The replay creates the running pods on empty nodes, oldest first, so it lacks the gaps that terminated "
+    "pods leave. In its baseline, NVIDIA's plugin takes the best-linked GPUs, and other devices are random."
 )
 POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and the right values depend on it. To find out why, run:\n"
@@ -254,12 +253,8 @@ def _values(group: Group, setting: Setting) -> dict[str, Any]:
 
 
 def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
-    group, kind = assessed.group, assessed.group.kind
-    title = (
-        f"{counted(len(group.names), 'node')} such as {group.names[0]}"
-        if len(group.names) > 1
-        else f"Node {group.names[0]}"
-    )
+    group, kind, names = assessed.group, assessed.group.kind, assessed.group.names
+    title = f"{len(names)} nodes such as {names[0]}" if len(names) > 1 else f"Node {names[0]}"
     verdict, *advice = _advice(assessed)
     yield "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
     facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
@@ -275,9 +270,8 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
     yield _prose("\n".join(lines))
     if assessed.results:
-        columns = {"now": assessed.before} | {
-            _title(one, kind): found for one, found in assessed.results.items()
-        }
+        columns = {"now": assessed.before}
+        columns |= {_title(one, kind): found for one, found in assessed.results.items()}
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
         yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
 

@@ -89,12 +89,7 @@ def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
         for feature in dict.fromkeys(node.state.off if node.state else ()):
             off.setdefault((feature.part, feature.why), []).append(node.name)
     headings = ("NODE", "RESOURCE", "FREE", "OF", "LARGEST FIT", "STRATEGY", "OFF")
-    table = render_table(
-        headings,
-        rows,
-        right=("FREE", "OF", "LARGEST FIT"),
-        colour=colour,
-    )
+    table = render_table(headings, rows, right=("FREE", "OF", "LARGEST FIT"), colour=colour)
     off_text = "\n".join(
         f"{part} is off on {listed(names, most=5)}: {why}" for (part, why), names in off.items()
     )

@@ -153,10 +153,8 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
     for name, _ in config.weights.entries:
         # The names of extended resources and of DRA drivers have a domain.
         if name not in (CPU, MEMORY) and not name.startswith(HUGEPAGES_PREFIX) and not {".", "/"} & set(name):
-            yield (
-                f'{where(top, "weights")}: weights: "{name}" has no effect: expected cpu, memory, '
-                "hugepages-<size>, or a full resource name such as nvidia.com/gpu"
-            )
+            expected = "cpu, memory, hugepages-<size>, or a full resource name such as nvidia.com/gpu"
+            yield f'{where(top, "weights")}: weights: "{name}" has no effect: expected {expected}'
     if config.max_allowable_numa_nodes > _USUAL_NUMA_NODES:
         yield (
             f"{where(top, 'maxAllowableNUMANodes')}: maxAllowableNUMANodes: more than {_USUAL_NUMA_NODES} "
