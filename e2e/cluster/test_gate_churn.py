@@ -120,6 +120,8 @@ def test_churn(gated: GatedCluster) -> None:
         worker.metric("turns_total") - before[1],
     )
     print(f"\n{dict(requests)}\n{dict(ends)}")
+    events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=NUMANotSteered")
+    print(*(f"{one['involvedObject']['name']}: {one['message']}" for one in events), sep="\n")
     followed = Counter({name: count for name, count in requests.items() if name.split()[-1] in _FOLLOWED})
     missed = (requests - followed).total() + ends["admitted true"]
     p90, p90_alone = (1000 * times[len(times) * 9 // 10] for times in (seconds, alone))

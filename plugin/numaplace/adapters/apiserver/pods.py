@@ -48,6 +48,7 @@ class _Seen:
     pods: dict[PodKey, Pod] = field(default_factory=dict)
     initialized: set[PodKey] = field(default_factory=set)
     redirected: set[PodKey] = field(default_factory=set)
+    terminating: set[PodKey] = field(default_factory=set)
     ended: dict[PodKey, PodUid] = field(default_factory=dict)
     bound: dict[PodKey, BoundPod] = field(default_factory=dict)
     entries: Budget = field(default_factory=Budget)
@@ -65,7 +66,7 @@ class _Seen:
         if same and self is before:
             if bound is not None:
                 self.bound[key] = bound
-            self._note_started(known)
+            self._note_progress(known)
             return
         pod = before.pods.get(key) if same else None
         if mark is not None and pod is None:
@@ -89,12 +90,14 @@ class _Seen:
             self.specs.drop(key)
         elif self.specs.take(key, Share.of_spec(size := size_bytes(pod)), size):
             self.pods[key] = pod
-            self._note_started(known)
+            self._note_progress(known)
         else:
             self.pods.pop(key, None)
 
-    def _note_started(self, known: KnownPod) -> None:
-        """Note a pod with init containers whose app containers have started."""
+    def _note_progress(self, known: KnownPod) -> None:
+        """Note whether the pod is being deleted, and whether its init containers have finished."""
+        if known.terminating:
+            self.terminating.add(known.key)
         if not known.pending and known.key in self.pods and self.pods[known.key].init_containers:
             self.initialized.add(known.key)
 
@@ -107,6 +110,7 @@ class _Seen:
         for kept in (self.marks, self.ended, self.bound):
             kept.pop(key, None)
         self.initialized.discard(key)
+        self.terminating.discard(key)
         self.redirected.discard(key)
         self.entries.release(key)
         self.specs.release(key)
@@ -153,7 +157,9 @@ class PodStore:
     @property
     def specs(self) -> Specs:
         """All of them, as they are now."""
-        return Specs(self._seen.pods, self._seen.initialized, self._lists, self.dropped)
+        return Specs(
+            self._seen.pods, self._seen.initialized, self._lists, self.dropped, self._seen.terminating
+        )
 
     @property
     def phases(self) -> Phases:

@@ -832,6 +832,22 @@ async def test_a_pod_that_ends_right_after_its_admission_costs_no_plan_while_the
         assert (await turn(served, spec("next")))["numaNodes"] == [1 - home]
 
 
+async def test_the_device_of_a_terminating_pod_draws_no_planned_pod_to_its_numa_node(root, api):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        staying, old = gpus("staying", 1), gpus("old", 1)
+        for pod in (staying, old):
+            await site.kubelet.admit(pod)
+        deleted = manifest(old) | bound(manifest(old))
+        deleted["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        api.put(deleted)
+        await until(lambda: served.steerer.context.announced.terminating)
+        assert (await turn(served, spec("new")))["numaNodes"] == [1]
+        assert sum(one.nodes == (0,) for one in site.kubelet.published(GPU).values()) == 1
+        await site.kubelet.remove(old)
+        assert homes(await site.kubelet.admit(spec("new"))) == [1]
+
+
 async def test_a_lookup_that_fails_ends_no_turn(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api), lookups=True) as served:
