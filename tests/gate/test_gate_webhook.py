@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import aiohttp
 import pytest
-from gate.gate_site import PODS, REJECT, VF, ScriptedDaemon, gate_site, review
+from gate.gate_site import HOST, PODS, REJECT, VF, ScriptedDaemon, gate_site, review
 from numaplace.gate import daemons, decide, denials, nomination, server
 from numaplace.gate.decide import PROBE_POD
 from numaplace.gate.server import MAX_CONNECTIONS, MAX_REVIEW_BYTES
@@ -464,3 +464,19 @@ async def test_only_pods_that_may_need_a_turn_are_read(site):
     await until(watched)
     assert [await reads_of(name) for name in kinds] == [1, 1, 0, 0]
     assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["guaranteed", "init"]
+
+
+async def test_a_burst_of_connections_waits_instead_of_ending_earlier_handshakes(
+    tmp_path, monkeypatch, unhurried
+):
+    monkeypatch.setattr(server, "GRACE_SECONDS", 1000)
+    monkeypatch.setattr("numaplace.gate.app.MAX_CONNECTIONS", 4)
+    async with gate_site(tmp_path) as site:
+        streams = [await asyncio.open_connection("127.0.0.1", site.port) for _ in range(12)]
+        await site.page("/healthz")
+        for reader, writer in streams:
+            await writer.start_tls(site.trust, server_hostname=HOST)
+            writer.write(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+            assert (await reader.readline()).startswith(b"HTTP/1.1 400")
+            writer.close()
+            await writer.wait_closed()

@@ -29,6 +29,9 @@ MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
 """The API server uses one for each binding in flight. With TLS, each takes up to 0.4 MiB."""
 
 TAKEN_AT_ONCE = 16
+GRACE_SECONDS = 0.5
+"""In a burst of bindings, the API server opens more connections than are served at a time."""
+
 READ_SECONDS = 3.0
 MARGIN_SECONDS = 0.4
 """The gate responds this long before the API server would give up."""
@@ -94,7 +97,13 @@ def serve(
             finally:
                 transport.abort()
 
-    limits = Limits(most=most, of_one_address=most, kept=MAX_IN_REVIEW, at_once=TAKEN_AT_ONCE)
+    limits = Limits(
+        most=most,
+        of_one_address=most,
+        kept=MAX_IN_REVIEW,
+        at_once=TAKEN_AT_ONCE,
+        grace_seconds=GRACE_SECONDS if tls else 0,
+    )
     listener = Listener(listening, connected, limits)
     return listener
 

@@ -35,12 +35,16 @@ Serve = Callable[[socket.socket, str], Awaitable[None]]
 
 
 class Limits(NamedTuple):
-    """``kept``: further connections, which wait for a turn and must not make room for others."""
+    """``kept``: further connections, which wait for a turn and must not make room for others.
+
+    No connection makes room within ``grace_seconds`` of its start: new ones wait in the backlog meanwhile.
+    """
 
     most: int = MAX_CONNECTIONS
     of_one_address: int = MAX_OF_ONE_ADDRESS
     kept: int = 128
     at_once: int = 4
+    grace_seconds: float = 0.0
 
 
 def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.socket:
@@ -86,6 +90,7 @@ class Listener:
         # Most descriptors are for the kubelet's sockets and for scans of the host.
         most = max(1, min(limits.most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
         self._limits = limits._replace(most=most, kept=limits.kept * most // limits.most)
+        self._taken_at: dict[asyncio.Task[None], float] = {}
         self._kept: set[asyncio.Task[None]] = set()
         self._of_trusted: set[asyncio.Task[None]] = set()
         self._trusted_until: dict[str, float] = {}
@@ -139,7 +144,7 @@ class Listener:
 
     def _take(self) -> None:
         pause_seconds, left = PAUSE_SECONDS, self._limits.at_once
-        while left:
+        while left and not self._must_wait():
             try:
                 client, (address, *_) = self._socket.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
@@ -156,6 +161,11 @@ class Listener:
             self._clients[self._start(client, address)] = share
         self._loop.remove_reader(self._socket)
         self._pause = self._loop.call_later(pause_seconds, self._listen)
+
+    def _must_wait(self) -> bool:
+        if not self._limits.grace_seconds or len(self._clients) < self._limits.most:
+            return False
+        return self._loop.time() < self._taken_at[next(iter(self._clients))] + self._limits.grace_seconds
 
     def _make_room(self, share: str) -> None:
         shares = Counter(self._clients.values())
@@ -178,9 +188,11 @@ class Listener:
             # Here and not in the task: one that is cancelled before it begins would leave it open.
             client.close()
             self._clients.pop(task, None)
+            del self._taken_at[task]
             self._kept.discard(task)
             self._of_trusted.discard(task)
 
         task = asyncio.create_task(serve(), name="http")
         task.add_done_callback(ended)
+        self._taken_at[task] = self._loop.time()
         return task
