@@ -42,17 +42,13 @@ def stream_of_pods(fresh: Fresh) -> Iterator[list[str]]:
 
     def run() -> None:
         while not over.is_set():
-            manifest = Pod.of(unique("stream"), {NVIDIA: 1, VF: 1}).manifest()
-            manifest["spec"] |= {
-                "nodeSelector": {"kubernetes.io/hostname": node.name},
-                "terminationGracePeriodSeconds": 0,
-            }
-            path = f"/api/v1/namespaces/default/pods/{manifest['metadata']['name']}"
-            api.create(path.rpartition("/")[0], manifest)
+            pod = Pod.of(unique("stream"), {NVIDIA: 1, VF: 1})
+            path = f"/api/v1/namespaces/default/pods/{pod.name}"
+            node.create(pod)
             while (status := api.get(path)["status"])["phase"] == "Pending" and "startTime" not in status:
                 time.sleep(0.1)
             outcomes.append(status.get("message", "failed") if status["phase"] == "Failed" else "admitted")
-            api.delete(path)
+            api.delete(path, grace_seconds=0)
 
     threads = [threading.Thread(target=run, daemon=True) for _ in range(3)]
     for thread in threads:
