@@ -36,5 +36,5 @@ def test_close_pairs() -> None:
 def test_the_balance_of_vfs_and_its_cost() -> None:
     text = section("VF pods")
     alone, spread = row(text, "kubelet alone"), row(text, "KEP-6007 least-allocated")
-    assert f"| {alone[2]:.0f} points with `single-numa-node` | **{spread[2]:.0f} points**" in README
+    assert f"| {alone[2]} points with `single-numa-node` | **{spread[2]} points**" in README
     assert f"rejections rise from {alone[1]} to {spread[1]} % of all jobs" in README
