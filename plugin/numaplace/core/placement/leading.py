@@ -66,10 +66,11 @@ class Leading:
 
     def better_than(self, ids: Sequence[DeviceId], mask: int) -> Counter[Port] | None:
         """Count the devices to take from each port instead of ``ids``; ``None`` if these are as good."""
-        best, spots = self._match(mask), spots_of(self._own, frozenset(ids))
-        if {spot.port: spot.held for spot in spots} == best.taken:
+        best = self._match(mask)
+        counts = {port: len(here) for port, here in self._own.by_port(frozenset(ids)).items()}
+        if counts == best.taken:
             return None
-        theirs = self._matcher.best([*self._held, *spots])
+        theirs = self._matcher.best([*self._held, *(Spot(port, 0, count) for port, count in counts.items())])
         is_better = (best.worth, best.fed, best.idle) > (theirs.worth, theirs.fed, theirs.idle)
         return best.taken if is_better else None
 

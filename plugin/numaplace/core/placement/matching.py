@@ -227,13 +227,11 @@ class Matcher:
         ports = tuple([leader.port for leader in some for _ in range(min(leader.free, most))][:most])
         own = self._largest(gains)
         ways = {count: [_Way(_LINK * links, own, ports[:count])] for count in range(len(ports) + 1)}
-        everywhere = sum([leader.free for leader in leaders])
-        later = everywhere - sum([leader.free for leader in some])
+        later = sum([leader.free for leader in leaders]) - sum([leader.free for leader in some])
         for some, theirs in children.values():
             free = sum([leader.free for leader in some])
             later -= free
-            fewest = max(0, least - (everywhere - free))
-            child = self._area(depth, tuple(some), theirs, least=fewest, most=min(most, free))
+            child = self._area(depth, tuple(some), theirs, least=0, most=min(most, free))
             ways = self._joined(ways, child, least=least - later, most=most)
         return ways
 
