@@ -114,7 +114,9 @@ class Fresh:
 
     def reset(self) -> None:
         """Remove the pods, the operators and numaplace, with its labels and files."""
-        self.shell("kubectl delete pods,events --all --grace-period=1")
+        self.shell("kubectl delete pods --all --grace-period=1")
+        # In one request: kubectl would delete a stream's thousand Events one by one.
+        self.site.api.delete("/api/v1/namespaces/default/events")
         self.shell(f"kubectl delete --ignore-not-found -f {REDIRECTION}")
         self.shell(f"helm uninstall numaplace --namespace {NAMESPACE} --ignore-not-found")
         names = (NAMESPACE, GPU_OPERATOR.namespace, SRIOV_OPERATOR.namespace)
