@@ -69,6 +69,16 @@ def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
         assert (other.ledger.latest.pod, other.ledger.latest.shown_since_seconds) == (None, 1.3)
 
 
+def test_the_checkpoint_does_not_keep_the_grant_of_a_pod_that_ended_before_any_list_showed_it():
+    state = see(START, pod("a"), at=1.0)
+    requester = question(state).requester
+    state = state.answered(GPU, ("g0",), requester=requester, asked_at_seconds=0.9, now_seconds=1.1)
+    state = state.granted(GPU, ("g0",), now_seconds=1.2)
+    state = state.written({GPU: frozenset({"g0"})}, since=state)
+    assert see(state, pod("a"), at=2.0).unshown() == {GPU: {"g0"}}
+    assert see(state, at=2.0).unshown() == {}
+
+
 def test_a_resource_that_goes_takes_its_devices_with_it():
     """Another one may have them; nothing of them is counted."""
     state = see(START, pod("a"))

@@ -109,9 +109,20 @@ class GrantLedger:
         }
         return replace(self, _grants=grants)
 
-    def lost(self) -> IdsByResource:
-        """Return the devices in flight of ``pod_lost``."""
-        return {resource: ids for resource, ids in self.in_flight_of(_LOST_POD).items() if ids}
+    def lost(self, change: ListChange) -> IdsByResource:
+        """Return the devices in flight whose pod has ended. A restarted kubelet may not list it yet."""
+        pods = {
+            grant.pod
+            for held in self._grants.values()
+            for grant in held.values()
+            if grant.pod == _LOST_POD or (grant.at_seconds <= change.taken_at_seconds and not change.another)
+        }
+        gone = {pod for pod in pods if pod is not None and pod not in change.entries}
+        found = {
+            resource: frozenset(device for device, grant in held.items() if grant.pod in gone)
+            for resource, held in self._grants.items()
+        }
+        return {resource: ids for resource, ids in found.items() if ids}
 
     def offered(
         self, resource: ResourceName, ids: Ids, *, listed: IdsByResource, now_seconds: float

@@ -75,7 +75,7 @@ class NodeState:
         change = self.listed.then(observation, cache=self._memo.contributions)
         ledger = self.ledger.after_list(change)
         logs = self.logs.after_list(change)
-        if lost := self.ledger.lost():
+        if lost := self.ledger.lost(change):
             # The kubelet's checkpoint still has them.
             logs = replace(logs, unlisted=logs.unlisted.after_list(replace(change.devices, removed=lost)))
         same = (

@@ -719,6 +719,24 @@ async def test_a_backlog_waits_for_a_late_watch_while_the_kubelet_makes_progress
             await ended(served, "overdue")
 
 
+async def test_a_pod_that_is_admitted_after_its_deletion_costs_the_next_pod_nothing(root, api):
+    """The kubelet learns of a forced deletion only after the admission, and the daemon before it."""
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await running(site, served, spec("first"))
+        short, poller = spec("short"), served.steerer.context.lists
+        await allowed_and_stored(api, served, short)
+        api.delete("default", "short")
+        await ended(served, "gone")
+        poller._times, times = replace(poller._times, in_flight=0), poller._times
+        await until(lambda: not poller._in_flight)
+        assert (await site.kubelet.admit(short)).admitted
+        await site.kubelet.remove(short)
+        poller._times = times
+        poller._place_free.notify()
+        assert await bind(site, served, spec("next")) == [1]
+
+
 async def test_a_pod_is_not_mistaken_for_its_listed_predecessor(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from math import inf
 
 from numaplace.adapters.kubelet.signals import Signal
-from numaplace.core.model.names import PodKey
+from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.state import StateUnknown
 from numaplace.core.steering.arrivals import holders, is_admitted, is_aligned
@@ -43,6 +43,7 @@ class Shell:
         self.responses: dict[PodUid, asyncio.Future[m.Verdict]] = {}
         self.blameless = Recent[PodKey, bool]()
         self._ended_at = Recent[PodUid, float]()
+        self._gone_until: dict[ResourceName, float] = {}
         self._announced, self._lists = dict(self._context.announced.pods), self._context.announced.lists
         self._reviewed: object = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -79,6 +80,11 @@ class Shell:
             self._timer = asyncio.get_running_loop().call_later(due - now, self.send, None)
         self.changed.notify()
 
+    def granted(self, resource: ResourceName) -> None:
+        """Note an Allocate call. The kubelet may still admit a pod that the API server has just deleted."""
+        if self._context.clock() < self._gone_until.get(resource, -inf):
+            self._context.node.pod_lost()
+
     def close(self) -> None:
         """Allow the waiting pods, and forget all."""
         while self.responses:
@@ -106,8 +112,12 @@ class Shell:
         self.blameless.put(entry.pod.key, entry.blameless)
         if entry.phase >= Phase.BOUND:
             self._ended_at.put(entry.pod.uid, self._context.clock() if end is TurnEnd.OVERDUE else -inf)
-        if end is TurnEnd.GONE and (entry.phase >= Phase.BOUND or (entry.plan and entry.plan.begun)):
-            self._context.node.pod_lost()
+        if end is TurnEnd.GONE:
+            until = self._context.clock() + self._context.times.admission_seconds
+            for resource in entry.pod.effective_limits.keys() & self._context.resources():
+                self._gone_until[resource] = until
+            if entry.phase >= Phase.BOUND or (entry.plan and entry.plan.begun):
+                self._context.node.pod_lost()
         if entry.by_gate:
             self._report.ended(entry, end, self._context.snapshot)
 

@@ -161,6 +161,7 @@ class Turns(Mode):
     def granted(self, granted: Granted) -> None:
         (resource, ids), expected = granted, self._shell.queue.expected
         self.report.grants.pop(granted, None)
+        self._shell.granted(resource)
         if expected or self._takes_turns:
             announced = any(one.by_gate and resource in one.pod.effective_limits for one in expected)
             self.report.allocated(announced=announced)
