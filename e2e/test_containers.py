@@ -72,6 +72,10 @@ def test_vfs_and_gpu_come_from_one_numa_node_whichever_is_asked_first(
 
 
 def test_pods_in_a_burst(site: EquippedNode, daemon: Daemon, report: Report) -> None:
+    # Until the daemon has seen such a pod, VFs that are requested before the GPU share a port. A NUMA node's
+    # last two VFs then share one too, and a later pod prefers two ports on the next NUMA node.
+    run_one_by_one(site.node, [Pod.of(unique("known"), BOTH) for _ in range(2)])
+    site.node.clear()
     pods = [Pod.of(unique("burst"), BOTH) for _ in range(12)]
     run_burst(site.node, pods)
     placed = site.placement()
