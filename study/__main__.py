@@ -63,6 +63,15 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def table_parser(prog: str, description: str | None, *, seeds: int, jobs: int) -> argparse.ArgumentParser:
+    """Return the parser of a study that prints one row per setting, with these defaults."""
+    parser = argparse.ArgumentParser(prog=prog, description=description)
+    parser.add_argument("--seeds", type=positive, default=seeds, help=f"traces per row ({seeds})")
+    parser.add_argument("--jobs", type=positive, default=jobs, help=f"counted jobs per trace ({jobs})")
+    parser.add_argument("--processes", type=positive, default=os.cpu_count(), help="default: one per CPU")
+    return parser
+
+
 def positive(text: str) -> int:
     number = int(text)
     if number < 1:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
-import os
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -14,7 +12,7 @@ from numaplace.core.model.names import Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement
 
-from study.__main__ import positive
+from study.__main__ import table_parser
 from study.arms import Arm
 from study.cluster import Scoring, Setup, play_cluster
 from study.stats import estimate
@@ -106,10 +104,7 @@ def _line(cells: Sequence[str]) -> str:
 
 
 def main(argv: Sequence[str] | None = None, *, rows: Sequence[Row] = ROWS) -> int:
-    parser = argparse.ArgumentParser(prog="python -m study.clusters", description=__doc__)
-    parser.add_argument("--seeds", type=positive, default=SEEDS, help=f"traces per row ({SEEDS})")
-    parser.add_argument("--jobs", type=positive, default=JOBS, help=f"counted jobs per trace ({JOBS})")
-    parser.add_argument("--processes", type=positive, default=os.cpu_count(), help="default: one per CPU")
+    parser = table_parser("python -m study.clusters", __doc__, seeds=SEEDS, jobs=JOBS)
     arguments = parser.parse_args(argv)
     for line in tables(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
         sys.stdout.write(line + "\n")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
-import os
 import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,7 +17,7 @@ from numaplace.simulate.scenario.records import Create, Delete, Enforcement, Mac
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator
 
-from study.__main__ import positive
+from study.__main__ import table_parser
 from study.best_linked import best_linked_answer, best_linked_vendor
 from study.play import pod_of
 from study.stats import estimate
@@ -125,10 +123,7 @@ def table(rows: Sequence[Row], *, seeds: int, jobs: int, processes: int) -> Iter
 
 
 def main(argv: Sequence[str] | None = None, *, rows: Sequence[Row] = ROWS) -> int:
-    parser = argparse.ArgumentParser(prog="python -m study.servers", description=__doc__)
-    parser.add_argument("--seeds", type=positive, default=SEEDS, help=f"traces per row ({SEEDS})")
-    parser.add_argument("--jobs", type=positive, default=JOBS, help=f"counted jobs per trace ({JOBS})")
-    parser.add_argument("--processes", type=positive, default=os.cpu_count(), help="default: one per CPU")
+    parser = table_parser("python -m study.servers", __doc__, seeds=SEEDS, jobs=JOBS)
     arguments = parser.parse_args(argv)
     for cells in table(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
         sys.stdout.write(f"| {' | '.join(cells)} |\n")
