@@ -155,6 +155,8 @@ async def test_the_placement_event_says_that_the_pod_was_steered(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
         await steered_turn(site, served)
+        # The API server never shows the first pod. Until it is listed, a bound pod would take its plan.
+        await ended(served, "admitted")
         created(api, "second", {GPU: 1, "cpu": 1, "memory": "1Gi"})
         await known(served, "second")
         assert homes(await site.kubelet.admit(spec("second"))) == [1]
