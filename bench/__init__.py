@@ -1,1 +1,1 @@
-"""Speed and size, side by side with a reference in the same run (``make bench``). See docs/benchmarks.md."""
+"""Speed and size beside a reference in the same run (``make bench``). See docs/internals/benchmarks.md."""

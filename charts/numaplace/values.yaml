@@ -224,7 +224,7 @@ readinessProbe: {periodSeconds: 5, timeoutSeconds: 3}
 # Added to the pod's security context. The daemon runs as user 0, because root owns the kubelet's sockets.
 podSecurityContext: {}
 
-# The daemon's resources (measured in docs/benchmarks.md). No CPU limit: throttling while the kubelet waits for a
+# The daemon's resources (measured in docs/internals/benchmarks.md). No CPU limit: throttling while the kubelet waits for a
 # response delays every pod of the node.
 resources:
   requests:

@@ -12,7 +12,7 @@ from numaplace.config.settings import settings
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "plugin" / "numaplace"
-PAGE = (ROOT / "docs/architecture.md").read_text()
+PAGE = (ROOT / "docs/internals/architecture.md").read_text()
 
 
 def directories(tree: str) -> Iterator[str]:

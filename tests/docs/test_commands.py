@@ -21,7 +21,7 @@ from numaplace.cli.main import COMMANDS, main
 from yaml_text import read_yaml
 
 ROOT = Path(__file__).resolve().parents[2]
-DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TABLE: list[dict[str, Any]] = read_yaml((ROOT / "tests/cases/docs/commands.yaml").read_text())
 KNOWN = {row["command"]: row for row in TABLE}
 SHOWN = {command: document for document in DOCUMENTS for command in commands(document)}
@@ -34,7 +34,7 @@ def test_commands_of_a_document_are_known(document: Path) -> None:
     assert unknown == [], "say in tests/cases/docs/commands.yaml how these are known to work"
 
 
-@pytest.mark.parametrize("document", sorted((ROOT / "docs").glob("*.md")), ids=lambda path: path.name)
+@pytest.mark.parametrize("document", DOCUMENTS[1:], ids=lambda path: str(path.relative_to(ROOT)))
 def test_code_blocks_say_what_they_are(document: Path) -> None:
     """Otherwise a command could pass as output."""
     assert {language for language, _ in blocks(document)} <= LANGUAGES

@@ -21,7 +21,9 @@ from yaml_text import read_all_yaml, read_yaml
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs/examples"
 DOCUMENTS = sorted(
-    path for folder in (".", "docs", "e2e", "e2e/*", "proto") for path in ROOT.glob(f"{folder}/*.md")
+    path
+    for folder in (".", "docs", "docs/internals", "e2e", "e2e/*", "proto")
+    for path in ROOT.glob(f"{folder}/*.md")
 )
 CONFIG_KEYS = {field.key for field in fields_of(Config)}
 
@@ -153,8 +155,11 @@ def test_the_worked_examples_in_concepts_are_the_keps() -> None:
 
 
 def test_the_index_names_every_page() -> None:
-    linked = set(re.findall(r"\]\(([\w-]+\.md)", (ROOT / "docs/README.md").read_text()))
-    pages = {path.name for path in (ROOT / "docs").glob("*.md") if "\nMoved to [" not in path.read_text()}
+    docs = ROOT / "docs"
+    linked = set(re.findall(r"\]\(([\w/-]+\.md)", (docs / "README.md").read_text()))
+    pages = {
+        str(path.relative_to(docs)) for path in docs.rglob("*.md") if "\nMoved to [" not in path.read_text()
+    }
     assert linked == pages - {"README.md"}
 
 

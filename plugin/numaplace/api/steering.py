@@ -1,4 +1,4 @@
-"""``/steering``: the topology that is withheld, and why no more is. docs/http-api.md describes the keys."""
+"""``/steering``: the topology that is withheld, and why no more is. Keys: docs/internals/http-api.md."""
 
 from __future__ import annotations
 
