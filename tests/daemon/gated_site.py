@@ -48,11 +48,13 @@ def homes(admission):
 
 
 async def steered_turn(site, served):
-    """Leave a turn open in which NUMA node 0 is withheld."""
+    """Leave only one turn open, in which NUMA node 0 is withheld."""
     await bind(site, served, spec("first"))
     response = await turn(served, spec("second"))
     assert (response["steered"], response["numaNodes"]) == (True, [1])
     await until(lambda: hidden(site, GPU) == {0})
+    # The API server never shows the first pod. Until it is listed, a bound pod would count as ahead of it.
+    await ended(served, "admitted")
 
 
 async def ended(served, end, count=1):

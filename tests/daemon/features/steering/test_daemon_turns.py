@@ -155,8 +155,6 @@ async def test_the_placement_event_says_that_the_pod_was_steered(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
         await steered_turn(site, served)
-        # The API server never shows the first pod. Until it is listed, a bound pod would take its plan.
-        await ended(served, "admitted")
         created(api, "second", {GPU: 1, "cpu": 1, "memory": "1Gi"})
         await known(served, "second")
         assert homes(await site.kubelet.admit(spec("second"))) == [1]
@@ -233,7 +231,6 @@ async def test_an_overdue_turn_publishes_true_topology_and_lets_the_next_pod_in(
     site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
-        await ended(served, "admitted")
         served.clock.skip(TIMES.arrival_seconds)
         await ended(served, "overdue")
         await until(lambda: not hidden(site, GPU))
