@@ -39,9 +39,7 @@ class Planner:
         self._context = controller.context
         self._planning = asyncio.Lock()
         self._numbers = count()
-        self.contradiction = Contradiction(
-            self._context.clock, within_seconds=self._context.times.blame_seconds
-        )
+        self.contradiction = Contradiction(controller)
 
     @property
     def model(self) -> KubeletModel:
@@ -99,13 +97,9 @@ class Planner:
             planned = in_thread(partial(plan, should_stop=lambda: clock() > until_seconds), name="turn")
             planned.add_done_callback(lambda _: self._planning.release())
             turn = await asyncio.shield(planned)
-        if turn.rejected and self.contradicted():
+        if turn.rejected and self.contradiction.check():
             return Turn(refusal=Refusal(Reason.CONTRADICTED))
         return turn
-
-    def contradicted(self) -> str:
-        """Return the evidence that the model is wrong about this kubelet; empty if there is none."""
-        return self.contradiction.check(self._controller.probe.model, self._context.snapshot)
 
     def denial(self, pod: Pod, turn: Turn) -> m.Denial | None:
         """Return the reason and the cause if the pod is certain to be rejected."""

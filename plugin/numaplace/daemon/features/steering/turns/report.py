@@ -3,25 +3,23 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.steering import GateUse
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import MARKER, PodKey
-from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.model.pod import ContainerKind, Pod, PodUid
 from numaplace.core.placement.text import numa_text
-from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
 from numaplace.core.steering.queue.value import Entry
 from numaplace.core.steering.text import steered_text, turn_clause
 from numaplace.core.steering.turn import Step, Turn
+from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
-from numaplace.daemon.features.steering.report import SteeringReport
 from numaplace.metrics.labels import TurnEnd, TurnOutcome
-from numaplace.util.logs import EventLog
 from numaplace.util.pacing import TokenBuckets
 from numaplace.util.recent import Recent
 
@@ -36,28 +34,23 @@ DENIED_SECONDS = 30.0
 
 
 class TurnReport:
-    """``send`` takes Events; it is ``None`` where none are sent."""
+    """Remembers what ``GateUse`` and the placement Events say about past turns."""
 
-    def __init__(
-        self, steering: SteeringReport, send: Callable[[Note], None] | None, *, clock: Callable[[], float]
-    ) -> None:
+    def __init__(self, context: SteeringContext) -> None:
         self.grants = SteeredGrants()
-        self._steering = steering
-        self._log: EventLog = steering.log
-        self._metrics = steering.metrics
-        self._send = send or (lambda _: None)
+        self._context = context
+        self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
         # By UID: the time of the last rejection, and from the second on the pod's name.
         self._rejected = Recent[PodUid, tuple[float, str]]()
-        self._clock = clock
         self._unmarked = Recent[PodKey, PodUid]()
         self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
-    def use(self, pods: Mapping[PodKey, Pod], *, marked: Iterable[PodKey], contradiction: str) -> GateUse:
-        """Summarize the turns. Of the node's ``pods``, ``marked`` have the marker in an init container."""
-        forbidden = self._requests[TurnOutcome.FORBIDDEN]
-        since = self._clock() - DENIED_SECONDS
+    def use(self, *, contradiction: str) -> GateUse:
+        pods, forbidden = self._context.specs.pods, self._requests[TurnOutcome.FORBIDDEN]
+        marked = (key for key, pod in pods.items() if _has_marked_init_container(pod))
+        since = self._context.clock() - DENIED_SECONDS
         denied = tuple(sorted(name for at, name in self._rejected.values() if name and at > since))
         unmarked = (key for key, uid in self._unmarked.items() if key in pods and pods[key].uid == uid)
         return GateUse(
@@ -73,7 +66,7 @@ class TurnReport:
 
     def count(self, outcome: TurnOutcome, reason: str = "") -> None:
         self._requests[outcome] += 1
-        self._metrics.count_turn_request(outcome, reason)
+        self._context.report.metrics.count_turn_request(outcome, reason)
 
     def answered(self, pod: Pod, response: TurnResponse, *, check: bool) -> None:
         if check:
@@ -84,28 +77,28 @@ class TurnReport:
         )
         again = self._rejected.pop(pod.uid, None)
         if response.verdict == Verdict.REJECT:
-            self._rejected.put(pod.uid, (self._clock(), "/".join(pod.key) if again else ""))
-            self._log.info("a pod does not fit", pod="/".join(pod.key), why=response.cause)
+            self._rejected.put(pod.uid, (self._context.clock(), "/".join(pod.key) if again else ""))
+            self._context.report.log.info("a pod does not fit", pod="/".join(pod.key), why=response.cause)
 
     def allocated(self, *, announced: bool) -> None:
         self._unannounced = 0 if announced else self._unannounced + 1
 
-    def granted(self, granted: Granted, step: Step, state: NodeState) -> None:
+    def granted(self, granted: Granted, step: Step) -> None:
         """Note a grant for the log and for the pod's placement Event."""
         resource, ids = granted
-        devices = state.devices.get(resource)
+        devices = self._context.state.devices.get(resource)
         if devices is None or not step.decision.steers:
             return
         mask = union_of(devices[one].mask for one in ids if one in devices)
         otherwise = _otherwise(step, mask)
         self.grants.put(granted, otherwise)
-        self._steering.grant(resource, ids, mask=mask, otherwise=otherwise, strategy=step.strategy)
+        self._context.report.grant(resource, ids, mask=mask, otherwise=otherwise, strategy=step.strategy)
 
-    def ended(self, entry: Entry, end: TurnEnd, snapshot: Snapshot | None) -> None:
+    def ended(self, entry: Entry, end: TurnEnd) -> None:
         admitted = end is TurnEnd.ADMITTED
-        self._metrics.count_turn(end, interrupted=admitted and entry.interrupted is not None)
+        self._context.report.metrics.count_turn(end, interrupted=admitted and entry.interrupted is not None)
         self._overdue = self._overdue + 1 if end is TurnEnd.OVERDUE else 0
-        if not admitted or snapshot is None:
+        if not admitted or (snapshot := self._context.snapshot) is None:
             return
         pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
         refusal = entry.interrupted or turn.refusal
@@ -123,8 +116,12 @@ class TurnReport:
             self._not_steered(pod, refusal, f"The pod may not follow the strategy: {turn_clause(refusal)}")
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
-        if not self._reminders.take(pod.namespace, self._clock()):
+        if not self._reminders.take(pod.namespace, self._context.clock()):
             self._send(Note(pod.namespace, pod.name, pod.uid, "", NOT_STEERED, text, refusal.reason))
+
+
+def _has_marked_init_container(pod: Pod) -> bool:
+    return any(one.kind is ContainerKind.INIT and one.limits.get(MARKER) for one in pod.init_containers)
 
 
 def _otherwise(step: Step, mask: int) -> WithoutSteering | None:

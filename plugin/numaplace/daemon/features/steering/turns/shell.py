@@ -73,7 +73,7 @@ class Shell:
                 self._tasks.add(task := asyncio.create_task(self._run(effect), name="turns"))
                 task.add_done_callback(self._tasks.discard)
             elif call:
-                self._report.granted(call, effect, self._context.state)
+                self._report.granted(call, effect)
         if self._timer is not None:
             self._timer.cancel()
         if (due := self.queue.next_deadline(now)) < inf:
@@ -103,7 +103,7 @@ class Shell:
     def _respond(self, pod: Pod, verdict: m.Verdict) -> None:
         self.blameless.put(pod.key, verdict.denial is not None)
         if verdict.denial and verdict.turn.rejected and not self.queue.expected:
-            self._planner.contradiction.rejected(pod, self._context.snapshot)
+            self._planner.contradiction.rejected(pod)
         if response := self.responses.pop(pod.uid, None):
             response.set_result(verdict)
 
@@ -119,7 +119,7 @@ class Shell:
             if entry.phase >= Phase.BOUND or (entry.plan and entry.plan.begun):
                 self._context.node.pod_lost()
         if entry.by_gate:
-            self._report.ended(entry, end, self._context.snapshot)
+            self._report.ended(entry, end)
 
     async def _run(self, job: m.Call | MakePlan) -> None:
         context, publisher = self._context, self._controller.publisher

@@ -15,7 +15,7 @@ from numaplace.api.steering import GateUse
 from numaplace.api.turn import TurnResponse
 from numaplace.core.managers.amounts import is_device
 from numaplace.core.model.names import MARKER, PodKey, ResourceName, Strategy
-from numaplace.core.model.pod import ContainerKind, Pod, PodOverride
+from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.steering.arrivals import is_aligned
 from numaplace.core.steering.decision import Decided, Reason, Refusal, WithoutSteering, refused
 from numaplace.core.steering.preconditions import node_refusal
@@ -40,8 +40,8 @@ class Turns(Mode):
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
-        self._context = context = controller.context
-        self.report = TurnReport(context.report, context.send_event, clock=context.clock)
+        self._context = controller.context
+        self.report = TurnReport(controller.context)
         self._planner = Planner(controller)
         self._shell = Shell(controller, self._planner, self.report)
         self._decided = refused(Reason.GATE)
@@ -112,13 +112,7 @@ class Turns(Mode):
 
     @property
     def gate_use(self) -> GateUse:
-        pods = self._context.specs.pods
-        marked = (
-            key
-            for key, pod in pods.items()
-            if any(one.kind is ContainerKind.INIT and one.limits.get(MARKER) for one in pod.init_containers)
-        )
-        return self.report.use(pods, marked=marked, contradiction=self._planner.contradicted())
+        return self.report.use(contradiction=self._planner.contradiction.check())
 
     def off(self) -> Decided | None:
         choice = self._controller.settings.choice
@@ -133,7 +127,7 @@ class Turns(Mode):
         self._context.report.in_force(self._decided.decision)
 
     def listed(self) -> None:
-        self._planner.contradiction.follow(self._controller.probe.model, self._context.state)
+        self._planner.contradiction.follow()
         self._shell.send(None)
 
     def pods_changed(self, *, ended: bool) -> None:
