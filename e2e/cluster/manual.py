@@ -9,12 +9,15 @@ from collections.abc import Mapping
 import yaml
 from cluster.fresh import Fresh, Operator
 from cluster.shell import REPOSITORY
-from docs.doc_commands import blocks, commands
+from docs.doc_commands import blocks, excerpts, shows
 from harness.waiters import until
 
 
 class Section:
-    """A document's section, up to the next heading. git and docker are skipped: the nodes have the image."""
+    """A document's section, up to the next heading. git and docker are skipped: the nodes have the image.
+
+    A command must print the output that the section shows for it.
+    """
 
     def __init__(
         self, fresh: Fresh, document: str, heading: str, replaced: Mapping[str, str] | None = None
@@ -26,15 +29,16 @@ class Section:
         file = fresh.checkout / "section.md"
         file.write_text(text)
         self.yaml = [yaml.safe_load(block) for language, block in blocks(file) if language == "yaml"]
-        self._left = deque(one for one in commands(file) if not one.startswith(("git ", "docker ")))
+        self._left = deque(one for one in excerpts(file) if not one[0].startswith(("git ", "docker ")))
         self._shell = fresh.shell
         self._last = ""
 
     def run(self, through: str = "") -> str:
         """Run the next commands through the one that contains this text, or all; return the last output."""
         while True:
-            self._last = self._left.popleft()
+            self._last, excerpt = self._left.popleft()
             output = self.repeat()
+            assert shows(output, excerpt), f"{self._last} does not print:\n{excerpt}"
             if (through in self._last) if through else not self._left:
                 return output
 

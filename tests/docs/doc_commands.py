@@ -3,6 +3,8 @@
 ``sh``: every line is a command. ``console``: lines after ``$ `` are, the others are what they print. A block
 that does not say what it is counts as commands if it begins like one. Comments after a command, and lines
 that go on in the next one, are as in a shell.
+
+A ``text`` block after "You should see" is an excerpt of the previous command's output.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 LANGUAGES = frozenset({"sh", "console", "text", "yaml", "json", "python"})
 
 _BEGINS = re.compile(r"\s*(make|git|kubectl|helm|numaplace|docker)\s")
+_ANNOUNCED = re.compile(r"You\s+should\s+see")
 _COMMENT = re.compile(r"(^|\s+)#( .*)?$")
 
 
@@ -31,6 +34,31 @@ def commands(document: Path) -> Iterator[str]:
             yield from _joined(text.splitlines())
         elif language == "console":
             yield from _joined([line[2:] for line in text.splitlines() if line.startswith("$ ")])
+
+
+def excerpts(document: Path) -> Iterator[tuple[str, str]]:
+    """Each command, with the output that the reader should see; that is empty if the page shows none."""
+    page, end = document.read_text(), 0
+    found: list[tuple[str, str]] = []
+    for block in FENCE.finditer(page):
+        _, language, text = block.groups()
+        if language == "sh":
+            found += [(command, "") for command in _joined(text.splitlines())]
+        elif language == "text" and _ANNOUNCED.search(page, end, block.start()):
+            found[-1] = (found[-1][0], text)
+        end = block.end()
+    yield from found
+
+
+def shows(output: str, excerpt: str) -> bool:
+    """Whether the output has the excerpt's lines, whole and in order.
+
+    ``...`` stands for any text within a line. Indentation and the width of columns do not count.
+    """
+    lines = (" ".join(line.split()) for line in output.splitlines())
+    wanted = (" ".join(line.split()) for line in excerpt.splitlines() if line.strip())
+    patterns = (".*".join(map(re.escape, line.split("..."))) for line in wanted)
+    return all(any(re.fullmatch(pattern, line) for line in lines) for pattern in patterns)
 
 
 def _joined(lines: list[str]) -> Iterator[str]:
