@@ -251,7 +251,8 @@ def test_exclusive(cluster: DraCluster) -> None:
 
 
 def test_the_documented_claim_keeps_gpus_together(cluster: DraCluster) -> None:
-    [text] = re.findall(r"```yaml\n(.*?)```", (CHART.parents[1] / "docs/dra.md").read_text(), re.DOTALL)
+    page = (CHART.parents[1] / "docs/dra.md").read_text()
+    [text] = re.findall(r"```yaml\n(apiVersion.*?)```", page, re.DOTALL)
 
     def job(name: str, count: int) -> list[str]:
         cluster.template(name, yaml.safe_load(text.replace("count: 4", f"count: {count}"))["spec"]["spec"])

@@ -1,4 +1,4 @@
-"""The installation guide and three tasks, with the commands and values of the documents, in their order."""
+"""The task pages, with their commands, values and output, in their order."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from harness.waiters import until
 from numaplace.core.model.names import MARKER
 
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
+FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(900)
@@ -82,13 +83,22 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     guide.run("kubectl wait")
     until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
     assert "most-allocated" in guide.run("describe")
-    assert "default/numaplace-try" in guide.run("inspect")
+    assert "default/numaplace-try" in fresh.shell(f"kubectl numaplace inspect {node.name}").out
     home = fresh.numa_nodes(running)
     pods = ["numaplace-try", *fresh.run(node, {NVIDIA: 1, VF: 2}, {NVIDIA: 4, VF: 4}, {NVIDIA: 1, VF: 2})]
     assert [fresh.numa_nodes(pod) for pod in pods] == [home, home, {0, 1} - home, home]
     # The node without a label is as it was.
     assert not fresh.site.other.daemon_pods()
     fresh.run(fresh.site.other, {NVIDIA: 1, VF: 1})
+
+    Section(fresh, "docs/gpudirect.md", "Set it up").run()
+    remove(fresh, "docs/install.md")
+
+
+def remove(fresh: Fresh, document: str) -> None:
+    """Follow the page's "Remove": the daemon stops, and the vendors' plugins serve alone."""
+    Section(fresh, document, "Remove").run()
+    until(lambda: not fresh.site.node.daemon_pods(), "the daemon to be gone")
 
 
 def prepare(fresh: Fresh) -> None:
@@ -109,6 +119,59 @@ def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     wait_until_attached(fresh, GPU_OPERATOR)
     assert re.search(HEALTHY, page.run())
     assert_gpus_are_packed(fresh, running)
+    check = Section(fresh, "docs/gpu-operator.md", "Verify it")
+    fresh.shell(f"kubectl delete pod {running}")
+    check.run("kubectl wait")
+    until(lambda: fresh.site.node.event("numaplace-try", "NUMAPlaced"), "the Event")
+    check.run()
+    remove(fresh, "docs/gpu-operator.md")
+    fresh.run(fresh.site.node, {NVIDIA: 1})
+
+
+def install(fresh: Fresh, values: Mapping[str, object]) -> None:
+    prepare(fresh)
+    write_values(fresh, {"image": {"repository": IMAGE_REPOSITORY}, **values})
+    fresh.shell("helm install numaplace charts/numaplace --namespace numaplace --values values.yaml --wait")
+
+
+def test_upgrade_roll_back_and_remove(fresh: Fresh) -> None:
+    node = fresh.site.node
+    fresh.deploy(GPU_OPERATOR)
+    install(fresh, {"goal": "observe"})
+    (running,) = fresh.run(node, {NVIDIA: 1})
+    before = node.held()[running]
+    write_values(fresh, {"image": {"repository": IMAGE_REPOSITORY}, "goal": "pack"})
+    page = Section(fresh, "docs/upgrade.md", "Upgrade")
+    page.run("rollout status")
+    wait_until_attached(fresh, GPU_OPERATOR)
+    page.run()
+    remove(fresh, "docs/upgrade.md")
+    assert node.held()[running] == before
+    fresh.run(node, {NVIDIA: 1})
+
+
+def test_cpus_follow_the_devices_of_a_dra_driver(fresh: Fresh) -> None:
+    """A ResourceSlice stands in for the driver. test_dra.py has pods with claims."""
+    node, slices = fresh.site.node, "/apis/resource.k8s.io/v1/resourceslices"
+    numa = "resource.kubernetes.io/numaNode"
+    spec = {
+        "driver": "gpu.example.com",
+        "nodeName": node.name,
+        "pool": {"name": "pool", "generation": 1, "resourceSliceCount": 1},
+        "devices": [{"name": f"gpu-{n}", "attributes": {numa: {"int": n // 4}}} for n in range(8)],
+    }
+    fresh.site.api.create(slices, {"metadata": {"name": "gpus"}, "spec": spec})
+    try:
+        install(fresh, {"goal": "observe"})
+        page = Section(fresh, "docs/dra.md", "Set it up")
+        write_values(fresh, page.yaml[0])
+        page.run("rollout status")
+        wait_until_attached(fresh)
+        until(lambda: "claims-followed" in fresh.shell(FINDINGS).out, "the daemon to read the slice")
+        page.run()
+        remove(fresh, "docs/dra.md")
+    finally:
+        fresh.site.api.delete(f"{slices}/gpus")
 
 
 @pytest.fixture
@@ -159,6 +222,7 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     node.create(Pod.of("denied", too_large))
     denial = until(lambda: node.event("denied", "FailedScheduling"), "the denial")
     assert "single-numa-node" in denial["message"]
+    Section(fresh, "docs/troubleshooting.md", "My pod is Pending", {"train": "denied"}).run()
     node.delete("denied")
     manifest = Pod.of("rejected", too_large).manifest()
     manifest["spec"]["nodeName"] = node.name
@@ -166,6 +230,8 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     cause = until(lambda: node.event("rejected", "NUMARejected"), "the cause")
     print(denial["message"], cause["message"], sep="\n")
     assert f"It would be admitted with {VF}: 6" in cause["message"]
+    remove(fresh, "docs/dpdk.md")
+    until(lambda: not marked(fresh, Pod.of("probe", {VF: 1})), "new pods to get no marker")
 
 
 def marked(fresh: Fresh, pod: Pod, change: Mapping[str, object] | None = None) -> set[str]:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from doc_commands import LANGUAGES, blocks, commands
+from doc_commands import LANGUAGES, blocks, commands, excerpts, shows
 from numaplace.cli.console import Console
 from numaplace.cli.main import COMMANDS, main
 from yaml_text import read_yaml
@@ -25,6 +25,7 @@ DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TABLE: list[dict[str, Any]] = read_yaml((ROOT / "tests/cases/docs/commands.yaml").read_text())
 KNOWN = {row["command"]: row for row in TABLE}
 SHOWN = {command: document for document in DOCUMENTS for command in commands(document)}
+EXCERPTS = [pair for document in DOCUMENTS for pair in excerpts(document)]
 _NUMAPLACE_CALL = re.compile(r"(?:^|\| |\$\(|-- |/bin/)numaplace ([a-z][^|>)]*)")
 
 
@@ -116,3 +117,5 @@ def test_command_works(row: dict[str, Any], monkeypatch: pytest.MonkeyPatch, tmp
     console = Console(out=io.StringIO(), err=io.StringIO(), env={})
     assert main(arguments, console) == row["run"]["exit"], console.err.getvalue()
     assert row["run"]["prints"] in console.out.getvalue() + console.err.getvalue()
+    shown = [excerpt for command, excerpt in EXCERPTS if command == row["command"]]
+    assert [excerpt for excerpt in shown if not shows(console.out.getvalue(), excerpt)] == []

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import io
 import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
+from doc_commands import excerpts, shows
 from in_memory import short_folder
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.topology import NumaTopology
@@ -20,6 +25,8 @@ KIND = Path(__file__).resolve().parents[2] / "docs/examples/kind"
 WIDGET = ResourceName("example.com/widget")
 VALUES: dict[str, Any] = read_yaml((KIND / "values.yaml").read_text())
 NODE_OF = {one["id"]: one["numaNode"] for one in VALUES["declaredFiles"]["widgets.yaml"]["devices"]}
+_DRAWINGS = [shown for command, shown in excerpts(KIND.parents[1] / "kind.md") if "inspect" in command]
+SHOWN = dict(zip(("most-allocated", "least-allocated"), _DRAWINGS, strict=True))
 LAPTOP = EmulatedNode(NumaTopology((0,), {0: frozenset(range(4))}), memory_bytes={0: 2**33})
 
 
@@ -67,4 +74,8 @@ async def test_the_small_pods_leave_a_numa_node_to_the_large_one(
                 name, limits = pod["metadata"]["name"], container["resources"]["limits"]
                 admission = await kubelet.admit(PodSpec("default", name, (ContainerSpec("main", limits),)))
                 found[name] = {NODE_OF[one] for one in admission.containers["main"][WIDGET]}
+            console = Console(out=io.StringIO(), err=io.StringIO(), env={})
+            assert await asyncio.to_thread(main, ["inspect", "--config", str(file)], console) == 0
     assert found == expected
+    assert SHOWN[strategy]
+    assert shows(console.out.getvalue(), SHOWN[strategy]), console.out.getvalue()

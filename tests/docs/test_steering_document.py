@@ -34,7 +34,9 @@ def first_cells(heading: str, page: str = PAGE) -> set[str]:
 
 
 def test_every_reason_is_explained() -> None:
-    assert first_cells("When it withholds nothing, and why") == {reason.value for reason in Reason}
+    items = re.findall(r"^- (`.*?`):", section("Reasons for not steering"), re.MULTILINE)
+    harmless = set(re.findall(r"`([^`]+)`", " ".join(items)))
+    assert first_cells("Reasons for not steering") | harmless == {reason.value for reason in Reason}
 
 
 def test_every_mode_is_explained() -> None:
@@ -42,12 +44,7 @@ def test_every_mode_is_explained() -> None:
 
 
 def test_doctor_says_what_to_do_where_the_document_does() -> None:
-    rows = re.findall(
-        r"^\| (`.*?) \| .* \| (.*) \|$", section("When it withholds nothing, and why"), re.MULTILINE
-    )
-    found = {code: to_do for cell, to_do in rows for code in re.findall(r"`([^`]+)`", cell)}
-    needing = {code for code, to_do in found.items() if to_do != "None"}
-    assert needing == {reason.value for reason in LASTING}
+    assert first_cells("Reasons for not steering") == {reason.value for reason in LASTING}
 
 
 def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:

@@ -28,18 +28,17 @@ def call(*argv, out=None, err=None):
 
 
 def test_the_page_shows_what_the_commands_print(monkeypatch):
-    """Every `numaplace simulate|explain` of the page is followed by its real output."""
+    """The whole output after a command is the real one. tests/docs compares excerpts."""
     monkeypatch.chdir(ROOT)
     page = (ROOT / "docs" / "simulate.md").read_text()
     shown = re.findall(
         r"^```sh\nnumaplace ((?:simulate|explain) [^\n]*)\n```\n\n```text\n(.*?)^```", page, re.M | re.S
     )
-    assert len(shown) >= 3
+    assert len(shown) >= 2
     for command, output in shown:
         code, out, err = call(*command.split())
         assert (code, err) == (0, "")
         assert out == output, command
-    assert f"```yaml\n{Path(EXAMPLE).read_text()}```" in page
 
 
 def test_json(monkeypatch):

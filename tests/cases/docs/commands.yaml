@@ -10,7 +10,6 @@
 - {command: make test, target: test}
 - {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
 
-- {command: numaplace run --config /etc/numaplace/config.yaml --strategy least-allocated, test: "tests/config/test_config_sources.py"}
 - command: numaplace simulate docs/examples/scenario.yaml
   run: {exit: 0, prints: 2 of 3 pods admitted}
 - command: numaplace simulate docs/examples/scenario-plugin.yaml
@@ -55,9 +54,6 @@
 - {command: cp docs/examples/numaplace.service /etc/systemd/system/, not run: It changes the machine; tests/docs/test_examples.py parses the unit's command.}
 - {command: systemctl daemon-reload, not run: It is systemd's own command and knows nothing of numaplace.}
 - {command: systemctl enable --now numaplace, not run: It needs systemd; tests/docs/test_examples.py parses the unit's command.}
-- command: |-
-    journalctl -u numaplace -o cat | jq -c 'select(.event == "decision") | {pod, resource, ids, numa, why}'
-  not run: It is the expression of kubectl numaplace logs on another source.
 - {command: "curl http://localhost:9477/readyz", test: tests/daemon/test_daemon_http.py}
 
 - {command: kubectl create namespace numaplace, test: e2e/cluster/test_guide.py}
@@ -95,9 +91,6 @@
 - command: |-
     kubectl numaplace logs --node worker-1 --tail 1000 | jq -c 'select(.event == "decision") | {pod, resource, numa, outcome, degraded, why}'
   cluster: literally
-- command: |-
-    kubectl numaplace logs --node worker-1 --since 24h | jq -c 'select(.event == "steered") | {time, resource, ids, numa, instead_of}'
-  not run: It is the expression of the decisions on another event.
 - command: |-
     kubectl numaplace logs --node worker-1 --since 1h | jq -c 'select(.event == "decision" and .degraded != null) | {time, pod, degraded}'
   cluster: literally
@@ -145,3 +138,8 @@
 - {command: kubectl -n kube-system get daemonset nvidia-device-plugin-daemonset -o json | jq -f docs/examples/split-daemonset.jq | kubectl apply -f -, test: "e2e/operators/test_node_pool.py::test_a_split_daemon_set_redirects_labelled_nodes_only"}
 - {command: kubectl -n sriov-network-operator get configmap device-plugin-config -o yaml | numaplace config convert --resource-prefix numaplace.example.com -, test: "e2e/operators/test_sriov_operator.py::test_its_configuration_can_be_converted"}
 - {command: "PATH=/usr/local/nvidia/toolkit:$PATH nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml --driver-root=/run/nvidia/driver", not run: "It needs NVIDIA's driver: docs/operators.md says how it was tried."}
+
+- {command: kubectl delete pod numaplace-try, test: e2e/cluster/test_guide.py}
+- {command: kubectl label namespace default numaplace.io/inject-marker-, test: e2e/cluster/test_guide.py}
+- {command: kubectl numaplace doctor --node worker-1 --verbose, test: e2e/cluster/test_guide.py}
+- {command: kubectl numaplace topology worker-1, test: e2e/cluster/test_guide.py}
