@@ -79,6 +79,14 @@ class Fresh:
         self.site.api.create(f"/apis/apps/v1/namespaces/{operator.namespace}/daemonsets", daemon_set)
         self.wait_for_devices(resource)
 
+    def plugin_pod(self, operator: Operator, node: NodeSite) -> Json:
+        path = f"/api/v1/namespaces/{operator.namespace}/pods?fieldSelector=spec.nodeName%3D{node.name}"
+        return until(lambda: self.site.api.items(path), "the plugin's pod")[-1]
+
+    def host_paths(self, operator: Operator, node: NodeSite) -> list[Json]:
+        volumes = self.plugin_pod(operator, node)["spec"]["volumes"]
+        return [one["hostPath"] for one in volumes if "hostPath" in one]
+
     def wait_for_devices(self, *resources: str) -> None:
         for node in self.site.nodes:
             wanted = {name: frozenset(node.hardware.devices[name]) for name in resources}

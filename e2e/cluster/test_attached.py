@@ -9,9 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh, Operator
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.manual import Section, wait_until_attached
-from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod, unique
 from harness.waiters import until
@@ -28,11 +27,6 @@ def install(fresh: Fresh, values: str) -> None:
     fresh.shell(f"kubectl label node {fresh.site.node.name} numaplace.io/enabled=true")
     fresh.shell(f"helm install {RELEASE} --set image.repository={IMAGE_REPOSITORY},{values}")
     fresh.shell(ROLLED_OUT)
-
-
-def plugin_pod(fresh: Fresh, operator: Operator, node: NodeSite):
-    path = f"/api/v1/namespaces/{operator.namespace}/pods?fieldSelector=spec.nodeName%3D{node.name}"
-    return until(lambda: fresh.site.api.items(path), "the plugin's pod")[-1]
 
 
 @contextmanager
@@ -65,7 +59,7 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
     node = fresh.site.node
     for operator in OPERATORS:
         fresh.deploy(operator)
-    plugins = [plugin_pod(fresh, operator, node)["metadata"]["uid"] for operator in OPERATORS]
+    plugins = [fresh.plugin_pod(operator, node)["metadata"]["uid"] for operator in OPERATORS]
     install(fresh, "goal=pack")
     wait_until_attached(fresh, *OPERATORS)
     small, large = {NVIDIA: 1, VF: 1}, {NVIDIA: 4, VF: 4}
@@ -90,14 +84,9 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
     print(f"{len(outcomes)} pods")
     assert set(outcomes) == {"admitted"}
     fresh.wait_for_devices(NVIDIA, VF)
-    after = [plugin_pod(fresh, operator, node) for operator in OPERATORS]
+    after = [fresh.plugin_pod(operator, node) for operator in OPERATORS]
     assert [one["metadata"]["uid"] for one in after] == plugins
     assert [one["status"]["containerStatuses"][0]["restartCount"] for one in after] == [0, 0]
-
-
-def host_paths(fresh: Fresh, node: NodeSite) -> list[dict[str, str]]:
-    volumes = plugin_pod(fresh, GPU_OPERATOR, node)["spec"]["volumes"]
-    return [one["hostPath"] for one in volumes if "hostPath" in one]
 
 
 def redirect(fresh: Fresh) -> None:
@@ -108,7 +97,7 @@ def redirect(fresh: Fresh) -> None:
 
     def redirected() -> bool:
         fresh.shell(command.replace("NODE", node.name))  # The policy takes effect after a few seconds.
-        return wanted in host_paths(fresh, node)
+        return wanted in fresh.host_paths(GPU_OPERATOR, node)
 
     until(redirected, "the plugin to be redirected")
     until(
@@ -126,7 +115,7 @@ def test_a_redirection_is_left_without_a_loss(fresh: Fresh) -> None:
     redirect(fresh)
     # A new plugin pod on a node without the label registers with the kubelet.
     fresh.shell(f"kubectl numaplace restart-plugins {fresh.site.other.name} --vendor nvidia")
-    assert str(RELAY) not in str(host_paths(fresh, fresh.site.other))
+    assert str(RELAY) not in str(fresh.host_paths(GPU_OPERATOR, fresh.site.other))
 
     fresh.shell("helm rollback numaplace -n numaplace")
     fresh.shell(ROLLED_OUT)

@@ -10,8 +10,9 @@ import pytest
 import yaml
 from cluster.anycluster import IMAGE_REPOSITORY as BUILT_REPOSITORY
 from cluster.builds import built
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, Fresh
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.large_node import ALL
+from cluster.manual import wait_until_attached
 from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, SOURCES, VF
@@ -21,19 +22,20 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.pinning.annotation import ANNOTATION
 
 SAME_FILE, REUSED = "--values values.yaml", "--reuse-values"
-_REPORTED_VERSIONS = {"7a669cb": "0.1.0", "a8285d8": "0.1.0", "aa6d7bc4": "0.2.0"}
+_REPORTED_VERSIONS = {"7a669cb": "0.1.0", "a8285d8": "0.1.0", "aa6d7bc4": "0.2.0", "551b3428": "0.3.0"}
+FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
 _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 
 pytestmark = pytest.mark.timeout(900)
 
 
-def install(fresh: Fresh, commit: str, config: dict[str, object]) -> None:
+def install(fresh: Fresh, commit: str, config: dict[str, object], **more: object) -> None:
     version = _REPORTED_VERSIONS[commit]
     image = f"{IMAGE_REPOSITORY}:{version}"
     fresh.push(built(f"image_{commit}"), f"{BUILT_REPOSITORY}:{commit}", image)
     # On a busy machine, the default deadline may split a container over two NUMA nodes.
-    config = {"strategy": "least-allocated", "deadline": "1s", **config}
-    values = {"image": {"repository": IMAGE_REPOSITORY}, "config": config}
+    config = {"deadline": "1s", **config} | ({} if "goal" in more else {"strategy": "least-allocated"})
+    values = {"image": {"repository": IMAGE_REPOSITORY}, "config": config, **more}
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
     fresh.shell(f"git -C {REPOSITORY} archive --prefix={commit}/ {commit} charts | tar -x")
     fresh.shell(
@@ -64,6 +66,9 @@ def upgrade(fresh: Fresh, flags: str, pods: list[str]) -> None:
     fresh.shell(f"helm upgrade numaplace charts/numaplace -n numaplace {flags}")
     wait_for_daemons(fresh, __version__)
     fresh.wait_for_devices(VF, NVIDIA)
+    fresh.shell(
+        "kubectl -n numaplace get deployments -o name | xargs -rn1 kubectl -n numaplace rollout status"
+    )
     fresh.shell("kubectl numaplace doctor --all-nodes")
     assert holdings() == before
 
@@ -127,3 +132,55 @@ def test_with_own_vfs_relayed_gpus_and_nri(fresh: Fresh, commit: str, flags: str
             assert len(fresh.cpus(sharing)) == len(ALL) - 4
         else:
             assert [len(one) for one in (*cpusets, fresh.cpus(sharing))] == [8, 8, 8, 16]
+
+
+@pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
+def test_0_3_0_with_a_goal_and_a_redirected_plugin(fresh: Fresh, flags: str) -> None:
+    """The SR-IOV plugin is not redirected: only the new version attaches to it."""
+    nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+
+    def redirected(node: NodeSite) -> bool:
+        if str(RELAY) in str(fresh.host_paths(GPU_OPERATOR, node)):
+            return True
+        # The policy takes effect after a few seconds.
+        fresh.shell(
+            f"kubectl -n {GPU_OPERATOR.namespace} delete pods --field-selector spec.nodeName={node.name}"
+        )
+        return False
+
+    def plugins() -> list[tuple[str, int]]:
+        pods = [fresh.plugin_pod(operator, node) for operator in operators for node in nodes]
+        return [
+            (one["metadata"]["uid"], one["status"]["containerStatuses"][0]["restartCount"]) for one in pods
+        ]
+
+    def follows_the_goal() -> None:
+        for node, pod in zip(nodes, running, strict=True):
+            (home,) = fresh.numa_nodes(pod)
+            (new,) = fresh.run(node, {NVIDIA: 1})
+            assert fresh.numa_nodes(new) == {1 - home}
+            fresh.shell(f"kubectl delete pod {new} --grace-period=1")
+
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    install(fresh, "551b3428", {}, goal="spread", relay={"vendors": ["nvidia"]})
+    for operator in operators:
+        fresh.deploy(operator)
+    for node in nodes:
+        until(lambda node=node: redirected(node), "the plugin to be redirected")
+    fresh.wait_for_devices(NVIDIA)
+    running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 2})]
+    before = plugins()
+
+    upgrade(fresh, flags, running)
+
+    wait_until_attached(fresh, *operators)
+    follows_the_goal()
+    for node in nodes:
+        path = f"/api/v1/nodes/{node.name}"
+        until(lambda path=path: FREE_GPUS in fresh.site.api.get(path)["metadata"]["labels"], "the fit labels")
+
+    fresh.shell("helm rollback numaplace -n numaplace")
+    wait_for_daemons(fresh, "0.3.0")
+    fresh.wait_for_devices(VF, NVIDIA)
+    follows_the_goal()
+    assert plugins() == before
