@@ -16,10 +16,10 @@ from harness.hardware import NVIDIA
 from harness.pods import Pod
 
 
-def rendered(goal: str) -> list[Json]:
+def rendered(goal: str, *arguments: str) -> list[Json]:
     values = {"image": {"repository": "none"}, "goal": goal}
     command = [str(built("helm")), "template", "numaplace", str(CHART), "--namespace", NAMESPACE]
-    command += ["--kube-version", "1.37.0", "--values", "-"]
+    command += ["--kube-version", "1.37.0", "--values", "-", *arguments]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return [one for one in yaml.safe_load_all(done.stdout) if one]
@@ -48,8 +48,9 @@ def policies(cluster: GatedCluster, goal: str) -> Iterator[None]:
 
 
 def apply_roles(cluster: GatedCluster, objects: list[Json]) -> None:
-    roles = [one for one in objects if one["kind"] == "ClusterRole"]
-    cluster.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(roles))
+    """Apply the ClusterRoles, and the ConfigMap from which an upgrade learns what is installed."""
+    chosen = [one for one in objects if one["kind"] in ("ClusterRole", "ConfigMap")]
+    cluster.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(chosen))
 
 
 def admitted(cluster: GatedCluster, pod: Mapping[str, object]) -> Json:

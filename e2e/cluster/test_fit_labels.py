@@ -14,7 +14,7 @@ import yaml
 from affinity_cases import CASES, expected, manifest
 from cluster.api import Api, ApiError
 from cluster.builds import built
-from cluster.fit_chart import admitted, fit_labels, node_kubeconfig, policies
+from cluster.fit_chart import admitted, apply_roles, fit_labels, node_kubeconfig, policies, rendered
 from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
 from cluster.shell import REPOSITORY
 from harness.hardware import NVIDIA, VF
@@ -108,6 +108,29 @@ def _as_developer(cluster: GatedCluster, *arguments: str) -> str:
     done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
     cluster.kubectl("delete", "rolebinding", "developer")
     return done.stdout + done.stderr
+
+
+def test_the_upgrade_that_turns_the_labels_off_lets_the_daemons_remove_them(gated: GatedCluster) -> None:
+    def upgrade() -> tuple[bool, bool]:
+        """Return whether the daemons may patch nodes afterwards, and whether a policy confines them."""
+        live = ("--is-upgrade", "--dry-run=server", f"--kubeconfig={gated.plane.kubeconfig('admin')}")
+        objects = rendered("pack", "--set=config.cluster.fitLabels=false", *live)
+        apply_roles(gated, objects)
+        patch = {"apiGroups": [""], "resources": ["nodes"], "verbs": ["patch"]}
+        return (
+            any(patch in one.get("rules", ()) for one in objects),
+            any(one["metadata"]["name"].endswith("-fit-labels") for one in objects),
+        )
+
+    with policies(gated, "pack"):
+        with _labelling(gated):
+            assert upgrade() == (True, True)
+            for worker in gated.workers:
+                worker.daemon.terminate()
+                assert _labels(gated, worker) == {}
+                worker.daemon.start()
+                gated.wait(lambda one=worker: int(_labels(gated, one).get(FREE_VFS, 0)), "the next daemon")
+        assert upgrade() == (False, False)
 
 
 def test_doctors_command_removes_stale_labels(gated: GatedCluster) -> None:

@@ -19,11 +19,12 @@ KINDS = {
     "v1": ("ConfigMap", "ServiceAccount"),
     "apps/v1": ("DaemonSet",),
     "rbac.authorization.k8s.io/v1": ("ClusterRole", "ClusterRoleBinding"),
+    "admissionregistration.k8s.io/v1": ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
 }
 
 
 @contextmanager
-def cluster_with(selector, directory):
+def cluster_with(selector, directory, config=None):
     """Yield helm's arguments for a mock API server that has a DaemonSet with this node selector."""
     groups = [
         {"name": name.removesuffix("/v1"), "versions": [{"groupVersion": name, "version": "v1"}]}
@@ -48,6 +49,9 @@ def cluster_with(selector, directory):
             "kind": "DaemonSet",
             "spec": {"template": {"spec": {"nodeSelector": selector} if selector else {}}},
         }
+    if config is not None:
+        found = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"config.yaml": json.dumps(config)}}
+        documents["/api/v1/namespaces/numa/configmaps/np-numaplace"] = found
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
@@ -96,6 +100,17 @@ def discovery_cache(tmp_path, monkeypatch):
 )
 def test_an_upgrade_changes_the_node_label_only_on_request(installed, arguments, expected, tmp_path):
     assert upgraded(installed, tmp_path, *arguments) == expected
+
+
+@pytest.mark.parametrize(
+    ("config", "kept"),
+    [({"cluster": {"fitLabels": True}}, True), ({"cluster": {"fitLabels": False}}, False), ({}, False)],
+)
+def test_daemons_with_fit_labels_keep_the_confined_permission_for_one_upgrade(config, kept, tmp_path):
+    with cluster_with(LINUX, tmp_path, config) as cluster:
+        line = ("template", "np", str(CHART), "-n", "numa", "--is-upgrade", "-f", str(MINIMAL))
+        text = helm(*line, *cluster)
+    assert ("verbs: [patch]" in text) == ("kind: ValidatingAdmissionPolicyBinding" in text) == kept
 
 
 def test_an_upgrade_does_not_guess_a_label_that_was_removed_from_the_values(tmp_path):

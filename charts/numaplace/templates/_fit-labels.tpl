@@ -23,9 +23,24 @@ can confine the daemons' permission to patch nodes.
 {{- $found -}}
 {{- end -}}
 
+{{/*
+"true" if the daemons may patch their nodes. The upgrade that turns the labels off keeps that, with its policy, because
+the old daemons remove their labels only after Helm has changed the role. The next upgrade revokes it.
+*/}}
+{{- define "numaplace.fitLabels.permitted" -}}
+{{- $permitted := include "numaplace.fitLabels" . -}}
+{{- if and (not $permitted) .Release.IsUpgrade -}}
+{{- range include "numaplace.daemonSets" . | fromJsonArray -}}
+{{- $installed := lookup "v1" "ConfigMap" $.Release.Namespace .name | dig "data" "config.yaml" "" | fromYaml -}}
+{{- $permitted = or $permitted (eq (toString ($installed.cluster).fitLabels) "true") -}}
+{{- end -}}
+{{- end -}}
+{{- if and $permitted (not (include "numaplace.oldKubernetes" .)) -}}true{{- end -}}
+{{- end -}}
+
 {{/* A regular expression for the labels' keys, as in numaplace.core.scheduling.keys. */}}
 {{- define "numaplace.fitLabels.keys" -}}
-^(free|leftover|cpus-[124])[.]([^/]+[.])?numaplace[.]io/
+^(free|leftover|(cpus|mincpu)-[124])[.]([^/]+[.])?numaplace[.]io/
 {{- end -}}
 
 {{- define "numaplace.problems.fitLabels" -}}

@@ -1,4 +1,4 @@
-{{- if include "numaplace.fitLabels" . }}
+{{- if include "numaplace.fitLabels.permitted" . }}
 {{- $name := printf "%s-fit-labels" (include "numaplace.clusterRoleName" .) }}
 {{- $account := printf "system:serviceaccount:%s:%s" .Release.Namespace (include "numaplace.serviceAccountName" .) }}
 # RBAC cannot limit `patch` to one node or to some labels.

@@ -40,7 +40,7 @@ rules:
     resources: [events]
     verbs: [create]
   {{- end }}
-  {{- if include "numaplace.fitLabels" . }}
+  {{- if include "numaplace.fitLabels.permitted" . }}
   # A ValidatingAdmissionPolicy limits this to the fit labels of the daemon's own node.
   - apiGroups: [""]
     resources: [nodes]
