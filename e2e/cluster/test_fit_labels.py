@@ -71,8 +71,14 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
         gated.create(f"vfs-{number}", {VF: 5}, node="n1")
         gated.create(f"cpus-{number}", {"cpu": 8, "memory": "1Gi", VF: 1}, node="n2")
     gated.wait_running(2 * NUMA_NODES)
+    before = gated.metric("denials_total")["reject"]
     gated.create("twin", {VF: 4})
     gated.wait(lambda: "node n1 would reject" in denial_of(gated.pods()["twin"]), "a denial")
+    gated.wait(lambda: gated.metric("denials_total")["reject"] >= before + 3, "three denials")
+    events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=involvedObject.name=twin")
+    messages = [one["message"] for one in events if "numaplace gate: " in one["message"]]
+    print(f"Events of the denied pod: {len(messages)}")
+    assert len(set(messages)) == 1, messages
     explained = _as_developer(gated, "explain", "twin")
     assert (explained.count("Denied: node n1 would reject"), explained.count("UTC")) == (1, 1), explained
     gated.api.delete(f"{PODS}/twin", grace_seconds=0)
