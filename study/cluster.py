@@ -102,7 +102,12 @@ class _Node:
 
     def preference(self, terms: Sequence[Term]) -> int:
         labels = self.labels
-        return sum(term.weight for term in terms if all(labels[key] >= n for key, n in term.at_least.items()))
+        return sum(
+            term.weight
+            for term in terms
+            if all(labels[key] >= n for key, n in term.at_least.items())
+            and all(labels[key] == n for key, n in term.exactly.items())
+        )
 
 
 class _Cluster:

@@ -29,17 +29,12 @@ def manifest(case):
 
 def expected(case, goal):
     """Return the pod's ``affinity``, or ``None``."""
-    terms = [
-        {
-            "weight": weight,
-            "preference": {
-                "matchExpressions": [
-                    {"key": key, "operator": "Gt", "values": [str(least - 1)]}
-                    for key, least in labels.items()
-                ]
-            },
-        }
-        for weight, labels in case["terms"]
-        if goal == "pack" or not next(iter(labels)).startswith("leftover")
-    ]
+    terms = []
+    for weight, least, *more in case["terms"]:
+        only = "pack" if next(iter(least)).startswith("leftover") else "spread" if "spread" in more else goal
+        if only == goal:
+            above = [{"key": key, "operator": "Gt", "values": [str(n - 1)]} for key, n in least.items()]
+            exact = {} if "spread" in more else dict(*more)
+            equal = [{"key": key, "operator": "In", "values": [str(n)]} for key, n in exact.items()]
+            terms.append({"weight": weight, "preference": {"matchExpressions": above + equal}})
     return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}} if terms else None

@@ -205,7 +205,7 @@ def test_a_daemon_set_is_left_alone(packing: GatedCluster) -> None:
 def test_a_pod_with_many_containers_is_within_the_cost_limit(packing: GatedCluster) -> None:
     limits = {NVIDIA: 1, VF: 1, "a.io/x": 1, "b.io/x": 1, "cpu": 1, "memory": "1Gi"}
     affinity = admitted(packing, manifest({"id": "many", "containers": [limits] * 32}))["affinity"]
-    assert len(affinity["nodeAffinity"][PREFERRED]) == 8
+    assert len(affinity["nodeAffinity"][PREFERRED]) == 20
 
 
 def test_a_daemon_may_change_only_the_fit_labels_of_its_node(packing: GatedCluster) -> None:
@@ -233,6 +233,6 @@ def test_a_daemon_may_change_only_the_fit_labels_of_its_node(packing: GatedClust
         {"spec": {"unschedulable": True}},
     ):
         assert "only the fit labels" in patch(daemon, "n1", body), body
-    for changes in ({FREE_VFS: "many"}, {f"{FREE_VFS}{number}": "1" for number in range(42)}):
-        assert "at most 41 fit labels" in patch(daemon, "n1", labels(changes))
+    for changes in ({FREE_VFS: "many"}, {f"{FREE_VFS}{number}": "1" for number in range(66)}):
+        assert "at most 65 fit labels" in patch(daemon, "n1", labels(changes))
     assert patch(packing.api, "n1", {"spec": {"unschedulable": True}}) == ""

@@ -167,14 +167,16 @@ def _compared(
     """Return the results with the labels and without."""
     with emulated_nodes(cluster, NODES, resource=next(iter(mix[0])), policy=policy, goal=goal) as nodes:
         off = Waves(cluster, nodes, mix).play(labels=False, at_once=at_once)
-        print(f"\nwithout labels: {off}")
+        # A gate that is short of time allows bindings, which the kubelet may then reject.
+        bindings = cluster.metric("bindings_total")
+        print(f"\nwithout labels: {off}; the gate so far: {dict(bindings)}")
         with policies(cluster, goal):
             nodes.set_labels(on=True)
             waves, before = Waves(cluster, nodes, mix), nodes.writes()
             on = waves.play(labels=True, at_once=at_once)
             waves.wait_for_labels()
             writes = (nodes.writes() - before) / waves.created
-            print(f"with labels: {on}")
+            print(f"with labels: {on}; the gate: {dict(cluster.metric('bindings_total') - bindings)}")
             print(f"fit: {on.rate:.1f} pods/s (off {off.rate:.1f}), {writes:.2f} writes")
             assert writes <= 2
             return on, off
@@ -190,10 +192,11 @@ def test_fewer_pods_are_denied(gated: GatedCluster) -> None:
     assert 4 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
 
 
-def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster) -> None:
-    """Not at once: each node would get several pods on the same labels, which then help only the retries."""
-    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread", at_once=False)
-    assert 2 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
+@pytest.mark.parametrize(("at_once", "share"), [(True, 0.75), (False, 0.5)], ids=["at-once", "in-a-row"])
+def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster, at_once: bool, share: float) -> None:
+    """At once, the scheduler places the wave before a label changes, and about half of the denials stay."""
+    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread", at_once=at_once)
+    assert on.denied + on.rejected <= share * (off.denied + off.rejected) > 0
 
 
 def test_wrong_or_missing_labels_keep_no_pod_from_a_node(gated: GatedCluster) -> None:

@@ -1,5 +1,6 @@
-# Pods' specs and their terms under the goal pack: [weight, {label: least value}]. The goal spread omits the terms with
-# leftover. Both `numaplace affinity` and the chart's policy at a real API server must give them.
+# Pods' specs and their terms: [weight, {label: least value}], perhaps with {label: exact value} or the only goal that
+# has the term. Only the goal pack has the terms with leftover.
+# Both `numaplace affinity` and the chart's policy at a real API server must give them.
 - id: one-gpu
   containers: [{nvidia.com/gpu: 1}]
   terms:
@@ -34,6 +35,43 @@
   terms:
     - [1, {free.intel.com.numaplace.io/vf: 3, cpus-2.intel.com.numaplace.io/vf: 10}]
     - [1, {leftover.intel.com.numaplace.io/vf: 3, cpus-2.intel.com.numaplace.io/vf: 10}]
+    - [1, {free.intel.com.numaplace.io/vf: 3, cpus-4.intel.com.numaplace.io/vf: 20}, spread]
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 3, cpus-2.intel.com.numaplace.io/vf: 10}
+      - {free.intel.com.numaplace.io/vf: 3}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 3, cpus-2.intel.com.numaplace.io/vf: 10}
+      - {cpus-2.intel.com.numaplace.io/vf: 10}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 3, cpus-2.intel.com.numaplace.io/vf: 10}
+      - {mincpu-2.intel.com.numaplace.io/vf: 10}
+- id: two-resources-with-exclusive-cpus
+  containers: [{intel.com/vf: 1, nvidia.com/gpu: 2, cpu: 6, memory: 1Gi}]
+  terms:
+    - [5, {free.intel.com.numaplace.io/vf: 1, cpus-1.intel.com.numaplace.io/vf: 6}]
+    - [1, {leftover.intel.com.numaplace.io/vf: 1, cpus-1.intel.com.numaplace.io/vf: 6}]
+    - [1, {free.intel.com.numaplace.io/vf: 1, cpus-2.intel.com.numaplace.io/vf: 12}, spread]
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 1, cpus-1.intel.com.numaplace.io/vf: 6}
+      - {free.intel.com.numaplace.io/vf: 1}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 1, cpus-1.intel.com.numaplace.io/vf: 6}
+      - {cpus-1.intel.com.numaplace.io/vf: 6}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 1, cpus-1.intel.com.numaplace.io/vf: 6}
+      - {mincpu-1.intel.com.numaplace.io/vf: 6}
+    - [5, {free.nvidia.com.numaplace.io/gpu: 2, cpus-2.nvidia.com.numaplace.io/gpu: 6}]
+    - [1, {leftover.nvidia.com.numaplace.io/gpu: 2, cpus-2.nvidia.com.numaplace.io/gpu: 6}]
+    - [1, {free.nvidia.com.numaplace.io/gpu: 2, cpus-4.nvidia.com.numaplace.io/gpu: 12}, spread]
+    - - 1
+      - {free.nvidia.com.numaplace.io/gpu: 2, cpus-2.nvidia.com.numaplace.io/gpu: 6}
+      - {free.nvidia.com.numaplace.io/gpu: 2}
+    - - 1
+      - {free.nvidia.com.numaplace.io/gpu: 2, cpus-2.nvidia.com.numaplace.io/gpu: 6}
+      - {cpus-2.nvidia.com.numaplace.io/gpu: 6}
+    - - 1
+      - {free.nvidia.com.numaplace.io/gpu: 2, cpus-2.nvidia.com.numaplace.io/gpu: 6}
+      - {mincpu-2.nvidia.com.numaplace.io/gpu: 6}
 - id: burstable-pod-has-no-exclusive-cpus
   init: [{}]
   containers: [{intel.com/vf: 1, cpu: 8, memory: 1Gi}]
@@ -51,6 +89,16 @@
   terms:
     - [1, {free.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}]
     - [1, {leftover.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}]
+    - [1, {free.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}, spread]
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}
+      - {free.intel.com.numaplace.io/vf: 16}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}
+      - {cpus-4.intel.com.numaplace.io/vf: 999}
+    - - 1
+      - {free.intel.com.numaplace.io/vf: 16, cpus-4.intel.com.numaplace.io/vf: 999}
+      - {mincpu-4.intel.com.numaplace.io/vf: 999}
 - id: five-resources
   containers: [{e.io/x: 1, d.io/x: 1, c.io/x: 1}, {b.io/x: 1, a.io/x: 1}]
   terms:

@@ -91,6 +91,6 @@ def test_the_policies_have_the_limits_of_the_daemon():
     text = "".join(
         (CHART / "templates" / f"{name}-policy.yaml").read_text() for name in ("affinity", "fit-labels")
     )
-    most_labels = 1 + keys.MAX_RESOURCES * (2 + len(keys.CPUS_BESIDE))
+    most_labels = 1 + keys.MAX_RESOURCES * (2 + len(keys.CPUS_BESIDE) + len(keys.FEWEST_CPUS))
     for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", f"until {MAX_POD_RESOURCES}"):
         assert limit in text

@@ -33,7 +33,7 @@ spec:
         size(object.spec.?affinity.?podAffinity.?{{ $preferred }}.orValue([])) == 0 &&
         size(object.spec.?affinity.?podAntiAffinity.?{{ $preferred }}.orValue([])) == 0 &&
         object.spec.?affinity.?nodeAffinity.?{{ $preferred }}.orValue([]).all(term,
-        term.weight <= 4 && has(term.preference.matchExpressions) && !has(term.preference.matchFields) &&
+        term.weight <= 13 && has(term.preference.matchExpressions) && !has(term.preference.matchFields) &&
         term.preference.matchExpressions.all(e, e.key.matches("{{ include "numaplace.fitLabels.keys" . }}")))
     # Karpenter would drop all required terms but the last before it drops a preferred term.
     - name: has-no-alternative-requirements
@@ -78,27 +78,41 @@ spec:
         ([int(amount)] + amounts.transformList(j, earlier, j < i && variables.stays[j], int(earlier))).sum()).max())
     - name: cpus
       expression: 'variables.exclusiveCPUs ? [int(variables.needs["cpu"]), 999].min() : 0'
-    # By device resource: the keys without their first part, the count, and the key for CPUs.
+    # By device resource: the keys without their first part, the count, and the ends of the keys for CPUs.
     - name: keys
       expression: variables.devices.map(name, "." + string(name).replace("/", ".numaplace.io/"))
     - name: counts
       expression: variables.devices.map(name, [int(variables.needs[name]), 16].min())
-    - name: beside
+    {{- range $name, $pods := dict "beside" 1 "besideTwo" 2 }}
+    - name: {{ $name }}
       expression: >-
         variables.counts.transformList(i, count,
-        "cpus-" + string([1, 2, 4].filter(step, step <= count).max()) + variables.keys[i])
-    # Each term as its weight, and the least values of its labels.
+        string([1, 2, 4].filter(step, step <= {{ $pods }} * count).max()) + variables.keys[i])
+    {{- end }}
+    - name: weight
+      expression: '1 + (size(variables.devices) - 1) * (variables.cpus > 0 ? 4 : 1)'
+    # Each term as its weight and its labels. A label has an operator and an amount, and is left out if that is 0.
     - name: terms
       {{- $kinds := eq $goal "pack" | ternary (list "free" "leftover") (list "free") }}
       expression: >-
         size(variables.devices) == 0 ?
         [0].map(i, variables.cpus > 0 && variables.limits.exists(limits, limits[?"numaplace.io/numa"].orValue("0") != "0"),
-        [dyn(1), dyn([[dyn("free.numaplace.io/cpu"), dyn(variables.cpus)]])]) :
+        [dyn(1), dyn([[dyn("free.numaplace.io/cpu"), dyn("Gt"), dyn(variables.cpus)]])]) :
         {{- range $i := until 4 }}
+        {{- $count := printf "dyn(variables.counts[%d])" $i }}
+        {{- $free := printf `[dyn("free" + variables.keys[%d]), dyn("Gt"), %s]` $i $count }}
+        {{- $cpus := printf `[dyn("cpus-" + variables.beside[%d]), dyn("Gt"), dyn(variables.cpus)]` $i }}
         {{ if $i }}+ {{ end }}{{ toJson $kinds }}.map(kind, size(variables.devices) > {{ $i }},
-        [dyn(kind == "free" ? size(variables.devices) : 1), dyn([
-        [dyn(kind + variables.keys[{{ $i }}]), dyn(variables.counts[{{ $i }}])],
-        [dyn(variables.beside[{{ $i }}]), dyn(variables.cpus)]])])
+        [dyn(kind == "free" ? variables.weight : 1),
+        dyn([[dyn(kind + variables.keys[{{ $i }}]), dyn("Gt"), {{ $count }}], {{ $cpus }}])])
+        {{- if ne $goal "pack" }}
+        + [2].map(pods, size(variables.devices) > {{ $i }} && variables.cpus > 0, [dyn(1), dyn([{{ $free }},
+        [dyn("cpus-" + variables.besideTwo[{{ $i }}]), dyn("Gt"), dyn([pods * variables.cpus, 999].min())]])])
+        {{- end }}
+        + ["free", "cpus-", "mincpu-"].map(kind, size(variables.devices) > {{ $i }} && variables.cpus > 0,
+        [dyn(1), dyn([{{ $free }}, {{ $cpus }}, kind == "free" ?
+        [dyn(kind + variables.keys[{{ $i }}]), dyn("In"), {{ $count }}] :
+        [dyn(kind + variables.beside[{{ $i }}]), dyn("In"), dyn(variables.cpus)]])])
         {{- end }}
   mutations:
     - patchType: JSONPatch
@@ -110,8 +124,8 @@ spec:
           [JSONPatch{op: "add", path: "/spec/affinity/nodeAffinity", value: {}}]) +
           [JSONPatch{op: "add", path: "/spec/affinity/nodeAffinity/{{ $preferred }}",
           value: variables.terms.map(term, {"weight": dyn(term[0]), "preference": dyn({"matchExpressions":
-          term[1].map(label, label[1] > 0,
-          {"key": dyn(label[0]), "operator": dyn("Gt"), "values": dyn([string(label[1] - 1)])})})})}]
+          term[1].map(label, label[2] > 0, {"key": dyn(label[0]), "operator": dyn(label[1]),
+          "values": dyn([string(label[2] - (label[1] == "Gt" ? 1 : 0))])})})})}]
 ---
 apiVersion: {{ $api }}
 kind: MutatingAdmissionPolicyBinding

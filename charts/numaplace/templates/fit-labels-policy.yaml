@@ -36,9 +36,9 @@ spec:
         field in ["labels", "managedFields"] || dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])) &&
         [variables.labels, variables.before].all(labels, labels.all(key,
         key.matches("{{ include "numaplace.fitLabels.keys" . }}") || variables.labels[?key] == variables.before[?key]))
-    - message: a node has at most 41 fit labels, each a number below 1000
+    - message: a node has at most 65 fit labels, each a number below 1000
       reason: Forbidden
-      expression: size(variables.own) <= 41 && variables.own.all(key, variables.labels[key].matches("^[0-9]{1,3}$"))
+      expression: size(variables.own) <= 65 && variables.own.all(key, variables.labels[key].matches("^[0-9]{1,3}$"))
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -56,7 +56,10 @@ def _text(found: dict[str, Any]) -> str:
 
 def _affinity(terms: Sequence[Term]) -> dict[str, Any]:
     def expressions(term: Term) -> list[dict[str, Any]]:
-        return [{"key": key, "operator": "Gt", "values": [str(n - 1)]} for key, n in term.at_least.items()]
+        return [
+            *({"key": key, "operator": "Gt", "values": [str(n - 1)]} for key, n in term.at_least.items()),
+            *({"key": key, "operator": "In", "values": [str(n)]} for key, n in term.exactly.items()),
+        ]
 
     preferred = [
         {"weight": one.weight, "preference": {"matchExpressions": expressions(one)}} for one in terms

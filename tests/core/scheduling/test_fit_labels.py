@@ -20,6 +20,7 @@ from numaplace.core.state.view import NodeView
 
 GPU = "nvidia.com/gpu"
 FREE, LEFTOVER = "free.nvidia.com.numaplace.io/gpu", "leftover.nvidia.com.numaplace.io/gpu"
+FEWEST = "mincpu-1.nvidia.com.numaplace.io/gpu"
 TOPOLOGY = NumaTopology((0, 1), cpus={0: frozenset(range(16)), 1: frozenset(range(16, 32))})
 
 
@@ -53,7 +54,25 @@ def test_the_labels_of_a_node_with_exclusive_cpus():
         "cpus-1.nvidia.com.numaplace.io/gpu": "14",
         "cpus-2.nvidia.com.numaplace.io/gpu": "6",
         "cpus-4.nvidia.com.numaplace.io/gpu": "0",
+        FEWEST: "6",
+        "mincpu-2.nvidia.com.numaplace.io/gpu": "6",
+        "mincpu-4.nvidia.com.numaplace.io/gpu": "0",
     }
+
+
+@pytest.mark.parametrize(
+    ("gpus", "cpus", "expected"),
+    [((0, 4), (2, 10), "14"), ((0, 0), (2, 16), "14"), ((4, 0), (2, 16), "0"), ((0, 0), None, "999")],
+)
+def test_the_fewest_cpus_are_on_a_numa_node_that_a_pod_can_use(gpus, cpus, expected):
+    assert fit_labels(view(gpus, cpus))[FEWEST] == expected
+
+
+@pytest.mark.parametrize(("used", "exact"), [((10, 12), 1), ((2, 10), 1), ((10, 10), 2), ((9, 11), 0)])
+def test_a_pod_prefers_numa_nodes_whose_cpus_it_uses_up(used, exact):
+    labels = fit_labels(view(cpus=used))
+    terms = [one for one in preferred_terms(pod(1, 6), pack=False) if one.exactly]
+    assert sum(all(labels[key] == str(n) for key, n in one.exactly.items()) for one in terms) == exact
 
 
 @pytest.mark.parametrize(
@@ -118,7 +137,7 @@ def test_labels_are_valid_distinct_and_bounded():
     names = [longest, too_long, "a.b/c_d", "a.b/c.d", *(f"z.io/r{n}" for n in range(7)), MARKER]
     node = view(hardware={"a.a/kvm": devices(1, ((),)), **dict.fromkeys(names, devices(1))})
     labels = fit_labels(node)
-    assert len(labels) == 1 + 8 * 5
+    assert len(labels) == 1 + 8 * 8
     assert all(re.fullmatch(r"[-a-z0-9.]{1,253}/[-\w.]{1,63}", key) and is_fit_label(key) for key in labels)
     assert any(key.endswith("n" * 63) for key in labels)
     assert unlabelled_resources(node.snapshot) == (too_long, "z.io/r5", "z.io/r6")
@@ -136,6 +155,7 @@ def test_other_labels_are_not_taken_for_fit_labels(key):
 )
 def test_the_first_term_matches_exactly_if_one_numa_node_holds_the_pod(gpus, cpus, wanted):
     labels = fit_labels(view(gpus, cpus))
-    (term,) = preferred_terms(pod(*wanted), pack=False)
+    term, *others = preferred_terms(pod(*wanted), pack=False)
     fits = any(4 - gpus[n] >= wanted[0] and (cpus is None or 16 - cpus[n] >= wanted[1]) for n in (0, 1))
     assert all(int(labels[key]) >= least for key, least in term.at_least.items()) == fits
+    assert fits or not any(all(int(labels[key]) >= n for key, n in one.at_least.items()) for one in others)

@@ -12,6 +12,8 @@ LEFTOVER = "leftover"
 """The same among the NUMA nodes on which a device of the resource is in use."""
 CPUS_BESIDE = {1: "cpus-1", 2: "cpus-2", 4: "cpus-4"}
 """By a number of devices: the most free exclusive CPUs on a NUMA node that has so many devices free."""
+FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
+"""The same with the fewest CPUs above 0."""
 FREE_CPUS = "free.numaplace.io/cpu"
 """The most free exclusive CPUs on one NUMA node."""
 
@@ -22,7 +24,7 @@ MAX_CPUS = 999
 MAX_RESOURCES = 8
 MAX_DOMAIN_LENGTH = 253 - len(f"{LEFTOVER}..numaplace.io")
 
-_KEY = re.compile(r"(free|leftover|cpus-[124])[.]([^/]+[.])?numaplace[.]io/")
+_KEY = re.compile(r"(free|leftover|(cpus|mincpu)-[124])[.]([^/]+[.])?numaplace[.]io/")
 
 
 def has_labels(resource: ResourceName) -> bool:

@@ -11,6 +11,7 @@ from numaplace.core.model.names import CPU, MARKER, Amounts, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import (
     CPUS_BESIDE,
+    FEWEST_CPUS,
     FREE,
     FREE_CPUS,
     LEFTOVER,
@@ -57,7 +58,10 @@ def fit_labels(view: NodeView, arrivals: Sequence[Arrival] = (), *, pack: bool =
         labels[key_of(FREE, name)] = min(room.most(name, nodes), MAX_DEVICES)
         labels[key_of(LEFTOVER, name)] = min(room.most(name, room.in_use[name]), MAX_DEVICES)
         for count, kind in CPUS_BESIDE.items():
-            labels[key_of(kind, name)] = cpus(node for node in nodes if room.free(name, node) >= count)
+            usable = [node for node in nodes if room.free(name, node) >= count]
+            labels[key_of(kind, name)] = most = cpus(usable)
+            each = filter(None, (cpus([node]) for node in usable))
+            labels[key_of(FEWEST_CPUS[count], name)] = min(each, default=most)
     return {key: str(value) for key, value in labels.items()}
 
 
