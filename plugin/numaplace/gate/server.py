@@ -29,8 +29,9 @@ MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
 """The API server uses one for each binding in flight. With TLS, each takes up to 0.4 MiB."""
 
 TAKEN_AT_ONCE = 16
-GRACE_SECONDS = 0.5
-"""In a burst of bindings, the API server opens more connections than are served at a time."""
+GRACE_SECONDS = 2.0
+"""In a burst, the API server opens more connections than are served at a time, and can be a second late
+with a request. A review fails open if its connection is closed."""
 
 READ_SECONDS = 3.0
 MARGIN_SECONDS = 0.4

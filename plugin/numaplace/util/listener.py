@@ -37,7 +37,8 @@ Serve = Callable[[socket.socket, str], Awaitable[None]]
 class Limits(NamedTuple):
     """``kept``: further connections, which wait for a turn and must not make room for others.
 
-    No connection makes room within ``grace_seconds`` of its start: new ones wait in the backlog meanwhile.
+    No connection makes room within ``grace_seconds`` of its start or of its last ``kept`` request, because
+    its client may be sending the next request. New connections wait in the backlog meanwhile.
     """
 
     most: int = MAX_CONNECTIONS
@@ -90,7 +91,7 @@ class Listener:
         # Most descriptors are for the kubelet's sockets and for scans of the host.
         most = max(1, min(limits.most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
         self._limits = limits._replace(most=most, kept=limits.kept * most // limits.most)
-        self._taken_at: dict[asyncio.Task[None], float] = {}
+        self._used_at: dict[asyncio.Task[None], float] = {}
         self._kept: set[asyncio.Task[None]] = set()
         self._of_trusted: set[asyncio.Task[None]] = set()
         self._trusted_until: dict[str, float] = {}
@@ -120,6 +121,7 @@ class Listener:
             if task in self._kept:
                 self._kept.remove(task)
                 self._clients[task] = share
+                self._used_at[task] = self._loop.time()
 
     def trust(self, address: str) -> None:
         self._trusted_until.pop(address, None)
@@ -165,7 +167,7 @@ class Listener:
     def _must_wait(self) -> bool:
         if not self._limits.grace_seconds or len(self._clients) < self._limits.most:
             return False
-        return self._loop.time() < self._taken_at[next(iter(self._clients))] + self._limits.grace_seconds
+        return self._loop.time() < self._used_at[next(iter(self._clients))] + self._limits.grace_seconds
 
     def _make_room(self, share: str) -> None:
         shares = Counter(self._clients.values())
@@ -188,11 +190,11 @@ class Listener:
             # Here and not in the task: one that is cancelled before it begins would leave it open.
             client.close()
             self._clients.pop(task, None)
-            del self._taken_at[task]
+            del self._used_at[task]
             self._kept.discard(task)
             self._of_trusted.discard(task)
 
         task = asyncio.create_task(serve(), name="http")
         task.add_done_callback(ended)
-        self._taken_at[task] = self._loop.time()
+        self._used_at[task] = self._loop.time()
         return task
