@@ -17,6 +17,7 @@ from cluster.anycluster import IMAGE, Cluster
 from cluster.api import Json
 from cluster.builds import built
 from cluster.controlplane import webhook_control_plane
+from cluster.fit_chart import fit_labels
 from cluster.kubelet import DEVICE_PLUGINS, STATE, WEBHOOK_AUTHORIZATION
 from cluster.large_node import TOPOLOGY, LargeNode, large_node
 from cluster.local import join
@@ -119,6 +120,9 @@ class Fresh:
         found = {node_of[one] for name, ids in devices.items() if name != MARKER for one in ids}
         of_cpus = {TOPOLOGY.node_of_cpu()[cpu] for cpu in self.cpus(pod)}
         return found | of_cpus if len(of_cpus) == 1 else found
+
+    def fit_labels(self) -> list[dict[str, str]]:
+        return list(map(fit_labels, self.site.api.items("/api/v1/nodes")))
 
     def reset(self) -> None:
         """Remove the pods, the operators and numaplace, with its labels and files."""

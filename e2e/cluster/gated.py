@@ -286,13 +286,15 @@ class GatedCluster:
         finally:
             _run("iptables", "--delete", *rule)
 
+    def plugin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run ``kubectl numaplace``."""
+        env = {"KUBECTL": str(built("kubectl")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
+        command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), *arguments]
+        return subprocess.run(command, env=os.environ | env, capture_output=True, text=True, check=False)
+
     def doctor(self) -> str:
         """Return the standard error of ``kubectl numaplace doctor``. Its exec fails in a stub runtime."""
-        env = {"KUBECTL": str(built("kubectl")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
-        command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "doctor", "n1"]
-        return subprocess.run(
-            command, env=os.environ | env, capture_output=True, text=True, check=False
-        ).stderr
+        return self.plugin("doctor", "n1").stderr
 
     def metric(self, name: str) -> Counter[str]:
         """Return the sum of the replicas by label value."""

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import re
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,10 +10,8 @@ import pytest
 import yaml
 from affinity_cases import CASES, expected, manifest
 from cluster.api import Api, ApiError
-from cluster.builds import built
 from cluster.fit_chart import admitted, apply_roles, fit_labels, node_kubeconfig, policies, rendered
 from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
-from cluster.shell import REPOSITORY
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod
 
@@ -106,12 +101,7 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
 def _as_developer(cluster: GatedCluster, *arguments: str) -> str:
     """Run the kubectl plugin as a user who may only read the namespace."""
     cluster.kubectl("create", "rolebinding", "developer", "--clusterrole=view", "--user=developer")
-    env = os.environ | {
-        "KUBECTL": str(built("kubectl")),
-        "KUBECONFIG": str(cluster.plane.kubeconfig("admin")),
-    }
-    command = [str(REPOSITORY / "kubectl-plugin/kubectl-numaplace"), *arguments, "--as=developer"]
-    done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+    done = cluster.plugin(*arguments, "--as=developer")
     cluster.kubectl("delete", "rolebinding", "developer")
     return done.stdout + done.stderr
 
@@ -144,8 +134,9 @@ def test_doctors_command_removes_stale_labels(gated: GatedCluster) -> None:
     gated.api.patch("/api/v1/nodes/n1", {"metadata": {"labels": stale}})
     with policies(gated, "pack"):
         assert "fit labels" not in gated.doctor()
-    (command,) = re.findall(r"^  kubectl (label nodes .*)", gated.doctor(), re.MULTILINE)
-    gated.kubectl(*command.split())
+        assert "No node has stale fit labels" in gated.plugin("cleanup").stdout
+    assert "kubectl numaplace cleanup" in gated.doctor()
+    assert gated.plugin("cleanup").returncode == 0
     assert _labels(gated, gated.workers[0]) == {}
 
 

@@ -99,6 +99,7 @@ def remove(fresh: Fresh, document: str) -> None:
     """Follow the page's "Remove": the daemon stops, and the vendors' plugins serve alone."""
     Section(fresh, document, "Remove").run()
     until(lambda: not fresh.site.node.daemon_pods(), "the daemon to be gone")
+    assert not any(fresh.fit_labels())
 
 
 def prepare(fresh: Fresh) -> None:

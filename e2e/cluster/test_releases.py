@@ -175,12 +175,12 @@ def test_0_3_0_with_a_goal_and_a_redirected_plugin(fresh: Fresh, flags: str) -> 
 
     wait_until_attached(fresh, *operators)
     follows_the_goal()
-    for node in nodes:
-        path = f"/api/v1/nodes/{node.name}"
-        until(lambda path=path: FREE_GPUS in fresh.site.api.get(path)["metadata"]["labels"], "the fit labels")
+    until(lambda: all(FREE_GPUS in one for one in fresh.fit_labels()), "the fit labels")
 
     fresh.shell("helm rollback numaplace -n numaplace")
     wait_for_daemons(fresh, "0.3.0")
+    fresh.shell("kubectl numaplace cleanup")
+    assert not any(fresh.fit_labels())
     fresh.wait_for_devices(VF, NVIDIA)
     follows_the_goal()
     assert plugins() == before

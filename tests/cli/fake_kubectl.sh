@@ -62,7 +62,8 @@ case "$1 $2" in
 "get validatingwebhookconfigurations")
     if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
     ;;
-"get nodes") cat "$site/said/labels.out" ;;
+"get nodes") forbid "list nodes" nodes && cat "$site/said/labels.out" ;;
+"label nodes") forbid "patch nodes" nodes ;;
 "get "*admissionpolicybindings) cat "$site/said/${2%%admission*}.out" ;;
 "get node") listed nodes "$3" ;;
 "create --raw")

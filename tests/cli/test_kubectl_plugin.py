@@ -23,7 +23,8 @@ FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
 FAKE = Path(__file__).with_name("fake_kubectl.sh")
 FILE = "/etc/numaplace/config.yaml"
 COMMANDS = ["explain", "nodes", "fit", "report"]  # about the cluster
-COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "restart-plugins", "version"]
+COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "version"]
+COMMANDS += ["restart-plugins", "cleanup"]
 
 
 def pod(
@@ -416,6 +417,8 @@ def case(text: str, *arguments: str, code: int = 1, **site: Any) -> Any:
             "doctor",
             pods=(pod("worker-1", "np-1", ready="false"),), said={"np-1": ("", "container not found\n", 1)},
         ),
+        case("cleanup takes no node", "cleanup", "worker-1", code=2),
+        case("has no options of its own", "cleanup", "--dry-run=client", code=2),
         case("unknown command: run", "run", code=2),
         case("unknown command: demo", "demo", code=2),
         case("config has one subcommand: check", "config", code=2),
@@ -607,6 +610,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
                 "scenario",
                 "logs",
                 "restart-plugins",
+                "cleanup",
                 "version",
             ],
         ),
@@ -734,7 +738,42 @@ def test_affinity_passes_a_file_to_one_daemon(plugin: Plugin) -> None:
     assert plugin("affinity").code == 2
 
 
-REMOVE = "  kubectl label nodes worker-1 cpus-1.nvidia.com.numaplace.io/gpu- free.numaplace.io/cpu-\n"
+REMOVE = "  kubectl numaplace cleanup\n"
+FIT_KEYS = ("cpus-1.nvidia.com.numaplace.io/gpu", "free.numaplace.io/cpu")
+
+
+def labelled(nodes, policies):
+    """Return kubectl's responses for nodes with fit labels, and these kinds of admission policies."""
+    keys = (*FIT_KEYS, "numaplace.io/enabled")
+    said = {"labels": "".join(f"{node} {key}\n" for node in nodes for key in keys), "np-1": "", "np-2": ""}
+    for kind, name in (("validating", "fit-labels"), ("mutating", "affinity")):
+        objects = ("policy", "policybinding") if kind in policies else ("policy",)
+        said[kind] = "".join(
+            f"{kind}admission{one}.admissionregistration.k8s.io/np-{name}\n" for one in objects
+        )
+    return {key: (text, "", 0) for key, text in said.items()}
+
+
+@pytest.mark.parametrize(
+    ("pods", "policies", "refused", "nodes", "deleted", "code"),
+    [
+        pytest.param((), (), (), ["worker-1", "worker-2"], 1, 0, id="uninstalled"),
+        pytest.param(TWO, (), ["relay"], ["worker-1", "worker-2"], 1, 0, id="rolled-back"),
+        pytest.param(ONE, ["validating"], (), ["worker-2"], 0, 0, id="one-daemon-is-gone"),
+        pytest.param(TWO, ["validating"], (), [], 0, 0, id="installed"),
+        pytest.param((), (), ["undo"], ["worker-1", "worker-2"], 2, 1, id="redirected-again"),
+        pytest.param(TWO, ["validating"], ["list pods"], [], 0, 1, id="daemons-unknown"),
+        pytest.param((), (), ["list nodes"], [], 1, 1, id="labels-unknown"),
+        pytest.param((), (), ["patch nodes"], ["worker-1", "worker-2"], 1, 1, id="not-permitted"),
+    ],
+)
+def test_cleanup_undoes_only_what_no_daemon_keeps(plugin, pods, policies, refused, nodes, deleted, code):
+    (plugin.folder / "sleep").symlink_to(shutil.which("true"))
+    plugin.site(pods, said=labelled(["worker-1", "worker-2"], policies), plugins=PLUGINS[:1], refused=refused)
+    done = plugin("cleanup")
+    assert (len(plugin.calls("delete")), done.code) == (deleted, code), done.err
+    removal = ["label", "nodes", *nodes, *(f"{key}-" for key in FIT_KEYS)]
+    assert plugin.calls("label") == [removal] * bool(nodes)
 
 
 @pytest.mark.parametrize(
@@ -748,14 +787,7 @@ REMOVE = "  kubectl label nodes worker-1 cpus-1.nvidia.com.numaplace.io/gpu- fre
     ],
 )
 def test_doctor_finds_stale_labels_and_missing_policies(plugin: Plugin, pods, policies, messages) -> None:
-    keys = ("free.numaplace.io/cpu", "cpus-1.nvidia.com.numaplace.io/gpu", "numaplace.io/enabled")
-    said = {"labels": "".join(f"worker-1 {key}\n" for key in keys), "np-1": "", "np-2": ""}
-    for kind, name in (("validating", "fit-labels"), ("mutating", "affinity")):
-        objects = ("policy", "policybinding") if kind in policies else ("policy",)
-        said[kind] = "".join(
-            f"{kind}admission{one}.admissionregistration.k8s.io/np-{name}\n" for one in objects
-        )
-    plugin.site(pods, said={key: (text, "", 0) for key, text in said.items()})
+    plugin.site(pods, said=labelled(["worker-1"], policies))
     done = plugin("doctor")
     assert (done.code, bool(done.err)) == (0 if pods else 1, bool(messages))
     assert [one for one in messages if one not in done.err] == []

@@ -113,7 +113,7 @@
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml --set config.strategy=least-allocated, cluster: literally}
 - {command: helm rollback numaplace --namespace numaplace, cluster: literally}
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml, cluster: literally}
-- {command: kubectl numaplace restart-plugins, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
+- {command: kubectl numaplace cleanup, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
 - {command: kubectl numaplace restart-plugins worker-1 --vendor nvidia, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
 - {command: helm uninstall numaplace --namespace numaplace --cascade foreground --wait, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
 
