@@ -1,4 +1,4 @@
-"""What happens while the steerer waits for somebody: what it said or sent before must not stand wrongly."""
+"""Events while the controller waits: its earlier reports and device lists must not stay in force wrongly."""
 
 from __future__ import annotations
 
