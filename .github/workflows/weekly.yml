@@ -20,9 +20,9 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: ${{ matrix.lane }}
-      # Kubelets before 1.35 come from conda-forge.
+      # Kubelets and API servers before 1.35 come from conda-forge.
       - uses: mamba-org/setup-micromamba@v3
-        if: matrix.lane == 'e2e-kubelets'
+        if: matrix.lane != 'e2e-guest'
         with: {init-shell: none}
       # The base image and the guests are made from Debian's packages.
       - run: sudo apt-get update -q && sudo apt-get install -y -q debian-archive-keyring
