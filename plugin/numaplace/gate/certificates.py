@@ -38,6 +38,8 @@ class KeyPair:
         self.certificate = x509.load_pem_x509_certificates(certificate)[0]
         self.expires = self.certificate.not_valid_after_utc
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        # The API server opens hundreds of connections in a burst, and never resumes a session.
+        self.context.num_tickets = 0
         # OpenSSL wants a file, and the root file system is read-only.
         with _anonymous_file() as file:
             file.write(certificate + b"\n" + key)
