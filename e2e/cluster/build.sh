@@ -7,6 +7,7 @@
 #   kubelet       the file (../kubelet/get.sh), or NUMAPLACE_KUBELET
 #   older_kubelet the file, two minor versions older
 #   pause         the file, the process of a pod's sandbox
+#   webhook       the file, an admission webhook that allows at once
 #   controlplane  a folder: kube-apiserver, kube-controller-manager, kube-scheduler, kubectl
 #   etcd          the file
 #   containerd    a folder: containerd, containerd-shim-runc-v2, ctr
@@ -18,7 +19,7 @@
 #   scheduler     the file, a scheduler with the plugin NodeResourceTopologyMatch
 set -euo pipefail
 cd "$(dirname "$0")"
-wanted=" ${*:-kubelet older_kubelet pause controlplane etcd containerd crio pinns kind helm scheduler} "
+wanted=" ${*:-kubelet older_kubelet pause webhook controlplane etcd containerd crio pinns kind helm scheduler} "
 
 kubernetes_version=$(sed -n 's/^require k8s.io\/kubernetes //p' controlplane/go.mod)
 export GOTOOLCHAIN=${GOTOOLCHAIN:-auto} # Debian's Go would not fetch a newer one by itself
@@ -42,7 +43,7 @@ build() {
         echo "cluster: building $name $version; this takes minutes, once" >&2
         mkdir -p "$cache"
         rm -rf "$target.part"
-        case $name in pause | etcd | crio | kind | scheduler) ;; *) mkdir "$target.part" ;; esac
+        case $name in pause | webhook | etcd | crio | kind | scheduler) ;; *) mkdir "$target.part" ;; esac
         env -C "$folder" CGO_ENABLED=0 GOFLAGS=-mod=readonly \
             nice go build -trimpath -tags "$tags" -ldflags "$flags" -o "$target.part" "$@" >&2
         mv "$target.part" "$target"
@@ -75,6 +76,7 @@ for version in 1.30.3 1.34.3; do
     echo "$name=$prefix/bin"
 done
 build pause v1 pause "-s -w" .
+build webhook v1 webhook "-s -w" .
 build etcd v3.7.3 etcd "-s -w" go.etcd.io/etcd/server/v3
 containerd_module=github.com/containerd/containerd/v2
 build containerd v2.4.2 containerd "-s -w -X $containerd_module/version.Version=v2.4.2" \

@@ -6,7 +6,10 @@ import contextlib
 import re
 import signal
 import time
+from base64 import b64decode
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import cycle, islice, permutations
 from pathlib import Path
 from statistics import median
 
@@ -18,8 +21,9 @@ from harness.pods import Pod, unique
 from harness.process import Process
 from harness.waiters import until
 
-ORDINARY, PAIRS, ADMISSIONS = int(setting("ORDINARY", "600")), int(setting("BURSTS", "5")), 6
+ORDINARY, ROUNDS, ADMISSIONS = int(setting("ORDINARY", "600")), int(setting("BURSTS", "5")), 6
 NODE, SCHEDULER = "without-kubelet", "unlimited"
+ALLOWING_PORT = 10251
 ANY_TAINT = [{"operator": "Exists"}]
 
 
@@ -71,23 +75,47 @@ def _failed_open(cluster: GatedCluster) -> int:
     return sum(map(int, found)) + cluster.metric("bindings_total")["error"]
 
 
+@contextlib.contextmanager
+def _allowing_webhook(cluster: GatedCluster) -> Iterator[None]:
+    """Send the reviews to a Go program that allows at once, with the gate's certificate and addresses."""
+    name = cluster.rendered("Secret")["metadata"]["name"]
+    secret = cluster.api.get(f"/api/v1/namespaces/{NAMESPACE}/secrets/{name}")["data"]
+    file = cluster.plane.folder / "allowing.pem"
+    file.write_bytes(b64decode(secret["tls.crt"]) + b64decode(secret["tls.key"]))
+    endpoints = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices/replicas"
+    (port,) = cluster.api.get(endpoints)["ports"]
+    webhook = Process([str(built("webhook")), f":{ALLOWING_PORT}", str(file)], file.with_suffix(".log"))
+    cluster.api.patch(endpoints, {"ports": [port | {"port": ALLOWING_PORT}]})
+    try:
+        yield
+    finally:
+        cluster.api.patch(endpoints, {"ports": [port]})
+        webhook.kill()
+
+
 @pytest.mark.timeout(1800)
 def test_ordinary_pods(gated: GatedCluster) -> None:
     _add_node(gated)
-    scheduler, times = _start_scheduler(gated), {True: [], False: []}
+    setups = {
+        "alone": gated.without_webhook,
+        "gate": contextlib.nullcontext,
+        "webhook": lambda: _allowing_webhook(gated),
+    }
+    scheduler, times = _start_scheduler(gated), {name: [] for name in setups}
     try:
         _bind_seconds(gated, scheduler, 1)
-        failed = _failed_open(gated)
-        for number in range(2 * PAIRS):
-            with_gate = number % 4 in (1, 2)
-            with contextlib.nullcontext() if with_gate else gated.without_webhook():
-                times[with_gate].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
+        failed, ignored = _failed_open(gated), gated.metric("bindings_total")["ignored"]
+        for order in islice(cycle(permutations(setups)), ROUNDS):
+            for name in order:
+                with setups[name]():
+                    times[name].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
     finally:
         scheduler.kill()
     print(f"\n{times} {dict(gated.metric('bindings_total'))}")
-    print(f"figure ordinary: {median(times[True]):.0f} ms (alone {median(times[False]):.0f})")
+    for name in ("gate", "webhook"):
+        print(f"figure ordinary_{name}: {median(times[name]):.0f} ms (alone {median(times['alone']):.0f})")
     print(f"figure open: {_failed_open(gated) - failed} reviews (alone 0)")
-    assert gated.metric("bindings_total")["ignored"]
+    assert 0 < gated.metric("bindings_total")["ignored"] - ignored <= ROUNDS * ORDINARY
 
 
 def _kubelet_ms(cluster: GatedCluster, worker: Worker) -> float:
