@@ -205,11 +205,10 @@ async def test_a_busy_pod_and_the_pod_that_it_may_overtake_are_planned_in_the_or
 
 
 async def test_hurried_requests_pass_behind_the_last_step_and_its_allocate_waits_for_their_bindings(
-    root, api, monkeypatch
+    root, api
 ):
-    monkeypatch.setattr("gated_site.TIMES", replace(TIMES, hold_seconds=30))
-    site = gpu_site(root)
-    async with gated(site, env=env_of(site, api), deadline="10s") as served:
+    site, times = gpu_site(root), replace(TIMES, hold_seconds=30)
+    async with gated(site, env=env_of(site, api), times=times, deadline="10s") as served:
         first, *others = spec("first", box(cpus=2)), spec("a", box(cpus=3)), spec("b")
         await turn(served, first)
         responses = [await waiting(served, pod) for pod in others]
@@ -226,10 +225,9 @@ async def test_hurried_requests_pass_behind_the_last_step_and_its_allocate_waits
         assert [homes(await site.kubelet.admit(pod)) for pod in reversed(others)] == [[1], [1]]
 
 
-async def test_an_allocate_that_waits_for_a_binding_in_vain_leaves_time_for_its_list(root, api, monkeypatch):
-    monkeypatch.setattr("gated_site.TIMES", replace(TIMES, hold_seconds=30))
-    site = gpu_site(root)
-    async with gated(site, env=env_of(site, api), deadline="3s") as served:
+async def test_an_allocate_that_waits_for_a_binding_in_vain_leaves_time_for_its_list(root, api):
+    site, times = gpu_site(root), replace(TIMES, hold_seconds=30)
+    async with gated(site, env=env_of(site, api), times=times, deadline="3s") as served:
         pods = await busy_behind_steps(served, api)
         assert [homes(await site.kubelet.admit(pod)) for pod in pods[:2]] == [[0], [1]]
         assert not served.exposure.withheld
