@@ -43,6 +43,8 @@ _IMPORTED = re.compile(r"import time: .*\| +([\w.]+)")
 async def test_a_daemon_imports_what_its_configuration_needs(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Under `make coverage`, the daemon would also import that tool's modules.
+    monkeypatch.delenv("COVERAGE_PROCESS_CONFIG", raising=False)
     # Python names each module on standard error.
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     port = free_port()
