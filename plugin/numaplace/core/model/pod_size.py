@@ -66,6 +66,3 @@ class SpecBudget:
         if fits:
             self._taken[large] += size
         return fits
-
-    def release(self, size: int) -> None:
-        self._taken[size > LARGE_POD_BYTES] -= size

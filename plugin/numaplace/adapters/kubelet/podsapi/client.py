@@ -38,10 +38,6 @@ class PodsApi:
         self._decoder = PodsDecoder()
 
     @property
-    def path(self) -> Path:
-        return self._path
-
-    @property
     def exists(self) -> bool:
         return socket_identity(self._path) is not None
 
