@@ -4,8 +4,11 @@ import asyncio
 import io
 import json
 import sys
+from contextlib import AsyncExitStack
 from pathlib import Path
+from types import SimpleNamespace
 
+import pytest
 from cli_runner import make_sysfs
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
@@ -64,3 +67,36 @@ async def test_watching_shows_what_changes(tmp_path: Path) -> None:
             # Not SIGINT: a shell has its background jobs ignore that, and they pass it on.
             watching.terminate()
             await watching.wait()
+
+
+@pytest.mark.parametrize("interval", ["soon", "0.09", "3601", "nan"])
+def test_an_invalid_watch_interval(run, capsys, tmp_path, interval):
+    result = run("inspect", "--watch", interval, "--socket", str(tmp_path / "missing"))
+    assert result.code == 2
+    assert (
+        f'invalid interval "{interval}": must be between 0.1 and 3600 seconds'
+        in result.err + capsys.readouterr().err
+    )
+
+
+async def test_watching_redraws_a_terminal_only_for_changes_and_outlasts_the_kubelet(
+    tmp_path, sysfs, terminal, monkeypatch
+):
+    node = EmulatedNode(TOPOLOGY, memory_bytes={0: 2**30, 1: 2**30})
+    pod = PodSpec("default", "pinned", (ContainerSpec("main", cpus=2, memory_bytes=2**20),))
+    loop = asyncio.get_running_loop()
+
+    def next_step(_):
+        if not steps:
+            raise KeyboardInterrupt
+        asyncio.run_coroutine_threadsafe(steps.pop(0)(), loop).result()
+
+    monkeypatch.setattr("numaplace.cli.inspection.time", SimpleNamespace(sleep=next_step))
+    async with AsyncExitStack() as stack:
+        kubelet = await stack.enter_async_context(KubeletEmulator(tmp_path, node))
+        steps = [lambda: asyncio.sleep(0), lambda: kubelet.admit(pod, affinity=0b10), stack.aclose]
+        argv = ["--watch", "1", "--socket", str(kubelet.pod_resources_socket), "--sysfs", str(sysfs)]
+        result = await asyncio.to_thread(terminal(), "inspect", *argv, "-o", "json")
+    assert result.code == 130, result.err
+    assert [len(json.loads(screen)["pods"]) for screen in result.out.split("\x1b[H\x1b[2J")] == [0, 1]
+    assert str(kubelet.pod_resources_socket) in result.err

@@ -110,7 +110,7 @@ def _refresh(arguments: Namespace, console: Console, *, before: str) -> str:
     """Render the state again. While the kubelet is unavailable, warn and keep the previous output."""
     try:
         return asyncio.run(_render(arguments, console))
-    except PeerError as error:
+    except (PeerError, InputError) as error:  # A restarting kubelet removes its socket.
         console.warn(f"numaplace: {error}")
         return before
 
