@@ -1,6 +1,8 @@
 from __future__ import annotations
 
+import io
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -219,3 +221,24 @@ def test_mistakes_in_chart_values(run, file, text, said):
     file.write_text(text)
     result = run("config", "check", str(file))
     assert (result.code, said in result.err) == (2, True), result.err
+
+
+def test_vendors_in_chart_values_extend_the_accepted_resources(run, file):
+    file.write_text("relay: {vendors: [amd, sriov]}\nconfig: {relay: {accept: [intel.com/*]}}")
+    result = run("config", "check", str(file))
+    [line] = (line for line in result.out.splitlines() if "relay.accept" in line)
+    assert re.findall(r"[\w.]+/\*", line) == ["intel.com/*", "amd.com/*", "openshift.io/*"]
+
+
+@pytest.mark.parametrize(
+    ("size", "code", "said"),
+    [
+        (1 << 20, 0, "most-allocated"),
+        ((1 << 20) + 1, 2, "-: cannot be read: it is larger than 1048576 bytes"),
+    ],
+)
+def test_standard_input_is_read_up_to_the_limit(run, monkeypatch, size, code, said):
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(b"strategy: most-allocated #".ljust(size))))
+    result = run("config", "check", "-")
+    assert result.code == code
+    assert said in result.out + result.err

@@ -9,6 +9,7 @@ import pytest
 from numaplace.cli import fleet
 from numaplace.cli.console import Console, result_text
 from numaplace.cli.main import main
+from numaplace.cli.report import age_text
 from numaplace.cli.streaming import say_streamed
 from yaml import safe_dump_all, safe_load
 
@@ -140,3 +141,25 @@ def test_a_streamed_result_equals_the_whole_one(output, sizes):
     whole = result_text(document(list), output)
     assert safe_load(console.out.getvalue()) == safe_load(whole)
     assert output == "yaml" or console.out.getvalue() == f"{whole}\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("a/b/c=1", 'invalid resource "a/b/c"'),
+        ("cpu=many", 'cpu: "many" is not a quantity'),
+        ("cpu=0", 'cpu: invalid amount "0"'),
+        ("cpu=1500m", 'cpu: invalid amount "1500m"'),
+        ("cpu=1, cpu=2", "duplicate resource cpu"),
+        ("numaplace.io/numa=1", "must name a resource"),
+    ],
+)
+def test_an_invalid_request_to_fit(run, text, message):
+    code, out, err = run({"a": PLAIN}, "fit", text)
+    assert (code, out) == (2, "")
+    assert err.startswith(f"numaplace: REQUEST: {message}")
+
+
+def test_an_age_is_rounded_down_to_its_largest_unit():
+    ages = {-5: "0s", 59.9: "59s", 60: "1m", 3599: "59m", 3600: "1h", 86399: "23h", 86400: "1d"}
+    assert {seconds: age_text(seconds) for seconds in ages} == ages

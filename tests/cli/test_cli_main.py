@@ -1,11 +1,14 @@
 from __future__ import annotations
 
 import io
+import json
+import platform
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from cli_runner import Result, Runner
 from numaplace import __version__
 from numaplace.cli.console import Console
 from numaplace.cli.main import COMMANDS, Command, main
@@ -39,6 +42,12 @@ def test_a_bug_is_not_hidden():
 def test_version(run, capsys):
     assert run("--version").code == 0
     assert capsys.readouterr().out == f"numaplace {__version__}\n"
+
+
+def test_the_version_command():
+    assert Runner()("version") == Result(0, f"numaplace {__version__}\n", "")
+    shown = json.loads(Runner()("version", "-o", "json").out)
+    assert (shown["version"], shown["python"]) == (__version__, platform.python_version())
 
 
 def test_help_names_every_command(run, capsys):

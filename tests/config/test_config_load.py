@@ -302,6 +302,13 @@ RELAY = "relay: {accept: [a.io/*]}\n"
         ("nri: {memory: true}", "nri.memory", "", None),
         ("nri: {mode: follow, requireExclusiveCPUs: true}", "nri.requireExclusiveCPUs", RELAY, None),
         ("cluster: {podsFingerprint: all}", "cluster.podsFingerprint", "", None),
+        ("cluster: {enabled: false, nodeResourceTopology: true}", "cluster.nodeResourceTopology", "", None),
+        (
+            "resources: [{name: a.io/b, relay: {socket: b.sock}}]",
+            "resources[0].relay.socket",
+            "",
+            "relay: {attach: true}",
+        ),
         ("kubelet: {verifyCertificate: true}", "kubelet.verifyCertificate", "cluster: {enabled: false}", ""),
     ],
 )

@@ -134,3 +134,10 @@ running:
     found, now = settings(file)
     assert now["imbalancePercent"] == found["off none"]["measures"]["imbalancePercent"] == {"cpu": 50}
     assert found["gate least-allocated"]["measures"]["imbalancePercent"] == {"cpu": 0}
+
+
+def test_the_table_says_why_pods_were_not_steered(tmp_path):
+    file, out = tmp_path / "s.yaml", io.StringIO()
+    file.write_text((EXAMPLES / "scenario-steering.yaml").read_text().replace("mode: always", "mode: auto"))
+    assert main(["simulate", str(file), "--compare", "--runs", "1"], Console(out=out, env={})) == 0
+    assert "least-allocated: not steered: several-sizes (3 pods); see " in out.getvalue()

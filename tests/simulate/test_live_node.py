@@ -8,11 +8,12 @@ from numaplace.adapters.host.places import Place
 from numaplace.config.schema import Config, NriConfig, NriMode, ResourceConfig, SteeringConfig, SteeringMode
 from numaplace.core.model.names import CPU, MEMORY, DeviceId, ResourceName, Strategy
 from numaplace.core.model.pci import DeviceKind
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.view import NodeView
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
+from numaplace.simulate.live.pods import CLAIMS, LEFT_OVER
 from numaplace.simulate.live.write import first_state, scenario_of
 from numaplace.simulate.scenario.load import parse_scenario
 
@@ -119,3 +120,17 @@ def test_the_kubelets_version_is_taken_from_the_node():
     assert "kubeletVersion" not in scenario_of(NODE).document
     found = scenario_of(replace(NODE, kubelet=replace(NODE.kubelet, version="v1.38.1+k3s1")))
     assert parse_scenario(found.text("node"), source="s").kubelet.minor == 38
+
+
+def test_notes_name_the_pods_that_may_hold_more_than_the_scenario_shows():
+    specs = {}
+    for name, amounts in {"cpus": {CPU: 1000}, "device": {A: 1}, "shared": {CPU: 500}}.items():
+        init = Container("init", amounts, amounts, kind=ContainerKind.INIT)
+        specs["default", name] = Pod(
+            name, "default", name, (Container("c", {}, {}),), init_containers=(init,)
+        )
+    running = view(Allocatable(), pod("cpus"), pod("device"), pod("shared", claims=("card",)))
+    assert scenario_of(LiveNode(view=running, specs=specs)).notes["running"] == (
+        f"{LEFT_OVER}default/cpus, default/device.",
+        f"{CLAIMS}default/shared.",
+    )

@@ -203,3 +203,37 @@ def test_each_advised_change_gets_the_pod_admitted(seeds):
             assert explained(document).created.admitted, seed
         seen.update(resize=bool(cause.resize), evict=bool(cause.evict))
     assert min(seen["resize"], seen["evict"]) >= 5
+
+
+def evicted(document):
+    return tuple(name for _, name in explained(document).cause.evict)
+
+
+ONE_ON_EACH = scenario(
+    pod("a", {GPU: 2}), pod("b", {GPU: 3}), pod("harmless", {}), pod("p", {GPU: 3}, {GPU: 3}), gpus=4
+)
+"""Without b six GPUs are free, but not three on each NUMA node."""
+
+
+def test_evictions_are_found_where_the_sum_of_free_devices_misleads():
+    assert evicted(ONE_ON_EACH) == ("a", "b")
+
+
+def test_a_search_that_ends_early_names_no_harmless_pod(monkeypatch):
+    found = set()
+    for trials in range(16):
+        monkeypatch.setattr("numaplace.core.explain.cause.MAX_TRIALS", trials)
+        found.add(evicted(ONE_ON_EACH))
+    assert found == {(), ("a", "b")}
+
+
+def test_no_eviction_is_advised_if_burstable_pods_have_requested_the_rest():
+    burstable = {"name": "web", "containers": [{"name": "c", "resources": {"requests": {"cpu": 13}}}]}
+    pods = pod("a", {GPU: 2}), pod("b", {GPU: 2}), pod("p", {"cpu": 3, GPU: 1})
+    assert evicted(scenario(*pods)) == ("a",)
+    assert evicted(scenario(burstable, *pods)) == ()
+
+
+def test_fewer_pods_are_evicted_if_containers_can_go_to_different_numa_nodes():
+    running = [pod(name, {GPU: gpus}) for name, gpus in {"a": 3, "b": 1, "c": 2, "d": 2}.items()]
+    assert evicted(scenario(*running, pod("p", {GPU: 4}, {GPU: 2}), gpus=5)) == ("a", "c")

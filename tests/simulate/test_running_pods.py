@@ -6,6 +6,7 @@ import pytest
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
+from numaplace.util.errors import ScenarioError
 
 GPU = "nvidia.com/gpu"
 NODE = """
@@ -98,3 +99,20 @@ running:
   - {name: p, namespace: b, containers: [{name: c}]}
 """
     assert play(f"{NODE}{running}steps: [{{delete: b/p}}, {{delete: p}}]")["steps"][1]["delete"] == "p"
+
+
+MANIFEST = RUNNING.replace(
+    "name: train\n    namespace: ml\n    containers: [{name: main, cpu: 2, memory: 3Gi, nvidia.com/gpu: 2}]",
+    """kind: Pod
+    metadata: {name: train, namespace: ml}
+    spec: {containers: [{name: main, resources: {limits: {cpu: 2, memory: 3Gi, nvidia.com/gpu: 2}}}]}""",
+)
+
+
+def test_a_pod_manifest_runs_as_the_short_form_does():
+    assert play(NODE + STATIC + MANIFEST + STEPS) == play(NODE + STATIC + RUNNING + STEPS)
+
+
+def test_a_manifest_of_another_kind_cannot_be_running():
+    with pytest.raises(ScenarioError, match='unsupported kind "Job": expected Pod'):
+        play(NODE + STATIC + MANIFEST.replace("kind: Pod", "kind: Job"))

@@ -175,3 +175,11 @@ def test_fewest_is_as_small_as_trying_all(frees: list[Mapping[ResourceName, int]
             sum(h.weight for h in some) for some in combinations(holders, sizes[0]) if enough(some)
         )
         assert sum(one.weight for one in chosen) == pytest.approx(lightest)
+
+
+def test_among_too_many_sets_to_compare_no_pod_is_evicted_needlessly():
+    """The largest pod is taken first, and spared again: the next two are enough."""
+    frees = {"largest": (60, 60), "gpus": (100, 0), "cpus": (0, 100)}
+    frees |= {f"small-{gpus}-{cpus}": (gpus, cpus) for gpus in range(1, 9) for cpus in range(1, 9)}
+    holders = [Holder(("n", name), {GPU: gpus, CPU: cpus}) for name, (gpus, cpus) in frees.items()]
+    assert fewest(holders, {GPU: 100, CPU: 100}) == (("n", "cpus"), ("n", "gpus"))

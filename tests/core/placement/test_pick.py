@@ -2,6 +2,7 @@ from pathlib import Path
 
 import pytest
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import locate
 from numaplace.core.model.names import Strategy
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.pick import pick_devices
@@ -46,3 +47,23 @@ def test_many_devices_without_a_group_stay_cheap():
         index.ordered(index.rank), 3000, index=index, strategy=Strategy.MOST_ALLOCATED, nodes=[], freed_at={}
     )
     assert picked.ids == [f"d{i}" for i in range(3000)]
+
+
+@pytest.mark.parametrize(
+    ("strategy", "expected"),
+    [(Strategy.MOST_ALLOCATED, ["a0", "a1", "b0"]), (Strategy.LEAST_ALLOCATED, ["b0", "b1", "b2"])],
+)
+def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_device(strategy, expected):
+    devices = [
+        Device(
+            id=f"{card}{i}", nodes=(0,), group=card, pci_path=(f"pci-{card}", "root", "switch", "port", card)
+        )
+        for card, count in (("a", 3), ("b", 4))
+        for i in range(count)
+    ]
+    index, own = index_devices(devices), locate("intel.com/vf", devices)
+    spare = dict.fromkeys(own.at, 1)
+    picked = pick_devices(
+        index.rank, 3, index=index, strategy=strategy, nodes=[0], freed_at={}, own=own, spare=spare
+    )
+    assert picked.ids == expected

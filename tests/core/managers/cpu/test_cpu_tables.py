@@ -139,3 +139,15 @@ def test_hybrid_processors_give_a_held_cpu_away() -> None:
     after = policy.allocate(state, asked, asked.containers[0], NO_HINT)
     assert after.cpus(asked.uid, "c") == {0, 1}
     assert after.cpus(PodUid("x"), "a") == {0}
+
+
+@pytest.mark.parametrize(
+    ("available", "wanted", "before", "since"),
+    [("0-7", 3, "0-2", "0,2,4"), ("0-7", 5, "0-4", "0-2,4,6"), ("0-5,7", 2, "0-1", "0,7")],
+)
+def test_kubelet_1_38_spreads_across_cores_whose_threads_have_adjacent_ids(available, wanted, before, since):
+    topology = CpuTopology.of({cpu: CpuDetail(0, 0, cpu // 2, 0) for cpu in range(8)})
+    free = bits_of(cpus(available))
+    for newer, expected in ((False, before), (True, since)):
+        taken = take_by_topology_packed(topology, free, wanted=wanted, spread=True, since_1_38=newer)
+        assert cpu_list(taken) == expected
