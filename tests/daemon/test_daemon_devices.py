@@ -6,15 +6,19 @@ import errno
 import os
 import threading
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from asyncinotify import Inotify
 from daemon_site import GPU, SIZES, SOURCES, VF, VFS_PER_NODE, Site, http_anywhere, total, until
 from grpc import StatusCode, aio
 from numaplace.adapters.host.scan import Scan
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import podresources_pb2
+from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.daemon.resources.sources import source_of
 from numaplace.demo.emulator.node import Node
 
@@ -385,3 +389,17 @@ async def test_one_inotify_instance_serves_all_resources(site: Site) -> None:
     before = inotify_instances()
     async with site.serving():
         assert inotify_instances() == before + 1
+
+
+async def test_devices_are_served_without_inotify_and_its_return_is_reported(site, monkeypatch):
+    monkeypatch.setattr("numaplace.adapters.kubelet.directories.RETRY_SECONDS", 0.01)
+    inotify = Mock(side_effect=OSError(errno.EMFILE, "Too many open files"))
+    monkeypatch.setattr(
+        "numaplace.daemon.device_plugins.DirectoryWatch", partial(DirectoryWatch, inotify=inotify)
+    )
+    async with site.serving() as served:
+        assert [line["reason"] for line in served.log.troubles] == ["inotify: Too many open files"]
+        assert served.count("numaplace_inotify_available") == 0
+        inotify.side_effect = Inotify
+        await until(lambda: served.log.events("inotify is available again"))
+        assert served.count("numaplace_inotify_available") == 1

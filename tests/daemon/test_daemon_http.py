@@ -170,3 +170,10 @@ async def test_a_taken_port_is_the_users_error(trouble: Trouble) -> None:
         with pytest.raises(InputError, match=f"http.address: cannot listen on 127.0.0.1:{port}"):
             async with serve_http(("127.0.0.1", port), trouble.pages):
                 pass
+
+
+async def test_a_bug_in_an_endpoint_is_logged_and_the_daemon_stays_ready(site, monkeypatch):
+    async with site.serving(http=http_anywhere()) as served:
+        monkeypatch.setattr("numaplace.daemon.endpoints.numa_nodes_of", lambda _: 1 / 0)
+        assert [(await served.page(path))[0] for path in ("/state", "/readyz")] == [500, 200]
+        assert [type(line["exc"]) for line in served.log.events("endpoint failed")] == [ZeroDivisionError]

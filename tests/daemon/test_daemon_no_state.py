@@ -9,9 +9,11 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from daemon_site import GPU, LIMIT_SECONDS, VF, Served, Site, pod, preferred, until
+from numaplace.daemon.resources.service import ResourceService
 from numaplace.demo.emulator import NO_FAULTS, ContainerSpec, Faults, RateLimit
 
 
@@ -180,3 +182,14 @@ async def test_without_a_live_list_decisions_use_the_last_poll(site: Site) -> No
         assert requested == []
         assert [line["pod"] for line in served.log.events("decision")] == [None] * 6
         assert served.count("numaplace_fallbacks_total") == 0
+
+
+async def test_a_handler_without_a_valid_answer_is_counted_by_reason(site, monkeypatch):
+    outcomes = {"deadline": TimeoutError(), "invalid-answer": ["no-such-device"], "error": KeyError()}
+    prefer = AsyncMock(side_effect=outcomes.values())
+    async with site.serving() as served, site.plugin(VF) as stub:
+        monkeypatch.setattr(ResourceService, "begin_preference", lambda _: prefer)
+        vfs = sorted(site.kubelet.allocatable(VF))
+        for reason in outcomes:
+            assert await preferred(stub, vfs, size=1) == vfs[:1]
+            assert served.count("numaplace_fallbacks_total", resource=VF, reason=reason) == 1

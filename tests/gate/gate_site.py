@@ -78,6 +78,16 @@ class Site:
         self.trust.load_verify_locations(cadata=pair.pem.decode())
         return pair
 
+    def write_kubeconfig(self):
+        file = self.directory / "kubeconfig"
+        file.write_text(f"""
+            current-context: c
+            contexts: [{{name: c, context: {{cluster: k, user: u}}}}]
+            clusters: [{{name: k, cluster: {{server: "{self.api.url}"}}}}]
+            users: [{{name: u, user: {{token: t}}}}]
+        """)
+        return file
+
     def announce_daemon(self, node, uid="", *, name=""):
         pod = pod_json(f"daemon-{name or node}", node=node, uid=uid, phase="Running")
         pod["metadata"] |= {"namespace": "numaplace", "labels": {"app": "daemon"}}

@@ -1,13 +1,20 @@
 """``numaplace gate`` with invalid flags, and its metrics' reference."""
 
+import asyncio
 import io
+import os
 import re
+import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from daemon.daemon_site import fetch, free_port
+from gate_site import Site
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.metrics.gate import GateMetrics
+from waiting import LIMIT_SECONDS, until
 
 
 @pytest.mark.parametrize(
@@ -37,3 +44,32 @@ def test_the_documented_metrics_are_the_served_ones():
     served = GateMetrics(version="1", denial_reasons=["reject"]).render()[0].decode()
     rows = re.findall(r"^\| `(numaplace_gate_\w+)` \| (\w+) \|", page, re.MULTILINE)
     assert dict(rows) == dict(re.findall(r"^# TYPE (numaplace_\w+) (\w+)", served, re.MULTILINE))
+
+
+async def test_the_command_becomes_ready_and_exits_with_0_on_sigterm(tmp_path):
+    site, port = Site(tmp_path), free_port()
+    site.write_certificate()
+    flags = ["--namespace=n", "--daemon-selector=a=b", f"--tls-dir={tmp_path}"]
+    flags += [f"--listen=127.0.0.2:{port}", f"--metrics-listen=127.0.0.1:{port}"]
+
+    async def ready():
+        assert gate.returncode is None
+        with suppress(OSError):
+            return (await fetch(port, "/readyz"))[0] == 200
+
+    with site.api.serving():
+        env = {name: value for name, value in os.environ.items() if not name.startswith("KUBERNETES_")}
+        env["KUBECONFIG"] = str(site.write_kubeconfig())
+        gate = await asyncio.create_subprocess_exec(
+            sys.executable, "-m", "numaplace", "gate", *flags, env=env
+        )
+        try:
+            await until(ready)
+            gate.terminate()
+            assert await asyncio.wait_for(gate.wait(), LIMIT_SECONDS) == 0
+        finally:
+            with suppress(ProcessLookupError):
+                gate.kill()
+            await gate.wait()
+    asked = [(path, query.get("labelSelector")) for _, path, query in site.api.requests]
+    assert ("/api/v1/namespaces/n/pods", "a=b") in asked

@@ -480,3 +480,16 @@ async def test_a_burst_of_connections_waits_instead_of_ending_earlier_handshakes
             assert (await reader.readline()).startswith(b"HTTP/1.1 400")
             writer.close()
             await writer.wait_closed()
+
+
+@pytest.mark.parametrize(("status", "result"), [(409, "skipped"), (404, "skipped"), (403, "error")])
+async def test_a_refused_nomination_is_an_error_unless_the_pod_has_changed(
+    tmp_path, monkeypatch, caplog, status, result
+):
+    async with gate_site(tmp_path, nodes=("n1", "fits"), nominate=True) as site:
+        site.daemons["n1"].response = REJECT
+        site.pod()
+        record_denial(site, await site.bind())
+        monkeypatch.setattr(site.api.objects, "patch_status", lambda *_: (status, {"kind": "Status"}))
+        await site.wait_metric("nominations_total", {result: 1})
+    assert ("nomination failed" in caplog.text) == (result == "error")

@@ -261,3 +261,20 @@ async def test_switched_off_there_is_no_page(site: Site) -> None:
     async with site.serving(http=http_anywhere()) as served:
         assert (await served.page("/nri"))[0] == 404
         assert ("numaplace_nri_connected", frozenset()) not in await served.scrape()
+
+
+async def test_a_removed_pod_makes_room_without_events_for_its_containers(node):
+    async with node.serving(strategy="most-allocated") as served:
+        gone = await node.run("gone", {VF: 1}, cores=6)
+        await node.run("stays", {VF: 1}, cores=1)
+        await node.runtime.remove_pod(gone.pod_id)
+        assert [one["pod"] for one in (await page(served))["containers"]] == ["stays"]
+        assert (await node.run("next", {VF: 1}, cores=6)).resources.cpus == "0-7"
+
+
+async def test_a_bug_is_logged_and_the_container_starts_unpinned(node, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.features.pinning.follow.follow", lambda *_, **__: 1 / 0)
+    async with node.serving() as served:
+        assert (await node.run("p", {VF: 1})).resources.cpus == ""
+        [line] = served.log.events("a response to the container runtime failed; the container is unchanged")
+    assert (line["method"], type(line["exc"])) == ("CreateContainer", ZeroDivisionError)

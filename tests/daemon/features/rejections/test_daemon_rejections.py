@@ -16,7 +16,7 @@ from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.rejections.reporter import OWNER_BURST
-from numaplace.demo.emulator import ContainerSpec
+from numaplace.demo.emulator import ContainerSpec, Faults
 from steering_site import GIB, steering, steering_site
 from turn_requests import manifest, turn
 
@@ -235,3 +235,12 @@ async def test_explain_and_fit_use_the_strategy_of_kubelet_1_38(root, api, weigh
         explained = json.loads((await explain(site, served, manifest(spec("p", 1)), "-o", "json"))[1])
         fitted = json.loads((await command(site, served, "fit", f"{GPU}=1,cpu=1", "-o", "json"))[1])
     assert explained["pods"][0]["nodes"][0]["numaNodes"] == fitted["nodes"][0]["numaNodes"] == [numa]
+
+
+async def test_no_cause_is_taken_from_an_old_state_while_podresources_fails(root, api):
+    site = steering_site(root)
+    async with observing(site, api) as served:
+        site.kubelet.faults = Faults(errors={"List": "INTERNAL"})
+        text = await cause_of(api, spec("p", 2))
+        assert text == "The cause is not known: the kubelet's PodResources API has not responded."
+        assert served.count("numaplace_rejections_total", reason=AFFINITY, result="unknown") == 1

@@ -14,6 +14,7 @@ import pytest
 from cluster_site import NODE, connected, known
 from daemon_site import GPU, http_anywhere, pod, total
 from forked_daemon import forked_daemon
+from numaplace.adapters.kubelet.channel import new_server, serving
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.daemon.features.relay.times import RelayTimes
 from personas import AMD, NVIDIA, SQUAT, SRIOV, Persona
@@ -390,3 +391,28 @@ async def test_a_daemon_without_a_relay_counts_the_redirected_plugins(site, api,
         assert total(await served.scrape(), "numaplace_vendor_stranded") == stranded
         api.put({**plugin, "status": {"phase": "Failed"}})
         await served.shows(0, "numaplace_vendor_stranded")
+
+
+async def test_the_registration_socket_is_left_to_another_server_until_that_ends(relay):
+    path = relay.directory / "kubelet.sock"
+    async with relay.serving(SRIOV) as served:
+        await relay.listening()
+        async with await asyncio.start_unix_server(lambda _, writer: writer.close(), relay.folder / "other"):
+            theirs = (relay.folder / "other").rename(path).stat().st_ino
+            await soon(lambda: served.log.events("another process now serves the vendor plugins"))
+            assert path.stat().st_ino == theirs
+            path.unlink()
+        await relay.listening()
+        await relay.vendor(SRIOV)
+        await relay.at_kubelet(SRIOV.resource)
+
+
+async def test_a_socket_in_the_registry_that_is_no_plugin_is_logged(relay):
+    async with relay.serving(SRIOV) as served:
+        registry = relay.folder / "plugins_registry"
+        await soon(registry.is_dir)
+        server = new_server()
+        server.add_insecure_port(f"unix:{registry}/other.sock")
+        async with serving(server):
+            [line] = await soon(lambda: served.log.events("plugins_registry of vendors' device plugins"))
+    assert (line["level"], line["name"]) == ("warning", "other.sock")
