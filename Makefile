@@ -73,10 +73,11 @@ e2e: $(STAMP)
 e2e-guest: $(STAMP)
 	e2e/guest/run.sh
 
-# The chart and the image on a real cluster (e2e/cluster/README.md).
+# The chart and the image on a real cluster (e2e/cluster/README.md). Each suite deletes the logs of the one before.
 e2e-cluster: $(STAMP)
 	for suite in '' attached attached_gate cause dra fit_waves gate_faults gate_kep guide oldest releases twin upgrades; do \
-	    e2e/cluster/run.sh $${suite:+--$$suite} || failed="$$failed $${suite:-default}"; \
+	    e2e/cluster/run.sh $${suite:+--$$suite} && continue; \
+	    failed="$$failed $${suite:=default}"; rm -rf e2e/logs/cluster-$$suite; mv e2e/logs/cluster e2e/logs/cluster-$$suite; \
 	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
