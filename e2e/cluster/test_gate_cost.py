@@ -104,17 +104,19 @@ def test_ordinary_pods(gated: GatedCluster) -> None:
     scheduler, times = _start_scheduler(gated), {name: [] for name in setups}
     try:
         _bind_seconds(gated, scheduler, 1)
-        failed, ignored = _failed_open(gated), gated.metric("bindings_total")["ignored"]
+        failed, ignored = dict.fromkeys(setups, 0), gated.metric("bindings_total")["ignored"]
         for order in islice(cycle(permutations(setups)), ROUNDS):
             for name in order:
+                before = _failed_open(gated)
                 with setups[name]():
                     times[name].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
+                failed[name] += _failed_open(gated) - before
     finally:
         scheduler.kill()
-    print(f"\n{times} {dict(gated.metric('bindings_total'))}")
+    print(f"\n{times}, failed open {failed}, {dict(gated.metric('bindings_total'))}")
     for name in ("gate", "webhook"):
         print(f"figure ordinary_{name}: {median(times[name]):.0f} ms (alone {median(times['alone']):.0f})")
-    print(f"figure open: {_failed_open(gated) - failed} reviews (alone 0)")
+    print(f"figure open: {failed['gate']} reviews (alone 0)")
     assert 0 < gated.metric("bindings_total")["ignored"] - ignored <= ROUNDS * ORDINARY
 
 
