@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -13,6 +14,7 @@ from doubles.host import FakeHost
 from in_memory import short_folder
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId
+from numaplace.daemon.features.pairs import feature
 from numaplace.demo.emulator import KubeletEmulator
 from personas import NVIDIA, SRIOV, Persona
 from relay_site import relay_site
@@ -58,6 +60,29 @@ async def test_four_pods_get_four_switches(four_switches: Site, strategy: str, o
         assert sorted(switches) == [0, 1, 2, 3]
         levels = [pair["level"] for line in served.log.events("decision") for pair in line["pairs"]]
         assert set(levels) == {"PIX"}
+
+
+async def test_a_late_lookup_keeps_the_positions_of_discovered_devices(site: Site, monkeypatch) -> None:
+    """After a restart, a List can show a running pod's VFs before the daemon has found its own."""
+    discovered, lookups, find_places = threading.Event(), [], feature.find_places
+
+    def slowly(*arguments):
+        lookups.append(threading.current_thread())
+        discovered.wait(30)
+        return find_places(*arguments)
+
+    async with site.serving():
+        assert await site.nodes("running", {GPU: 2, VF: 2}) == {0}
+    monkeypatch.setattr(feature, "find_places", slowly)
+    gpus = [one for one in site.document()["resources"] if one["name"] == GPU]
+    async with site.serving(resources=gpus) as served:
+        await until(lambda: lookups)
+        await served.node.apply(site.config())
+        await site.registered()
+        discovered.set()
+        await until(lambda: len(lookups) > 1 or not lookups[0].is_alive())
+        await served.listed(1)
+        assert await site.nodes("new", {GPU: 1, VF: 1}, resource_order=(GPU, VF)) == {1}
 
 
 async def topology(served: Served) -> dict[str, Any]:

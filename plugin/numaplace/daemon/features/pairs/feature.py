@@ -79,6 +79,10 @@ class PairsFeature(Feature):
             except TimeoutError:
                 self._log.warning("PCI paths cannot be read; devices are not paired")
                 continue
+            if masks != _without_place(self._node_state.now):
+                # The result would replace the positions of devices that were discovered meanwhile.
+                self._due.set()
+                continue
             self._known = masks
             self._node_state.with_places(located)
 
