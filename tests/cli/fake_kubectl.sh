@@ -64,7 +64,10 @@ case "$1 $2" in
     ;;
 "get nodes") forbid "list nodes" nodes && cat "$site/said/labels.out" ;;
 "label nodes") forbid "patch nodes" nodes ;;
-"get "*admissionpolicybindings) cat "$site/said/${2%%admission*}.out" ;;
+"get "*admissionpolicybindings)
+    said=$site/said/${2%%admission*}
+    cat "$said.out" && cat "$said.err" >&2 && [ ! -s "$said.err" ]
+    ;;
 "get node") listed nodes "$3" ;;
 "create --raw")
     [ "${3%\?dryRun=All}" != "$3" ] || { echo "fake kubectl: not a dry run: $*" >&2; exit 1; }

@@ -793,6 +793,21 @@ def test_doctor_finds_stale_labels_and_missing_policies(plugin: Plugin, pods, po
     assert [one for one in messages if one not in done.err] == []
 
 
+@pytest.mark.parametrize("error", ["Error from server (Forbidden)", "Unable to connect to the server: EOF"])
+def test_an_unreadable_policy_is_not_a_missing_policy(plugin: Plugin, error: str) -> None:
+    plugin.site(ONE, said=labelled(["worker-1"], ["mutating"]) | {"validating": ("", error, 1)})
+    assert plugin("doctor").err == ""
+    done = plugin("cleanup")
+    assert (done.code, plugin.calls("label")) == (1, [])
+    assert f"the fit labels were not checked: {error}" in done.err
+
+
+def test_a_server_without_mutating_policies_lacks_the_policy(plugin: Plugin) -> None:
+    error = 'error: the server doesn\'t have a resource type "mutatingadmissionpolicies"'
+    plugin.site(ONE, said=labelled(["worker-1"], ["validating"]) | {"mutating": ("", error, 1)})
+    assert "no MutatingAdmissionPolicy" in plugin("doctor").err
+
+
 def test_explain_without_an_event_shows_the_status_and_the_next_step(plugin: Plugin) -> None:
     as_developer(plugin, "", "list pods")
     done = plugin("explain", "train", "-n", "team")
