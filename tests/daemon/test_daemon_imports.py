@@ -15,6 +15,7 @@ OFF = (
     "aiohttp",
     "kubernetes",
     "numaplace.core.pinning",
+    "numaplace.core.steering.queue",
     "numaplace.adapters.apiserver.client",
     "numaplace.daemon.apiserver.cluster",
     "numaplace.daemon.features.nrt.publisher",

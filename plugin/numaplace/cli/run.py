@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -11,7 +10,7 @@ from pathlib import Path
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.load import Loaded, load_config
 from numaplace.config.settings import CONFIG_FILE_ENV, DEPRECATED_FLAGS, settings
-from numaplace.util.heap import give_back, keep_freed
+from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
 """After that, what only the start needed is free."""
@@ -58,13 +57,8 @@ def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], 
 def main(argv: Sequence[str], console: Console) -> int:
     loader = config_loader(parser().parse_args(argv), console.env)
     # Imported after the arguments are checked: a usage error is reported at once.
-    gc.disable()
-    from numaplace.daemon.app import serve
-
-    # What is imported stays to the end: each search through it would hold up a decision for 20 ms.
-    gc.collect()
-    gc.freeze()
-    gc.enable()
+    with importing():
+        from numaplace.daemon.app import serve
     keep_freed()
 
     async def run() -> int:

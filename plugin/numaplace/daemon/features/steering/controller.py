@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING, cast
 
 from numaplace.core.model.names import MARKER, DeviceId, PodKey, ResourceName
 from numaplace.core.steering.decision import Decided, Reason, SteeringDecision, WithoutSteering, refused
@@ -25,9 +26,11 @@ from numaplace.daemon.features.steering.report import Passing
 from numaplace.daemon.features.steering.settings import Settings
 from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.features.steering.suspension import BreakerBox, Suspension, WrittenDown
-from numaplace.daemon.features.steering.turns.turns import Turns
 from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.metrics.labels import SteeringFailure
+
+if TYPE_CHECKING:
+    from numaplace.daemon.features.steering.turns.turns import Turns
 
 
 class SteeringController:
@@ -60,9 +63,19 @@ class SteeringController:
         self._running = False
 
     def _new_mode(self) -> Mode:
-        mode = Turns(self) if self.settings.gate else Guessing(self)
+        if self.settings.gate:
+            # A daemon without the gate starts sooner, and takes less memory.
+            from numaplace.daemon.features.steering.turns.turns import Turns
+
+            mode: Mode = Turns(self)
+        else:
+            mode = Guessing(self)
         mode.interrupt(refused(Reason.STATE_UNKNOWN, Passing.UNDECIDED))
         return mode
+
+    @property
+    def turns(self) -> Turns | None:
+        return cast("Turns", self.mode) if self.settings.gate else None
 
     def reload(self, settings: Settings) -> None:
         before, self.settings = self.settings, settings

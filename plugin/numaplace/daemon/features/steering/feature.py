@@ -105,7 +105,7 @@ class SteeringFeature(Feature):
         return {Steering.PATH: lambda: partial(steering_response, self._view())}
 
     def posts(self) -> Mapping[str, Post]:
-        return {TurnRequest.PATH: TurnEndpoint(self.services, lambda: self.controller.mode, self.on_allowed)}
+        return {TurnRequest.PATH: TurnEndpoint(self.services, lambda: self.controller.turns, self.on_allowed)}
 
     def inactive(self) -> Iterator[InactiveFeature]:
         status = self.status

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -13,29 +14,30 @@ from numaplace.api.turn import MAX_WAIT_SECONDS, TurnRequest, TurnResponse, Verd
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.daemon.feature import NodeServices
-from numaplace.daemon.features.steering.mode import Mode
-from numaplace.daemon.features.steering.turns.turns import Turns
 from numaplace.metrics.labels import TurnOutcome
 from numaplace.util.errors import InputError
+
+if TYPE_CHECKING:
+    from numaplace.daemon.features.steering.turns.turns import Turns
 
 
 @dataclass(frozen=True, slots=True)
 class TurnEndpoint:
-    """Implements ``daemon.server.http.Post``. It is enabled while the steering ``mode`` is ``Turns``."""
+    """Implements ``daemon.server.http.Post``. It is enabled while the steering mode is ``Turns``."""
 
     services: NodeServices
-    mode: Callable[[], Mode]
+    turns: Callable[[], Turns | None]
     on_allowed: Callable[[Pod, tuple[int, ...]], None]
 
     @property
     def enabled(self) -> bool:
-        return isinstance(self.mode(), Turns)
+        return self.turns() is not None
 
     async def allows(self, address: str, token: str) -> bool:
         cluster, account = self.services.cluster, self.services.config().gate.service_account
         peers = None if cluster is None else cluster.peers
         allowed = peers is not None and await peers.account_has(account, address, token)
-        if not allowed and isinstance(turns := self.mode(), Turns):
+        if not allowed and (turns := self.turns()):
             turns.report.count(TurnOutcome.FORBIDDEN)
         return allowed
 
@@ -43,8 +45,7 @@ class TurnEndpoint:
         # Imported with its first use: a daemon without an API server has no other need for it.
         from numaplace.adapters.apiserver.objects import read_pod
 
-        turns = self.mode()
-        if not isinstance(turns, Turns):
+        if (turns := self.turns()) is None:
             raise InputError("a reload has turned the binding gate off")
         request = decode(body, TurnRequest)
         pod = None if request is None else read_pod(request.pod)
