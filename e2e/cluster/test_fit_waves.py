@@ -39,6 +39,7 @@ class Result:
     split: int = 0
     denied: int = 0
     rejected: int = 0
+    failed_open: int = 0
     seconds: float = 0.0
 
     @property
@@ -75,6 +76,9 @@ class Waves:
                 result.denied += len(nodes.denied.intersection(pods))
                 result.rejected += len(nodes.rejected.intersection(pods))
                 result.seconds += seconds
+            else:
+                filled = self._cluster.metric("bindings_total")
+        result.failed_open = (self._cluster.metric("bindings_total") - filled)["error"]
         nodes.delete(sorted(nodes.running))
         return result
 
