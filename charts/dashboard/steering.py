@@ -34,7 +34,7 @@ STEERING = Row(
         Panel(
             "timeseries",
             "Withheld devices",
-            "Free devices that are currently published without topology. A device of two NUMA nodes counts "
+            "Devices that are currently published without topology. A device of two NUMA nodes counts "
             "on both.",
             {"{{resource}} NUMA {{numa_node}}": f"sum by (resource, numa_node) ({WITHHELD})"},
             decimals=0,

@@ -93,7 +93,7 @@ class _WithheldCollector(Collector):
     def collect(self) -> Iterable[Metric]:
         devices = GaugeMetricFamily(
             f"{PREFIX}_steering_withheld_devices",
-            "Free devices that are currently published without topology.",
+            "Devices that are currently published without topology.",
             labels=("resource", "numa_node"),
         )
         for resource, nodes in self.withheld.items():

@@ -79,7 +79,6 @@ class _Meta(msgspec.Struct, rename="camel"):
     uid: str = ""
     annotations: _Annotations | None = None  # type: ignore[valid-type]
     creation_timestamp: str | None = None
-    deletion_timestamp: str | None = None
     owner_references: list[_Owner] | None = None
 
 
@@ -225,7 +224,6 @@ class KnownPod:
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
-    terminating: bool = False
 
     @property
     def key(self) -> PodKey:
@@ -384,7 +382,6 @@ def _known(item: _Pod) -> KnownPod | None:
         owner=meta.owner_references[0].uid[:253] if meta.owner_references else "",
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
-        terminating=meta.deletion_timestamp is not None,
         resizing=status if status.resize_pending else None,
     )
 

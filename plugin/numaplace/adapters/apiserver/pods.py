@@ -48,7 +48,6 @@ class _Seen:
     pods: dict[PodKey, Pod] = field(default_factory=dict)
     initialized: set[PodKey] = field(default_factory=set)
     redirected: set[PodKey] = field(default_factory=set)
-    terminating: set[PodKey] = field(default_factory=set)
     ended: dict[PodKey, PodUid] = field(default_factory=dict)
     bound: dict[PodKey, BoundPod] = field(default_factory=dict)
     entries: Budget = field(default_factory=Budget)
@@ -95,9 +94,7 @@ class _Seen:
             self.pods.pop(key, None)
 
     def _note_progress(self, known: KnownPod) -> None:
-        """Note whether the pod is being deleted, and whether its init containers have finished."""
-        if known.terminating:
-            self.terminating.add(known.key)
+        """Note whether the pod's init containers have finished."""
         if not known.pending and known.key in self.pods and self.pods[known.key].init_containers:
             self.initialized.add(known.key)
 
@@ -110,7 +107,6 @@ class _Seen:
         for kept in (self.marks, self.ended, self.bound):
             kept.pop(key, None)
         self.initialized.discard(key)
-        self.terminating.discard(key)
         self.redirected.discard(key)
         self.entries.release(key)
         self.specs.release(key)
@@ -157,9 +153,7 @@ class PodStore:
     @property
     def specs(self) -> Specs:
         """All of them, as they are now."""
-        return Specs(
-            self._seen.pods, self._seen.initialized, self._lists, self.dropped, self._seen.terminating
-        )
+        return Specs(self._seen.pods, self._seen.initialized, self._lists, self.dropped)
 
     @property
     def phases(self) -> Phases:

@@ -28,14 +28,13 @@ class Specs:
     Terminated pods are also absent from List (``ended_pods``), so an entry with such a name is a new pod.
     ``initialized`` are the pods with init containers whose app containers are known to have started.
     ``lists`` counts the API server's lists. Pods that came after the last are in the order of their bindings.
-    ``dropped`` counts the pods that are left out for their size. ``terminating`` pods are being deleted.
+    ``dropped`` counts the pods that are left out for their size.
     """
 
     pods: Mapping[PodKey, Pod] = field(default_factory=dict)
     initialized: Collection[PodKey] = ()
     lists: int = field(default=0, compare=False)
     dropped: int = field(default=0, compare=False)
-    terminating: Collection[PodKey] = field(default=(), compare=False)
 
 
 NO_SPECS = Specs()

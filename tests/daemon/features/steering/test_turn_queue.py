@@ -744,8 +744,8 @@ async def test_a_pod_is_not_mistaken_for_its_listed_predecessor(root, api):
         await allowed_and_stored(api, served, ahead)
         response = await held_back(served, old)
         await site.kubelet.remove(old)
-        assert homes(await site.kubelet.admit(ahead)) == [0]
-        assert (await response)["numaNodes"] == [1]
+        assert homes(await site.kubelet.admit(ahead)) == [1]
+        assert (await response)["numaNodes"] == [0]
 
 
 async def test_a_second_request_for_a_bound_pod_counts_it_once(root, api):
@@ -848,20 +848,33 @@ async def test_a_pod_that_ends_right_after_its_admission_costs_no_plan_while_the
         assert (await turn(served, spec("next")))["numaNodes"] == [1 - home]
 
 
-async def test_the_device_of_a_terminating_pod_draws_no_planned_pod_to_its_numa_node(root, api):
+async def test_a_device_that_is_freed_in_a_turn_draws_no_planned_pod_to_its_numa_node(root):
     site = gpu_site(root)
-    async with gated(site, env=env_of(site, api)) as served:
+    async with gated(site) as served:
         staying, old = gpus("staying", 1), gpus("old", 1)
         for pod in (staying, old):
             await site.kubelet.admit(pod)
-        deleted = manifest(old) | bound(manifest(old))
-        deleted["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-        api.put(deleted)
-        await until(lambda: served.steerer.context.announced.terminating)
         assert (await turn(served, spec("new")))["numaNodes"] == [1]
-        assert sum(one.nodes == (0,) for one in site.kubelet.published(GPU).values()) == 1
         await site.kubelet.remove(old)
         assert homes(await site.kubelet.admit(spec("new"))) == [1]
+
+
+async def test_a_kubelet_that_restarts_in_a_turn_gets_the_topology_of_running_pods(root):
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await site.kubelet.admit(gpus("running", 1))
+        assert (await turn(served, spec("new")))["numaNodes"] == [1]
+        board, first_lists = served.service(GPU).board, []
+
+        def following(follow=board.following):
+            first_lists.append(board.current.devices)
+            return follow()
+
+        board.following = following
+        assert not any(one.nodes == (0,) for one in board.current.devices)
+        await site.kubelet.restart()
+        await until(lambda: first_lists)
+        assert all(one.nodes for one in first_lists[0])
 
 
 async def test_a_lookup_that_fails_ends_no_turn(root, api):

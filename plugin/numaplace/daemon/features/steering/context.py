@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from numaplace.adapters.apiserver.events import Note
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.names import NO_IDS, DeviceId, ResourceName
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.pod import Pod
-from numaplace.core.model.podresources import Allocatable, ids_by_resource
+from numaplace.core.model.podresources import Allocatable
 from numaplace.core.state.attribution import NO_SPECS, Specs
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import Snapshot
@@ -102,9 +102,7 @@ class SteeringContext:
         """Return the ids in use; nothing is withheld before that is known."""
         return self.state.in_use(resource) or frozenset()
 
-    def leaving(self, resource: ResourceName) -> set[DeviceId]:
-        """Return the ids of terminating pods. A restarted kubelet does not need their topology."""
-        seen, terminating = self.state.observation, self.announced.terminating
-        pods = (pod for pod in seen.pods if pod.key in terminating) if seen and terminating else ()
-        blocks = (block for pod in pods for container in pod.containers for block in container.devices)
-        return ids_by_resource(blocks).get(resource, set())
+    def settled(self, resource: ResourceName) -> frozenset[DeviceId]:
+        """Return the listed ids, unless granted anew. The kubelet has recorded their NUMA nodes."""
+        listed, granted = self.state.listed.devices.held, self.state.ledger.in_flight()
+        return listed.get(resource, NO_IDS) - granted.get(resource, NO_IDS)
