@@ -24,7 +24,7 @@ from bench.merge import measure_merge
 from bench.nri import measure_nri
 from bench.parts import ROOT
 from bench.relay import measure_relay
-from bench.report import as_json, as_table
+from bench.report import as_json, as_table, summary
 from bench.size import measure_size
 from bench.stats import Row
 from bench.steering import measure_steering
@@ -77,7 +77,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             if not arguments.only:
                 print(as_table(found), file=sys.stderr)
             print(f"bench: {part} took {time.monotonic() - started:.0f} s\n", file=sys.stderr)
-    print(as_json(rows) if arguments.output == "json" else as_table(rows))
+    print(as_json(rows) if arguments.output == "json" else f"{as_table(rows)}\n\n{summary(rows)}")
     return 1 if any(row.passed is False for row in rows) else 0
 
 

@@ -42,6 +42,8 @@ def measure_admission() -> Iterator[Row]:
     }
     for key, (name, max_ratio) in ROWS.items():
         yield Row(name, "ms", *figures[key], max_ratio=max_ratio)
+    gate, webhook = figures["ordinary_gate"][0], figures["ordinary_webhook"][0]
+    yield Row("600 ordinary pods, beside the Go webhook", "ms", gate, webhook, max_ratio=1.25)
     attached, redirected = figures["attached_memory"]
     yield Row(
         "the attached daemon's memory, above the redirection's", "MiB", attached - redirected, 0, max_value=2

@@ -28,6 +28,13 @@ def as_table(rows: Sequence[Row]) -> str:
     return tabulate(cells, headers=_HEADERS, disable_numparse=True, colalign=("left", *["right"] * 4, "left"))
 
 
+def summary(rows: Sequence[Row]) -> str:
+    """Return one line that counts the limits, and names the rows that miss theirs."""
+    limited = [row for row in rows if row.passed is not None]
+    missed = [f"; missed: {row.name}" for row in limited if not row.passed]
+    return f"{len(limited) - len(missed)} of {len(limited)} limits are kept{''.join(missed)}"
+
+
 def as_json(rows: Sequence[Row]) -> str:
     """Return a list of objects; absent limits are null."""
     return json.dumps(

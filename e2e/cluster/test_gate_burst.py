@@ -72,7 +72,8 @@ def test_timing(gated: GatedCluster, kind: str) -> None:
     count, numa_nodes, shape = KINDS[kind]
     worker = gated.workers[0] if numa_nodes == gated.workers[0].numa_count else gated.add_worker(numa_nodes)
     shapes, rows, denials = [shape(number) for number in range(count)], [], 0
-    for number in range(int(setting("BURSTS", "5"))):
+    # Single bursts vary by a quarter, so the kinds with a limit need many.
+    for number in range(int(setting("BURSTS", "3" if kind == "large_node" else "11"))):
         bindings, requests = gated.metric("bindings_total"), worker.metric("turn_requests_total")
         # The kubelet slows down with each burst, so the order alternates.
         alone = None if number % 2 else _admit_alone(gated, worker, shapes)

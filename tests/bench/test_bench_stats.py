@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from bench.report import as_json, as_table
+from bench.report import as_json, as_table, summary
 from bench.stats import Row, middle_round, percentile
 
 
@@ -55,6 +55,7 @@ def test_the_table_names_what_missed_its_limit():
     lines = as_table([kept, missed]).splitlines()
     assert [line.split()[0] for line in lines if "MISSED" in line] == ["slow"]
     assert [line.split()[0] for line in lines if line.endswith("pass")] == ["kept"]
+    assert summary([kept, missed, Row("free", "ms", 1.0, 1.0)]) == "1 of 2 limits are kept; missed: slow"
 
 
 def test_json_carries_figures_and_verdicts():
