@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 
-from core.steering.steering_machine import GPU, VF, Hardware, Machine, per_node, request
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.api.codec import decode, encode
 from numaplace.api.steering import Steering
@@ -17,6 +16,7 @@ from numaplace.core.steering.guess.choose import choose
 from numaplace.daemon.features.steering.endpoint import SteeringView, hidden_nodes, steering_response
 from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.kubelet_probe import KnownKubelet
+from steering_machine import GPU, VF, Hardware, Machine, per_node, request
 
 KNOWN = KnownKubelet(KubeletSettings("restricted"), "file /var/lib/kubelet/config.yaml")
 ONE = request(gpu=1, cpu=2, memory=1)
