@@ -337,3 +337,18 @@ async def test_an_id_that_never_was_fails_with_its_name(served):
     assert caught.value.code() == grpc.StatusCode.NOT_FOUND
     assert "zz" in caught.value.details()
     assert [rpc for rpc, _ in served.errors] == ["Allocate"]
+
+
+async def test_in_a_slow_stream_of_pods_the_streams_end_after_the_next_allocate(served, monkeypatch):
+    loop, skipped = asyncio.get_running_loop(), [0.0]
+    monkeypatch.setattr(loop, "time", lambda time=loop.time: time() + skipped[0])
+    served.handler.publish("d0")
+    for pause in (10, 0.2, 10):
+        await served.allocate(["d0"])
+        skipped[0] += pause
+    leaving = asyncio.create_task(served.service.drain_between_calls(60))
+    await asyncio.sleep(0)
+    assert not leaving.done()
+    await served.allocate(["d0"])
+    assert await served.watch().read() is aio.EOF
+    await leaving

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any, NoReturn, Protocol, cast
@@ -145,13 +146,14 @@ class DevicePluginService:
     async def drain_between_calls(self, timeout_seconds: float) -> None:
         """End the streams when the kubelet is least likely to call, because it then cancels its calls.
 
-        While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A short
-        pause is no sign, because the next pod ends it.
+        While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A pause
+        like the recent pauses is no sign, because the next pod ends it.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
         self._leaving, end = True, clock() + timeout_seconds
+        no_pods_seconds = max([NO_PODS_SECONDS, *(2 * one for one in calls.pauses if one < timeout_seconds)])
         while not self._draining and (now := clock()) < end:
-            if not calls.number and now - calls.last_ended_at > NO_PODS_SECONDS:
+            if not calls.number and now - calls.last_ended_at > no_pods_seconds:
                 break
             await asyncio.sleep(QUIET_SECONDS / 4)
         self.drain()
@@ -328,8 +330,10 @@ class _CallsInFlight:
     def __init__(self) -> None:
         self.number = 0
         self.last_ended_at = 0.0
+        self.pauses: deque[float] = deque(maxlen=32)
 
     def __enter__(self) -> None:
+        self.pauses.append(asyncio.get_running_loop().time() - self.last_ended_at)
         self.number += 1
 
     def __exit__(self, *_: object) -> None:
