@@ -182,15 +182,17 @@ async def test_it_registers_again_with_a_new_kubelet(
         assert persona.exited is None
 
 
-async def test_amd_exits_with_the_kubelet_and_intel_after_it_has_registered_again(
+async def test_amd_exits_with_the_kubelet_and_intel_at_its_next_list(
     root: Path, kubelet: KubeletSide
 ) -> None:
     async with persona_of(AMD, root) as amd, persona_of(INTEL, root) as intel:
         for one in (amd, intel):
             # The stream opens before the kubelet answers: a restart in between is a failed registration.
             await one.until(lambda one=one: one.registered and one.service.streams)
-        await kubelet.restart()
+        # A real kubelet is away for seconds, so a plugin sees its stream close before the new socket.
+        await kubelet.stop()
         await amd.until(lambda: amd.exited)
+        await kubelet.start()
         await intel.until(lambda: intel.exited)
         assert [one.exited and one.exited.code for one in (amd, intel)] == [1, 2]
         amd.start()
