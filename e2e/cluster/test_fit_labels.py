@@ -50,6 +50,8 @@ def _labelling(cluster: GatedCluster) -> Iterator[None]:
     try:
         for worker in cluster.workers:
             cluster.wait(lambda one=worker: int(_labels(cluster, one).get(FREE_VFS, 0)), "the labels")
+        # A kubelet that reported its status during the restart has no devices until its next report.
+        cluster.wait_for_devices()
         cluster.wait_for_gate()
         yield
     finally:
@@ -95,7 +97,7 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
         gated.wait_running(NUMA_NODES + 2)
         assert len(n2.numa_nodes()["pinned"]) == 1
         denied = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=FailedScheduling")
-        assert not {one["involvedObject"]["name"] for one in denied} & {"wide", "pinned"}
+        assert not [one["message"] for one in denied if one["involvedObject"]["name"] in ("wide", "pinned")]
 
 
 def _as_developer(cluster: GatedCluster, *arguments: str) -> str:
