@@ -64,10 +64,10 @@ def test_a_reload_imports_every_feature_before_it_builds_the_node() -> None:
     """In a new process, as in a daemon that has run without an API server."""
     program = """
 import sys
-from numaplace.config.schema import ClusterConfig, Config, NriConfig, NriMode
+from numaplace.config.schema import ClusterConfig, Config, GateConfig, NriConfig, NriMode
 from numaplace.daemon import app, feature_table
 cluster = ClusterConfig(node_resource_topology=True, fit_labels=True)
-config = Config(cluster=cluster, nri=NriConfig(mode=NriMode.FOLLOW))
+config = Config(cluster=cluster, nri=NriConfig(mode=NriMode.FOLLOW), gate=GateConfig(service_account="a/b"))
 feature_table.import_features(config)
 print(*(name for name in sys.modules if name.startswith("numaplace.")))
 """
@@ -81,4 +81,5 @@ print(*(name for name in sys.modules if name.startswith("numaplace.")))
         "numaplace.daemon.features.nrt.publisher",
         "numaplace.daemon.features.pinning.feature",
         "numaplace.daemon.features.rejections.reporter",
+        "numaplace.daemon.features.steering.turns.turns",
     } <= set(imported.split())

@@ -83,6 +83,8 @@ def import_features(config: Config) -> None:
     for row in FEATURES:
         if row.enabled(config) and not (row.api_server and config.cluster.enabled is ClusterMode.OFF):
             row.load()
+    if config.gate.service_account:
+        pkgutil.resolve_name(f"{_IN}.steering.turns.turns")
 
 
 class Features:
