@@ -15,7 +15,7 @@ STEERING = Row(
         Panel(
             "stat",
             "Nodes that steer",
-            "Nodes that currently withhold the topology of some free devices, so that the Topology Manager "
+            "Nodes that currently withhold the topology of some devices, so that the Topology Manager "
             "follows the strategy.",
             {"Nodes that steer": how_many(f"sum by (node) ({WITHHELD}) > 0")},
             width=4,

@@ -32,7 +32,7 @@ class WithheldDevice(Record, frozen=True):
 
 
 class Withheld(Record, frozen=True):
-    """The NUMA nodes whose free devices of one resource are published without topology."""
+    """The NUMA nodes whose devices of one resource are published without topology."""
 
     resource: ResourceName
     numa_nodes: tuple[int, ...]

@@ -26,9 +26,9 @@ SPARE_COMBINATIONS = 25_000
 def published_nodes(device: Device, *, in_use: bool, withheld: int) -> tuple[int, ...]:
     """Return the NUMA nodes that a device is published with.
 
-    Only a healthy device that no pod holds is published without, if any of its nodes is withheld: one of two
-    nodes would keep the node in play. Allocated devices show theirs to readers of PodResources, and
-    unhealthy ones count towards the width that the kubelet prefers.
+    A device loses all its NUMA nodes if any is withheld, because one of two would keep the hint. Unhealthy
+    devices keep theirs, which count towards the width that the kubelet prefers. So do devices ``in_use``; a
+    turn passes only those whose NUMA nodes the kubelet has yet to record.
     """
     if in_use or not device.healthy or not withheld & device.mask:
         return device.nodes

@@ -102,7 +102,7 @@ class SteeringContext:
         """Return the ids in use; nothing is withheld before that is known."""
         return self.state.in_use(resource) or frozenset()
 
-    def settled(self, resource: ResourceName) -> frozenset[DeviceId]:
+    def recorded(self, resource: ResourceName) -> frozenset[DeviceId]:
         """Return the listed ids, unless granted anew. The kubelet has recorded their NUMA nodes."""
         listed, granted = self.state.listed.devices.held, self.state.ledger.in_flight()
         return listed.get(resource, NO_IDS) - granted.get(resource, NO_IDS)

@@ -114,7 +114,7 @@ class Publisher:
         self._used, earlier = dict(chosen), self._recent()
         # Any pod may end during the turn, and its devices would draw the planned pod to a withheld NUMA node.
         # A restarted kubelet needs their topology, which returns when its predecessor's stream ends.
-        self._publish(following, settled_too=True)
+        self._publish(following, recorded_too=True)
         sent, next_checkpoint = self._recent(), self._context.next_checkpoint
         if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
             self._receipts = {sent[0]: next_checkpoint()}
@@ -130,7 +130,7 @@ class Publisher:
         since = self._clock() - self._times.blame_seconds
         return any(one in self.withheld or self._ended.get(one, since) > since for one in resources)
 
-    def _publish(self, withheld: Withheld, *, settled_too: bool = False) -> None:
+    def _publish(self, withheld: Withheld, *, recorded_too: bool = False) -> None:
         for resource in self.withheld.keys() - withheld.keys():
             self._ended[resource] = self._clock()
         self.withheld = withheld
@@ -138,8 +138,8 @@ class Publisher:
             mask = withheld.get(resource, 0)
             used: frozenset[DeviceId] = frozenset()
             if mask:
-                settled = self._context.settled(resource) if settled_too else ()
-                used = self._context.in_use(resource).difference(settled).union(self._used.get(resource, ()))
+                recorded = self._context.recorded(resource) if recorded_too else ()
+                used = self._context.in_use(resource).difference(recorded).union(self._used.get(resource, ()))
             self._used[resource] = used
             if published.publish(mask, in_use=used):
                 self._context.report.list_sent(resource)
