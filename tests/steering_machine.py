@@ -197,11 +197,7 @@ class Machine:
         """Return whether all of the pod is at home on one NUMA node; a device of two nodes is on either."""
         return any(all(node in home for home in self.homes(name)) for node in self.topology.nodes)
 
-    def snapshot(self, *, devices_only: str = "") -> Snapshot:
-        """Return what PodResources shows, as the daemon reads it.
-
-        ``devices_only`` is a pod that is still under admission: its devices are granted, no more.
-        """
+    def allocatable(self) -> Allocatable:
         foreign = {resource for resource in self.tables if resource not in self.hardware.steerable}
         blocks = tuple(
             DeviceBlock(resource, (id_,), device.nodes)
@@ -209,12 +205,18 @@ class Machine:
             for id_, device in self.tables[resource].items()
             if device.healthy
         )
-        allocatable = Allocatable(blocks, self.cpu.policy.allocatable, self.memory.policy.allocatable())
+        return Allocatable(blocks, self.cpu.policy.allocatable, self.memory.policy.allocatable())
+
+    def snapshot(self, *, devices_only: str = "") -> Snapshot:
+        """Return what PodResources shows, as the daemon reads it.
+
+        ``devices_only`` is a pod that is still under admission: its devices are granted, no more.
+        """
         return build_snapshot(
             topology=self.topology,
-            allocatable=allocatable,
+            allocatable=self.allocatable(),
             pods=[self._use(uid, devices_only=uid == devices_only) for uid in self.kubelet.pods],
-            devices={resource: table for resource, table in self.tables.items() if resource not in foreign},
+            devices={one: table for one, table in self.tables.items() if one in self.hardware.steerable},
             taken_at_seconds=0.0,
         )
 

@@ -172,18 +172,11 @@ class SteeredMachine(Machine):
             pods.append(self._listed(self._under_admission))
         self._list = self._list.then(Observation(tuple(pods), Allocatable(), 0.0))
         self._log = self._log.after_list(self._list)
-        foreign = {resource for resource in self.tables if resource not in self.hardware.steerable}
-        blocks = tuple(
-            DeviceBlock(resource, (id_,), device.nodes)
-            for resource in sorted(foreign)
-            for id_, device in self.tables[resource].items()
-            if device.healthy
-        )
         return build_snapshot(
             topology=self.topology,
-            allocatable=Allocatable(blocks, self.cpu.policy.allocatable, self.memory.policy.allocatable()),
+            allocatable=self.allocatable(),
             pods=pods,
-            devices={one: table for one, table in self.tables.items() if one not in foreign},
+            devices={one: table for one, table in self.tables.items() if one in self.hardware.steerable},
             granted=granted or {},
             taken_at_seconds=0.0,
         )
