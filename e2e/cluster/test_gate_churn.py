@@ -16,6 +16,8 @@ from harness.hardware import NVIDIA, VF
 from harness.pods import Container, Pod, unique
 
 ROUNDS, SEED = int(setting("CHURN", "80")), int(setting("SEED", "1"))
+PAIRS = 3
+"""Runs without and with the gate alternate. One slow burst decides the p90 of a single run."""
 PAUSE_SECONDS = 0.4
 MOST_PODS = 18
 """Beyond so many on the node, a round adds none: each pod then fits some NUMA node."""
@@ -104,27 +106,29 @@ def _churn(cluster: GatedCluster) -> tuple[list[float], list[str]]:
     api.create(PODS, Pod.of(bindings.last, {}).manifest())
     bindings.join()
     cluster.clear()
-    return sorted(bindings.seconds.values()), cluster.workers[0].rejections()[rejected:]
+    return list(bindings.seconds.values()), cluster.workers[0].rejections()[rejected:]
 
 
-@pytest.mark.timeout(300 + 2 * ROUNDS)
+@pytest.mark.timeout(300 + 2 * PAIRS * ROUNDS)
 def test_churn(gated: GatedCluster) -> None:
     """The daemon compares each admitted pod with its plan, and test_gate.py the plans with the KEP."""
     worker = gated.workers[0]
-    with gated.without_webhook():
-        alone, _ = _churn(gated)
-    before = worker.metric("turn_requests_total"), worker.metric("turns_total")
-    seconds, rejected = _churn(gated)
-    requests, ends = (
-        worker.metric("turn_requests_total") - before[0],
-        worker.metric("turns_total") - before[1],
-    )
+    alone, seconds, rejected, requests, ends = [], [], [], Counter(), Counter()
+    for _ in range(PAIRS):
+        with gated.without_webhook():
+            alone += _churn(gated)[0]
+        before = worker.metric("turn_requests_total"), worker.metric("turns_total")
+        times, rejections = _churn(gated)
+        seconds += times
+        rejected += rejections
+        requests += worker.metric("turn_requests_total") - before[0]
+        ends += worker.metric("turns_total") - before[1]
     print(f"\n{dict(requests)}\n{dict(ends)}")
     events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=NUMANotSteered")
     print(*(f"{one['involvedObject']['name']}: {one['message']}" for one in events), sep="\n")
     followed = Counter({name: count for name, count in requests.items() if name.split()[-1] in _FOLLOWED})
     missed = (requests - followed).total() + ends["admitted true"]
-    p90, p90_alone = (1000 * times[len(times) * 9 // 10] for times in (seconds, alone))
+    p90, p90_alone = (1000 * sorted(times)[len(times) * 9 // 10] for times in (seconds, alone))
     print(f"figure churn: {p90:.0f} ms (alone {p90_alone:.0f})")
     print(f"{missed} of {len(seconds)} bound pods may have missed the strategy")
     assert not rejected
