@@ -20,7 +20,8 @@ def measure_fit_labels() -> Iterator[Row]:
         print("bench: skipped the fit labels on a real control plane, which need root", file=sys.stderr)
         return
     command = [str(ROOT / "e2e/cluster/run.sh"), "--fit_waves", "-k", "are_split"]
-    env = os.environ | {"NUMAPLACE_E2E_GATE_NODES": "1", "NUMAPLACE_E2E_FIT_WAVES": "10"}
+    settings = {"GATE_NODES": "1", "FIT_WAVES": "6", "FIT_PAIRS": "4"}
+    env = os.environ | {f"NUMAPLACE_E2E_{name}": value for name, value in settings.items()}
     done = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True, check=False)
     found = re.search(r"^fit: ([\d.]+) pods/s \(off ([\d.]+)\), ([\d.]+) writes", done.stdout, re.MULTILINE)
     # So few waves may miss the test's own bound on split pods by chance.

@@ -130,10 +130,12 @@ class EmulatedNodes:
         return [one for one in self._api.items("/api/v1/nodes") if one["metadata"]["name"] in self.kubelets]
 
     def set_labels(self, *, on: bool) -> None:
-        for daemon in self.daemons.values():
+        """Reload the daemons in turn: each has one second to remove its labels, and all share the CPUs."""
+        for name, daemon in self.daemons.items():
             daemon.configure(yaml.safe_load(daemon.config_file.read_text()) | {"cluster": {"fitLabels": on}})
             daemon.reload()
-        self._cluster.wait(lambda: all(bool(fit_labels(one)) == on for one in self.nodes()), "the labels")
+            node = f"/api/v1/nodes/{name}"
+            until(lambda at=node: bool(fit_labels(self._api.get(at))) == on, "the labels", detail=daemon.tail)
         self._cluster.wait_for_gate()
 
     def writes(self) -> int:

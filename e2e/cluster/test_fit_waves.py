@@ -23,6 +23,8 @@ from numaplace.core.topology_manager.options import PolicyName
 
 NODES = int(os.environ.get("NUMAPLACE_E2E_FIT_NODES", "32"))
 WAVES = int(os.environ.get("NUMAPLACE_E2E_FIT_WAVES", "40"))
+PAIRS = int(os.environ.get("NUMAPLACE_E2E_FIT_PAIRS", "1"))
+"""Runs without and with labels alternate, because a machine's speed drifts by more than the labels cost."""
 LOAD = 0.9
 GPU_PODS = [{NVIDIA: 1}] * 5 + [{NVIDIA: 2}] * 3 + [{NVIDIA: 4}] * 2
 VF_PODS = [{VF: vfs, "cpu": cpus} for vfs in (1, 2) for cpus in (4, 6, 8)]
@@ -59,9 +61,9 @@ class Waves:
         self._waves = -(-WAVES // 4) if self._scarce == "cpu" else WAVES
         self.created = 0
 
-    def play(self, *, labels: bool, at_once: bool) -> Result:
-        """Fill the nodes, run the waves, and empty the nodes."""
-        nodes, result = self._nodes, Result()
+    def play(self, result: Result, *, labels: bool, at_once: bool) -> None:
+        """Fill the nodes, add the waves to ``result``, and empty the nodes."""
+        nodes = self._nodes
         for wave in range(self._waves + 1):
             running = sorted(nodes.running)
             nodes.delete(self._victims.sample(running, len(running) // 4))
@@ -78,9 +80,8 @@ class Waves:
                 result.seconds += seconds
             else:
                 filled = self._cluster.metric("bindings_total")
-        result.failed_open = (self._cluster.metric("bindings_total") - filled)["error"]
+        result.failed_open += (self._cluster.metric("bindings_total") - filled)["error"]
         nodes.delete(sorted(nodes.running))
-        return result
 
     def refill(self) -> list[Request]:
         held = (one.held for one in list(self._nodes.running.values()))
@@ -170,20 +171,22 @@ def _compared(
 ) -> tuple[Result, Result]:
     """Return the results with the labels and without."""
     with emulated_nodes(cluster, NODES, resource=next(iter(mix[0])), policy=policy, goal=goal) as nodes:
-        off = Waves(cluster, nodes, mix).play(labels=False, at_once=at_once)
-        # A gate that is short of time allows bindings, which the kubelet may then reject.
-        bindings = cluster.metric("bindings_total")
-        print(f"\nwithout labels: {off}; the gate so far: {dict(bindings)}")
-        with policies(cluster, goal):
-            nodes.set_labels(on=True)
-            waves, before = Waves(cluster, nodes, mix), nodes.writes()
-            on = waves.play(labels=True, at_once=at_once)
-            waves.wait_for_labels()
-            writes = (nodes.writes() - before) / waves.created
-            print(f"with labels: {on}; the gate: {dict(cluster.metric('bindings_total') - bindings)}")
-            print(f"fit: {on.rate:.1f} pods/s (off {off.rate:.1f}), {writes:.2f} writes")
-            assert writes <= 2
-            return on, off
+        on, off, writes = Result(), Result(), 0
+        labelled, unlabelled = Waves(cluster, nodes, mix), Waves(cluster, nodes, mix)
+        for _ in range(PAIRS):
+            unlabelled.play(off, labels=False, at_once=at_once)
+            with policies(cluster, goal):
+                nodes.set_labels(on=True)
+                before = nodes.writes()
+                labelled.play(on, labels=True, at_once=at_once)
+                labelled.wait_for_labels()
+                writes += nodes.writes() - before
+                if PAIRS > 1:
+                    nodes.set_labels(on=False)
+    print(f"\nwithout labels: {off}\nwith labels: {on}")
+    print(f"fit: {on.rate:.1f} pods/s (off {off.rate:.1f}), {writes / labelled.created:.2f} writes")
+    assert writes <= 2 * labelled.created
+    return on, off
 
 
 def test_fewer_pods_are_split(gated: GatedCluster) -> None:
