@@ -144,10 +144,13 @@ def test_the_kubelets_work(gated: GatedCluster, numa_nodes: int) -> None:
     """The hints multiply under ``NUMAPLACE_E2E_GATE_POLICY=best-effort``."""
     worker = gated.workers[0] if numa_nodes == gated.workers[0].numa_count else gated.add_worker(numa_nodes)
     gated.wait(lambda: "gate-in-use" in str(worker.daemon.page("/steering")), "steering to start")
-    with gated.without_webhook():
-        alone = [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
-    # NUMA node 0 is the fullest now, so that each further pod needs steering.
-    times = [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
+    alone, times = [], []
+    for _ in range(ROUNDS):
+        with gated.without_webhook():
+            alone += [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
+        # NUMA node 0 is the fullest now, so that each further pod needs steering.
+        times += [_kubelet_ms(gated, worker) for _ in range(ADMISSIONS)]
+        gated.clear()
     print(f"\n{dict(worker.metric('turn_requests_total'))}")
     print(f"figure kubelet_{numa_nodes}: {median(times):.1f} ms (alone {median(alone):.1f})")
     assert worker.metric("turn_requests_total").keys() & {"steered", "allow too-many-hints"}
