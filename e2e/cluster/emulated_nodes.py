@@ -167,12 +167,14 @@ class EmulatedNodes:
         held.update((cpu // CPUS_EACH, "cpu") for cpu in admission.cpus.get("main", ()))
         self.running[name] = self.placed[name] = Placed(node, held)
 
-    async def follow(self) -> None:
-        """Do the kubelets' part at the API server until cancelled."""
+    async def connect(self) -> aiohttp.ClientSession:
         known = read_credentials(self._cluster.plane.kubeconfig("admin"))
-        connector, forever = aiohttp.TCPConnector(ssl=known.context), aiohttp.ClientTimeout()
-        api = aiohttp.ClientSession(known.server, connector=connector, headers=known.headers, timeout=forever)
-        async with api, asyncio.TaskGroup() as tasks:
+        connector, never = aiohttp.TCPConnector(ssl=known.context), aiohttp.ClientTimeout()
+        return aiohttp.ClientSession(known.server, connector=connector, headers=known.headers, timeout=never)
+
+    async def follow(self, api: aiohttp.ClientSession) -> None:
+        """Do the kubelets' part at the API server until ``api`` is closed."""
+        async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._renew_leases(api))
             version = ""
             # The API server closes the watches of slow readers.
@@ -238,8 +240,13 @@ def emulated_nodes(
 ) -> Iterator[EmulatedNodes]:
     """Run the nodes until the block ends. Their labels are off."""
     settings = daemon_settings(goal) | {"cluster": {"fitLabels": False}}
-    with _event_loop() as loop, contextlib.closing(EmulatedNodes(cluster, loop, resource)) as nodes:
-        following = asyncio.run_coroutine_threadsafe(nodes.follow(), loop)
+    with _event_loop() as loop, contextlib.ExitStack() as cleanup:
+        nodes = EmulatedNodes(cluster, loop, resource)
+        api = nodes.call(nodes.connect())
+        # This aborts the watch. Cancelling it would start a TLS shutdown, which can outlast the loop.
+        cleanup.callback(lambda: nodes.call(api.close()))
+        cleanup.callback(nodes.close)
+        following = asyncio.run_coroutine_threadsafe(nodes.follow(api), loop)
         for number in range(count):
             nodes.add(f"e{number}", policy, settings)
         for daemon in nodes.daemons.values():
