@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import threading
 import time
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -112,28 +111,26 @@ def _churn(cluster: GatedCluster) -> tuple[list[float], list[str]]:
 @pytest.mark.timeout(300 + 2 * PAIRS * ROUNDS)
 def test_churn(gated: GatedCluster) -> None:
     """The daemon compares each admitted pod with its plan, and test_gate.py the plans with the KEP."""
-    worker = gated.workers[0]
-    alone, seconds, rejected, requests, ends = [], [], [], Counter(), Counter()
+    worker, alone, seconds = gated.workers[0], [], []
     for _ in range(PAIRS):
         with gated.without_webhook():
             alone += _churn(gated)[0]
         before = worker.metric("turn_requests_total"), worker.metric("turns_total")
-        times, rejections = _churn(gated)
+        times, rejected = _churn(gated)
         seconds += times
-        rejected += rejections
-        requests += worker.metric("turn_requests_total") - before[0]
-        ends += worker.metric("turns_total") - before[1]
-    print(f"\n{dict(requests)}\n{dict(ends)}")
-    events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=NUMANotSteered")
-    print(*(f"{one['involvedObject']['name']}: {one['message']}" for one in events), sep="\n")
-    followed = Counter({name: count for name, count in requests.items() if name.split()[-1] in _FOLLOWED})
-    missed = (requests - followed).total() + ends["admitted true"]
+        requests = worker.metric("turn_requests_total") - before[0]
+        ends = worker.metric("turns_total") - before[1]
+        unsteered = sum(count for name, count in requests.items() if name.split()[-1] not in _FOLLOWED)
+        missed = unsteered + ends["admitted true"]
+        print(f"\n{dict(requests)}\n{dict(ends)}")
+        print(f"{missed} of {len(times)} bound pods may have missed the strategy")
+        events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=NUMANotSteered")
+        print(*(f"{one['involvedObject']['name']}: {one['message']}" for one in events), sep="\n")
+        assert not rejected
+        assert requests["steered"]
+        assert missed <= len(times) / 20
     p90, p90_alone = (1000 * sorted(times)[len(times) * 9 // 10] for times in (seconds, alone))
     print(f"figure churn: {p90:.0f} ms (alone {p90_alone:.0f})")
-    print(f"{missed} of {len(seconds)} bound pods may have missed the strategy")
-    assert not rejected
-    assert requests["steered"]
-    assert missed <= len(seconds) / 20
 
 
 _FOLLOWED = ("steered", "nothing-to-gain", "checked")
