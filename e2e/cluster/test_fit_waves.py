@@ -175,6 +175,7 @@ def _compared(
         labelled, unlabelled = Waves(cluster, nodes, mix), Waves(cluster, nodes, mix)
         for _ in range(PAIRS):
             unlabelled.play(off, labels=False, at_once=at_once)
+            print(f"\nwithout labels: {off}")
             with policies(cluster, goal):
                 nodes.set_labels(on=True)
                 before = nodes.writes()
@@ -183,7 +184,7 @@ def _compared(
                 writes += nodes.writes() - before
                 if PAIRS > 1:
                     nodes.set_labels(on=False)
-    print(f"\nwithout labels: {off}\nwith labels: {on}")
+    print(f"with labels: {on}\nthe gate's reviews: {dict(cluster.metric('bindings_total'))}")
     print(f"fit: {on.rate:.1f} pods/s (off {off.rate:.1f}), {writes / labelled.created:.2f} writes")
     assert writes <= 2 * labelled.created
     return on, off
