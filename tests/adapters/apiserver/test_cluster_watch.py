@@ -127,6 +127,29 @@ async def test_410_gone_leads_to_a_consistent_list(api: FakeApiServer, client: A
     assert "resourceVersion" not in lists[-1]
 
 
+@pytest.mark.parametrize(("status", "pause"), [(410, 1), (403, 60)])
+async def test_the_pause_after_the_first_response_of_a_restarted_server(api, client, status, pause):
+    api.refuse["watch"] = 429
+    async with watching(client) as seen:
+        await until(lambda: 60 in seen.pauses)
+        api.refuse_once["watch"] = status
+        await until(lambda: ("watch", str(status)) in seen.calls)
+        del api.refuse["watch"]
+        await until(lambda: seen.up)
+    watches = [code for call, code in seen.calls if call == "watch"]
+    assert seen.pauses[watches.index(str(status))] == pause
+
+
+@pytest.mark.parametrize(("resumed", "pauses"), [(False, [1, 2, 4, 8, 16]), (True, [1, 1, 2, 1, 4])])
+async def test_repeated_410_gone_leads_to_ever_rarer_lists(api, client, resumed, pauses):
+    gone = [{"type": "ERROR", "object": {"kind": "Status", "code": 410}}]
+    streams = cycle([[], gone] if resumed else [gone])
+    api.watched = lambda *_: iter(next(streams))
+    async with watching(client) as seen:
+        await until(lambda: len(seen.pauses) >= 5)
+    assert seen.pauses[:5] == pauses
+
+
 async def test_a_server_that_is_away_is_asked_for_ever_ever_more_rarely(
     api: FakeApiServer, client: ApiClient
 ) -> None:

@@ -198,15 +198,15 @@ class Watch(Generic[T]):
         refused = False
         while True:
             began, refused_before, refused = clock(), refused, False
-            delay, absent = 0.0, False
+            delay, code, resumed = 0.0, OK, bool(self._version)
             try:
-                if not self._version:
+                if not resumed:
                     await self._list()
                 await self._watch()
             except PeerError as error:
-                refused, delay = error.code in NOT_PERMITTED, retry_after_seconds(error)
-                absent = error.code == NOT_FOUND
-                if error.code == GONE:
+                code, delay = error.code, retry_after_seconds(error)
+                refused = code in NOT_PERMITTED
+                if code == GONE:
                     # Not an error: a watch that resumes too late has to list again.
                     self._version, self._from_cache = "", False
                 elif not refused or refused_before:
@@ -216,7 +216,12 @@ class Watch(Generic[T]):
             # A server that ends each watch at once is treated like one that refuses it.
             if clock() - began > times.longest_pause:
                 backoff.reset()
-            pause = backoff.pause(longest_seconds=times.not_permitted_pause if refused or absent else None)
+            if resumed and code == GONE:
+                # Usual after the server's restart. The pause before this watch has spread the nodes.
+                pause = times.first_pause * (0.5 + self._chance())
+            else:
+                lasting = (refused and refused_before) or code == NOT_FOUND
+                pause = backoff.pause(longest_seconds=times.not_permitted_pause if lasting else None)
             await self._sleep(delay + pause)
 
     async def _list(self) -> None:
