@@ -6,6 +6,7 @@ is the one with the most free VFs, whatever its CPUs.
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -208,7 +209,12 @@ def test_circuit_breaker(site: EquippedNode, steered: Steered, tmp_path: Path) -
         wait_decided(daemon)
         fill(site)
         site.wait_withheld(daemon, {VF: frozenset((0, 1, 2))})
-        compute, refused = land(site, pods_of("burst", cpu_only(13), FOUR))
+        # A poll between the two pods would prevent the rejection. Neither pod needs a call to the daemon.
+        daemon.process.signal(signal.SIGSTOP)
+        try:
+            compute, refused = land(site, pods_of("burst", cpu_only(13), FOUR))
+        finally:
+            daemon.process.signal(signal.SIGCONT)
         assert (compute.nodes, refused.refusal) == ((3,), "TopologyAffinityError")
         cluster.mirror(site.node.kubelet)
         until(lambda: is_open(daemon), "the circuit breaker to open", detail=daemon.tail)
