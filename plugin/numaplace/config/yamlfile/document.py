@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from yaml.constructor import SafeConstructor
 
 from numaplace.config.yamlfile.files import read_given
 from numaplace.config.yamlfile.limits import MAX_ENTRIES, MAX_KEY_LENGTH, TooLargeError, check_size
@@ -129,6 +130,21 @@ def items_at(node: Node | None, *names: str) -> tuple[Node, ...]:
     """Return the list at a path of keys; empty for anything else."""
     found = at(node, *names)
     return found.items if isinstance(found, Items) else ()
+
+
+def plain_value(node: Node | None) -> Any:
+    """Return a node as dicts, lists and the scalars of JSON. A timestamp stays text, as for kubectl."""
+    if isinstance(node, Section):
+        return {name: plain_value(value) for name, value in node.entries.items()}
+    if isinstance(node, Items):
+        return [plain_value(item) for item in node.items]
+    if node is None or node.null:
+        return None
+    if node.type in ("bool", "int", "float"):
+        # A value that does not fit its explicit tag, such as ``!!int x``, stays text.
+        with suppress(ValueError, LookupError):
+            return SafeConstructor().construct_object(yaml.ScalarNode(_PREFIX + node.type, node.text))
+    return node.text
 
 
 def parse_document(

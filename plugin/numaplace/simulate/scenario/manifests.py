@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from itertools import chain
+from typing import Any
 
 from numaplace.config.yamlfile.document import (
     Items,
@@ -18,6 +19,7 @@ from numaplace.config.yamlfile.document import (
     items_at,
     kind_name,
     parse_documents,
+    plain_value,
     text_at,
 )
 from numaplace.config.yamlfile.keys import Keys
@@ -48,6 +50,8 @@ _EXPECTED = f"expected {', '.join(KINDS)}, another kind with pod templates, or a
 _BLUEPRINTS = ("Template", "Runtime")
 """Kinds with such an ending have pod templates for other objects, and create no pods."""
 
+_CLAIM_KINDS = ("ResourceClaimTemplate", "ResourceClaim", "DeviceClass")
+
 _OWNER_PATHS = {"Pod": (), "CronJob": ("spec", "jobTemplate", "spec")}
 """Where the mapping with the template and its count is, if not in ``spec``."""
 
@@ -73,10 +77,16 @@ class Workload:
     kind: str
     pod: Pod
     keys: Keys = field(compare=False, repr=False)
+    template_section: Section = field(compare=False, repr=False)
     replicas: int = 1
     first_ordinal: int = 0
     node: str = ""
     selects: bool = False
+
+    @property
+    def template(self) -> Mapping[str, Any]:
+        """The pod template as written: the plain mappings ``metadata``, which may be empty, and ``spec``."""
+        return {name: plain_value(at(self.template_section, name)) or {} for name in ("metadata", "spec")}
 
     @property
     def owner(self) -> PodKey:
@@ -105,10 +115,15 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class Manifests:
-    """The workloads of a file, in its order. ``notes`` name the objects and fields that are not applied."""
+    """The workloads of a file, in its order. ``notes`` name the objects and fields that are not applied.
+
+    ``claim_objects`` are the file's ResourceClaimTemplates, ResourceClaims and DeviceClasses as plain
+    mappings. Each has its ``kind``; nothing else in them is checked.
+    """
 
     workloads: tuple[Workload, ...]
     notes: tuple[str, ...] = ()
+    claim_objects: tuple[Mapping[str, Any], ...] = ()
 
 
 def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
@@ -132,7 +147,7 @@ def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPAC
     notes = [*manifests.notes, *claim_notes(workload.pod for workload in workloads)]
     if selecting := [workload.pod.name for workload in workloads if workload.selects and not workload.node]:
         notes.append(f"ignoring the nodeSelector and node affinity of {listed(selecting, most=MOST_NAMED)}")
-    return Manifests(workloads, tuple(notes))
+    return replace(manifests, notes=tuple(notes))
 
 
 def objects_of(documents: Iterable[Node], problems: Problems) -> Iterator[Keys]:
@@ -195,7 +210,10 @@ def read_manifests(
         elif kind not in WITHOUT_EFFECT or any(map(_has_more, same)):
             named = f"{kind} {listed(filter(None, names), most=MOST_NAMED)}".rstrip()
             notes.append(f"{same[0].where}: ignoring {named}: {advice}")
-    return Manifests(tuple(workloads), tuple(notes))
+    claim_objects = tuple(
+        plain_value(keys.section) | {"kind": kind} for kind, keys in found if kind in _CLAIM_KINDS
+    )
+    return Manifests(tuple(workloads), tuple(notes), claim_objects)
 
 
 def read_pod_manifest(keys: Keys) -> Pod | None:
@@ -316,6 +334,7 @@ def _read_template(
         kind,
         replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}")),
         keys,
+        template.keys.section,
         replicas=template.replicas,
         node=text_at(spec.section, "nodeName"),
         selects=isinstance(selects, Section) and bool(selects.entries),
