@@ -183,3 +183,29 @@ def test_among_too_many_sets_to_compare_no_pod_is_evicted_needlessly():
     frees |= {f"small-{gpus}-{cpus}": (gpus, cpus) for gpus in range(1, 9) for cpus in range(1, 9)}
     holders = [Holder(("n", name), {GPU: gpus, CPU: cpus}) for name, (gpus, cpus) in frees.items()]
     assert fewest(holders, {GPU: 100, CPU: 100}) == (("n", "cpus"), ("n", "gpus"))
+
+
+SHARED = ResourceName("rdma/shared")
+
+
+def sharing(name: str, token: str) -> PodUse:
+    return PodUse("default", name, (ContainerUse("main", (DeviceBlock(SHARED, (DeviceId(token),), ()),)),))
+
+
+@pytest.mark.parametrize("policy", [None, PolicyName.SINGLE_NUMA_NODE])
+@pytest.mark.parametrize(
+    ("pods", "request_", "expected"),
+    [
+        ([pod("a", "0a")], {GPU: 4, SHARED: 1}, (0b10, set(), "")),
+        ([], {SHARED: 2}, (0b11, set(), "")),
+        ([], {SHARED: 3}, (0, set(), "it has too little rdma/shared")),
+        ([pod("a", "0a", "0b"), pod("b", "1a")], {GPU: 4, SHARED: 1}, (0b10, {"b"}, "")),
+        ([pod("a", "0a"), sharing("b", "0")], {GPU: 4, SHARED: 2}, (0b10, {"b"}, "")),
+        ([sharing("b", "0")], {SHARED: 2}, (0b11, {"b"}, "")),
+    ],
+)
+def test_devices_without_a_numa_node_fit_anywhere(pods, request_, expected, policy) -> None:
+    tokens = {id_: Device(id_, ()) for id_ in map(DeviceId, "01")}
+    view = NodeView.of(TOPOLOGY, Allocatable(), pods, devices={**node().devices, SHARED: tokens})
+    found = find_room(replace(view, policy=policy and AlignmentPolicy(policy)), request_)
+    assert (found.mask, leaving(found.leaving), found.problem) == expected

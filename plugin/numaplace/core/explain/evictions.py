@@ -42,7 +42,7 @@ def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amoun
 
 
 Places = Mapping[ResourceName, int]
-"""The mask of the NUMA nodes that a resource is to come from."""
+"""The mask of the NUMA nodes that a resource is to come from; 0 if its devices have no NUMA node."""
 
 
 def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
@@ -82,7 +82,8 @@ def _leaving(
             (must if _ties_memory(held, places) else others).append(Holder(key, frees, weights[key]))
     lacking = {}
     for name, mask in places.items():
-        free = now.usage(name, mask).free + sum(one.frees.get(name, 0) for one in must)
+        usage = now.usage(name, mask) if mask else now.off_nodes(name)
+        free = usage.free + sum(one.frees.get(name, 0) for one in must)
         if free < total[name]:
             lacking[name] = total[name] - free
     more = fewest(others, lacking)
@@ -107,15 +108,23 @@ def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
     The narrower ones are among the nodes of the widest, where most is free. With ``spread`` the Topology
     Manager's affinity is the widest mask, and all resources come from it.
     """
-    fitting = {name: _narrowest(now, name, amount) for name, amount in total.items()}
+    anywhere = {
+        name: 0
+        for name in total
+        if not now.usage(name, now.topology.mask).allocatable and now.off_nodes(name).allocatable
+    }
+    fitting = {name: _narrowest(now, name, amount) for name, amount in total.items() if name not in anywhere}
+    if not fitting:
+        yield anywhere
+        return
     widest = max(fitting.values(), key=lambda masks: width(masks[0]))
     for mask in widest:
         if spread:
-            yield dict.fromkeys(total, mask)
+            yield anywhere | dict.fromkeys(fitting, mask)
             continue
         inside = {name: [one for one in masks if is_subset(one, mask)] for name, masks in fitting.items()}
         if all(inside.values()):
-            yield {
+            yield anywhere | {
                 name: max(masks, key=lambda one, name=name: now.usage(name, one).free)  # type: ignore[misc]
                 for name, masks in inside.items()
             }
@@ -134,7 +143,7 @@ def _narrowest(now: Snapshot, name: ResourceName, amount: int) -> list[int]:
 def _amounts_within(held: Iterable[Held], places: Places) -> Amounts:
     amounts: dict[ResourceName, int] = {}
     for name, mask, amount in held:
-        if mask & places.get(name, 0):
+        if name in places and (mask & places[name] or not places[name]):
             amounts[name] = amounts.get(name, 0) + amount
     return amounts
 

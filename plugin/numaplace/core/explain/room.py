@@ -200,7 +200,8 @@ def _merged(snapshot: Snapshot) -> Snapshot:
 def _capacity(node: NodeView, name: ResourceName, *, pinned: bool) -> int | None:
     """Return the most that a container can get of a resource on the empty node; ``None`` if unknown."""
     if pinned:
-        return node.snapshot.usage(name, node.topology.mask).allocatable
+        located = node.snapshot.usage(name, node.topology.mask)
+        return located.allocatable + node.snapshot.off_nodes(name).allocatable
     if name == CPU:
         return sum(map(len, node.topology.cpus.values())) or None
     if not is_memory(name) or not node.machine_memory:
