@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.scenario.manifests import parse_manifests
 from numaplace.simulate.scenario.records import Create, Delete
 from numaplace.simulate.simulator.run import simulate
 from numaplace.util.errors import ScenarioError
@@ -49,6 +50,17 @@ def scenario(*documents, **keys):
 T = {"template": {"spec": spec()}}
 RAY = {"headGroupSpec": T, "workerGroupSpecs": [{"groupName": "GPU", "replicas": 2, "numOfHosts": 2, **T}]}
 GROUP = {"size": 3, "workerTemplate": T["template"]}
+SERVING = {"template": spec(), "worker": spec()}
+CLIQUES = {
+    "cliques": [{"name": name, "spec": {"replicas": 2, "podSpec": spec()}} for name in ("front", "decode")],
+    "podCliqueScalingGroups": [{"name": "group", "replicas": 3, "cliqueNames": ["decode"]}],
+}
+ROLES = [
+    {"name": "prefill", "replicas": 2, "leaderWorkerPattern": {"size": 3, **T}},
+    {"name": "decode", "replicas": 2, "standalonePattern": {"templateRef": {"name": "base"}}},
+    {"name": "old", "leaderWorkerSet": {"size": 4}, **T},
+    {"name": "parts", "replicas": 2, "components": [{"name": "store", "size": 5, **T}]},
+]
 
 
 @pytest.mark.parametrize(
@@ -91,6 +103,35 @@ GROUP = {"size": 3, "workerTemplate": T["template"]}
         ),
         (custom("Job", tasks=[T, T]), {"x-tasks0": 1, "x-tasks1": 1}),
         (custom("Rollout", replicas=2, **T), {"x": 2}),
+        (custom("Cache", size=512, **T), {"x": 1}),
+        (
+            custom(
+                "LLMInferenceService",
+                replicas=3,
+                template=spec(),
+                prefill={"replicas": 2, "template": spec()},
+            ),
+            {"x": 3, "x-prefill": 2},
+        ),
+        (
+            custom(
+                "LLMInferenceService",
+                replicas=2,
+                parallelism={"data": 32, "dataLocal": 8, "tensor": 2},
+                prefill={"parallelism": {"pipeline": 3}, **SERVING},
+                **SERVING,
+            ),
+            {"x": 2, "x-worker": 6, "x-prefill": 1, "x-prefill-worker": 2},
+        ),
+        (custom("PodCliqueSet", replicas=2, template=CLIQUES), {"x-front": 4, "x-decode": 12}),
+        (
+            custom("RoleBasedGroup", roles=ROLES, roleTemplates=[{"name": "base", **T}]),
+            {"x-prefill": 6, "x-decode": 2, "x-old": 4, "x-store": 10},
+        ),
+        (
+            custom("StormService", replicas=2, template={"spec": {"roles": [{"podGroupSize": 3, **T}]}}),
+            {"x": 6},
+        ),
     ],
 )
 def test_any_kind_is_read_by_its_pod_templates(manifest, counts):
@@ -119,6 +160,8 @@ def test_a_templates_invalid_amount_is_an_error_and_its_unknown_key_a_note():
         (custom("VirtualMachine", template={"spec": {"domain": {}}}), "kubectl get pods"),
         (custom("NeverHeardOf"), "configz"),
         (custom("ClusterTrainingRuntime", **T), "kubectl get pods"),
+        (custom("LLMInferenceServiceConfig", template=spec()), "kubectl get pods"),
+        (custom("DynamoGraphDeployment", extraPodSpec=spec()), "kubectl get pods"),
         (custom("TrainJob", podTemplateOverrides=[T["template"]]), "kubectl get pods"),
         (custom("Prometheus", **spec()), "kubectl get pods"),
         (custom("Service", template={"spec": {"containers": [{"image": "a"}]}}), "kubectl get pods"),
@@ -158,6 +201,35 @@ NETWORKS = {"annotations": {"k8s.v1.cni.cncf.io/networks": "uplink"}}
 )
 def test_a_field_that_is_not_applied_gets_a_note(manifest, named):
     assert [named in note for note in scenario(manifest).notes] == [True] * bool(named)
+
+
+def test_a_bare_pod_spec_has_its_own_path_in_errors():
+    with pytest.raises(ScenarioError, match=r" spec\.prefill\.template\.containers\[0\].*lots"):
+        scenario(custom("LLMInferenceService", prefill={"template": spec("lots")}))
+
+
+def test_a_bare_pod_spec_has_the_labels_and_annotations_of_its_clique():
+    metadata = {"labels": {"app": "chat"}, **NETWORKS}
+    manifest = custom("PodCliqueSet", cliques=[{"name": "a", "spec": {"podSpec": spec()}, **metadata}])
+    [workload] = parse_manifests(safe_dump_all([manifest]), source="f").workloads
+    assert workload.template == {"metadata": metadata, "spec": spec()}
+
+
+def test_resources_in_a_patch_get_a_note_and_those_of_a_volume_none():
+    role = {
+        "templateRef": {"name": "base", "patch": T["template"]},
+        "volume": {"resources": {"requests": {"storage": "1Gi"}}},
+    }
+    notes = scenario(custom("RoleBasedGroup", roles=[role], roleTemplates=[{"name": "base", **T}])).notes
+    assert notes[-1].endswith(": spec.roles[0].templateRef.patch.spec.containers[0].resources")
+
+
+@pytest.mark.parametrize("kind", ["TrainingRuntime", "ClusterTrainingRuntime"])
+def test_a_training_runtime_has_a_workload_outside_of_a_scenario(kind):
+    job = {"name": "node", "template": {"spec": {"template": {"spec": spec(**{GPU: 2})}}}}
+    text = safe_dump_all([custom(kind, template={"spec": {"replicatedJobs": [job]}})])
+    [workload] = parse_manifests(text, source="f").workloads
+    assert (workload.kind, workload.pod.effective_limits[GPU]) == (kind, 2)
 
 
 def test_stored_pods_arrive_oldest_first():

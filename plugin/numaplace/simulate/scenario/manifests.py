@@ -47,7 +47,9 @@ MAX_MANIFEST_BYTES, MAX_MANIFEST_ENTRIES = 4 * 1024 * 1024, 60_000
 _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "DeploymentConfig")
 KINDS = ("Pod", *_REPLICATED, "DaemonSet", "Job", "CronJob")
 _EXPECTED = f"expected {', '.join(KINDS)}, another kind with pod templates, or a List of them"
-_BLUEPRINTS = ("Template", "Runtime")
+_RUNTIMES = ("TrainingRuntime", "ClusterTrainingRuntime", "LLMInferenceServiceConfig")
+"""These create no pods, but their templates are where a pod's resources and node affinity are written."""
+_BLUEPRINTS = ("Template", "Runtime", *_RUNTIMES)
 """Kinds with such an ending have pod templates for other objects, and create no pods."""
 
 _CLAIM_KINDS = ("ResourceClaimTemplate", "ResourceClaim", "DeviceClass")
@@ -137,7 +139,7 @@ def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPAC
     except ConfigError as error:
         raise ManifestError(error.problems) from error
     manifests = read_manifests(
-        tuple(objects_of(chain(*map(unlisted, documents)), problems)), namespace=namespace
+        tuple(objects_of(chain(*map(unlisted, documents)), problems)), namespace=namespace, runtimes=True
     )
     if not problems and not manifests.workloads:
         problems.extend((f"{source}: has no pod: {_EXPECTED}", *manifests.notes))
@@ -171,13 +173,18 @@ def is_manifest(keys: Keys) -> bool:
 
 
 def read_manifests(
-    objects: Sequence[Keys], *, namespace: str = DEFAULT_NAMESPACE, need_pods: bool = True
+    objects: Sequence[Keys],
+    *,
+    namespace: str = DEFAULT_NAMESPACE,
+    need_pods: bool = True,
+    runtimes: bool = False,
 ) -> Manifests:
     """Return the workloads of the objects; problems are added to those of the file.
 
     An object without pods gets a note, unless its kind has no effect; with ``need_pods`` it is a problem if
     no workload is beside it. Of several objects, pods that have ended are left out, and so is an owner whose
-    pods or ReplicaSets are there themselves.
+    pods or ReplicaSets are there themselves. With ``runtimes``, the templates of ``_RUNTIMES`` are workloads
+    too: that suits questions about one pod, but a scenario would create pods that do not exist.
     """
     found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
     owners = {owner for _, keys in found for owner in _owners(keys.section, namespace)}
@@ -195,6 +202,8 @@ def read_manifests(
             workloads += filter(None, [_read_workload(kind, keys, namespace=namespace, notes=notes)])
         elif _is_misspelt(kind, keys.section):
             keys.problem(f'unsupported kind "{kind}": {_EXPECTED}{did_you_mean(kind, KINDS)}', name="kind")
+        elif kind.endswith(_BLUEPRINTS) and not (runtimes and kind in _RUNTIMES):
+            podless.setdefault(kind, []).append(keys)
         elif own := list(_read_templates(kind, keys, namespace=namespace, notes=notes)):
             workloads += own
         else:
@@ -281,9 +290,9 @@ def _read_workload(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -
 def _read_templates(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -> Iterator[Workload]:
     """Yield a workload for each pod template of another project's kind."""
     spec = at(keys.section, "spec")
-    if kind.endswith(_BLUEPRINTS) or not isinstance(spec, Section):
+    if not isinstance(spec, Section):
         return
-    templates = list(templates_in(Keys(spec, keys.path("spec"), keys.problems)))
+    templates, unread = templates_in(kind, Keys(spec, keys.path("spec"), keys.problems))
     if not templates:
         return
     namespace, name = _key_of(keys, namespace)
@@ -298,6 +307,9 @@ def _read_templates(kind: str, keys: Keys, *, namespace: str, notes: list[str]) 
         f"{keys.where}: {kind} {name} is read by its pod templates ({listed(counts, most=MOST_NAMED)}); "
         f"for any pods, containers or resources that its controller adds, {FOR_PODS}"
     )
+    if unread:
+        paths = listed(unread, most=MOST_NAMED)
+        notes.append(f"{keys.where}: {kind} {name}: ignoring resources outside of its pod templates: {paths}")
 
 
 def _key_of(keys: Keys, namespace: str) -> PodKey:

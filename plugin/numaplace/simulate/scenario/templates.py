@@ -1,7 +1,10 @@
 """Finds the pod templates in an object of any kind, and how many pods each has.
 
 The counts on the way to a template multiply, as in a RayCluster, LeaderWorkerSet, JobSet, PyTorchJob, MPIJob
-and Volcano's Job. No controller is reimplemented, so a note shows the result.
+and Volcano's Job: ``replicas: 2`` above a group with ``size: 3`` gives six pods. No controller is
+reimplemented, so a note shows the result.
+
+A template is a PodTemplateSpec, with ``metadata`` and ``spec``, or a *bare* PodSpec, as in KServe and Grove.
 """
 
 from __future__ import annotations
@@ -16,6 +19,8 @@ from numaplace.config.yamlfile.kinds import integer
 
 COUNT = integer(0, 2**31 - 1)
 _PATCH = re.compile("override|patch", re.IGNORECASE)
+_BARE_KEYS = ("template", "worker", "podSpec")
+"""Under other keys, a list of containers usually adds sidecars to a pod that the controller defines."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,52 +32,142 @@ class Template:
     replicas: int
 
 
-def templates_in(keys: Keys, role: str = "", replicas: int = 1) -> Iterator[Template]:
-    """Yield the templates below a mapping, except patches and those with a nameless container."""
-    replicas *= _factor(keys)
-    for name, node in keys.section.entries.items():
-        if _PATCH.search(name):
-            continue
-        children = enumerate(node.items) if isinstance(node, Items) else [(None, node)]
-        for number, child in children:
-            if not isinstance(child, Section):
-                continue
-            below = Keys(child, keys.path(name if number is None else f"{name}[{number}]"), keys.problems)
-            named = text_at(child, "name") or text_at(child, "groupName") if number is not None else ""
-            own_role, count = _label(named or _role_of(name)) or role, replicas * _share(keys, name)
-            if containers := items_at(child, "spec", "containers"):
-                if all(text_at(container, "name") for container in containers):
-                    yield Template(own_role, below, count)
+def templates_in(kind: str, spec: Keys) -> tuple[list[Template], list[str]]:
+    """Return an object's templates, and the paths of the ``resources`` outside of them, as in patches."""
+    search = _Search(kind)
+    search.visit(spec, spec.section, role="", replicas=1)
+    return search.templates, search.unread
+
+
+class _Search:
+    def __init__(self, kind: str) -> None:
+        self.templates: list[Template] = []
+        self.unread: list[str] = []
+        self._is_kserve = kind.startswith("LLMInferenceService")
+        self._is_role_based = kind.startswith("RoleBasedGroup")
+        self._role_templates: dict[str, Keys] = {}
+
+    def visit(self, keys: Keys, labelled: Section, *, role: str, replicas: int) -> None:
+        """Search a mapping. ``labelled`` has the labels and annotations for a bare PodSpec in it."""
+        replicas *= _factor(keys) * self._group_size(keys)
+        for entry in keys.mappings("roleTemplates") if self._is_role_based else ():
+            if template := entry.mapping("template"):
+                self._role_templates[text_at(entry.section, "name")] = template
+        for name, child in _children(keys):
+            if self._is_role_based and name == "roleTemplates":
+                continue  # They have pods only through the roles that refer to them.
+            section = child.section
+            in_list = isinstance(at(keys.section, name), Items)
+            named = text_at(section, "name") or text_at(section, "groupName") if in_list else ""
+            own_role, count = _label(named or _role_of(name)) or role, replicas * _share(keys, name, named)
+            if _PATCH.search(name) or (name == "resources" and _has_amounts(section)):
+                self.unread += _resources_in(name, child)
+            elif name == "templateRef" and (shared := self._role_templates.get(text_at(section, "name"))):
+                self._add(Template(role, shared, count))
+                self.unread += _resources_in(name, child)
+            elif items_at(section, "spec", "containers"):
+                self._add(Template(own_role, child, count))
+            elif name in _BARE_KEYS and not in_list and items_at(section, "containers"):
+                if self._is_kserve and name == "worker":
+                    own_role, count = _label(f"{role}-worker"), count * _kserve_workers(keys)
+                self._add(Template(own_role, _as_template(keys, name, labelled), count))
             else:
-                yield from templates_in(below, own_role, count)
+                # KServe's spec.replicas counts the decode pods only, not the prefill or router below it.
+                count = 1 if self._is_kserve else count
+                self.visit(child, labelled if name == "spec" else section, role=own_role, replicas=count)
+
+    def _add(self, template: Template) -> None:
+        """Keep a template, unless a nameless container shows that a controller completes it."""
+        containers = items_at(template.keys.section, "spec", "containers")
+        if containers and all(text_at(container, "name") for container in containers):
+            self.templates.append(template)
+        else:
+            self.unread += _resources_in("", template.keys)
+
+    def _group_size(self, keys: Keys) -> int:
+        """Return the pods of one replica of a RoleBasedGroup's role. Elsewhere, ``size`` may be bytes."""
+        if not self._is_role_based:
+            return 1
+        return _count(keys.mapping("leaderWorkerSet") or keys, "size", 1)
+
+
+def _children(keys: Keys) -> Iterator[tuple[str, Keys]]:
+    """Yield the mappings in a mapping and in its lists, each with its key."""
+    for name, node in keys.section.entries.items():
+        for number, child in enumerate(node.items) if isinstance(node, Items) else [(None, node)]:
+            if isinstance(child, Section):
+                path = keys.path(name if number is None else f"{name}[{number}]")
+                yield name, Keys(child, path, keys.problems)
+
+
+def _has_amounts(resources: Section) -> bool:
+    """Return whether these are a container's resources; a volume claim's have only ``storage``."""
+    amounts = (at(resources, "requests"), at(resources, "limits"))
+    return any(isinstance(some, Section) and some.entries.keys() - {"storage"} for some in amounts)
+
+
+def _resources_in(name: str, keys: Keys) -> Iterator[str]:
+    if name == "resources" and _has_amounts(keys.section):
+        yield keys.key
+    for child in _children(keys):
+        yield from _resources_in(*child)
+
+
+def _as_template(parent: Keys, name: str, labelled: Section) -> Keys:
+    """Return the bare PodSpec under a key as a PodTemplateSpec. Messages keep its real path."""
+    spec = parent.section.entries[name]
+    metadata = {key: node for key, node in labelled.entries.items() if key in ("labels", "annotations")}
+    section = Section(spec.where, {"metadata": Section(labelled.where, metadata), "spec": spec})
+    return Keys(section, parent.key, parent.problems, written_as={"spec": name})
+
+
+def _count(keys: Keys, name: str, default: int) -> int:
+    # Other kinds use these keys for mappings and expressions, too.
+    text = text_at(keys.section, name)
+    return keys.value(name, COUNT, default) if re.fullmatch(r"-?[0-9.]+", text) else default
 
 
 def _factor(keys: Keys) -> int:
     """Return the factor that a mapping's counts are for the templates below it."""
-
-    def count(name: str, default: int) -> int:
-        # Other kinds use these keys for mappings and expressions, too.
-        text = text_at(keys.section, name)
-        return keys.value(name, COUNT, default) if re.fullmatch(r"-?[0-9.]+", text) else default
-
-    least = count("minReplicas", -1)
-    replicas = max(count("replicas", count("instances", 1 if least < 0 else least)), least)
-    parallelism = count("parallelism", 1)
-    parallel = min(parallelism, count("completions", parallelism)) if at(keys.section, "template") else 1
-    return min(replicas, count("maxReplicas", replicas)) * count("numOfHosts", 1) * parallel
-
-
-def _share(keys: Keys, name: str) -> int:
-    """Return the pods of a LeaderWorkerSet's group for the template; ``size`` includes the leader."""
-    if name != "workerTemplate":
-        return 1
-    return max(
-        keys.value("size", COUNT, 1) - bool(items_at(keys.section, "leaderTemplate", "spec", "containers")), 0
+    least = _count(keys, "minReplicas", -1)
+    replicas = max(_count(keys, "replicas", _count(keys, "instances", 1 if least < 0 else least)), least)
+    parallelism = _count(keys, "parallelism", 1)
+    parallel = (
+        min(parallelism, _count(keys, "completions", parallelism)) if at(keys.section, "template") else 1
     )
+    group = _count(keys, "numOfHosts", 1) * max(_count(keys, "podGroupSize", 1), 1)
+    return min(replicas, _count(keys, "maxReplicas", replicas)) * group * parallel
+
+
+def _share(keys: Keys, name: str, item: str) -> int:
+    """Return the factor for only one key of a mapping, or for the item with that name in the key's list."""
+    if name == "workerTemplate":
+        # A LeaderWorkerSet's size includes the leader.
+        has_leader = bool(items_at(keys.section, "leaderTemplate", "spec", "containers"))
+        return max(keys.value("size", COUNT, 1) - has_leader, 0)
+    if name == "cliques":
+        # Grove repeats the cliques of a scaling group.
+        for group in keys.mappings("podCliqueScalingGroups"):
+            if item in map(text_at, items_at(group.section, "cliqueNames")):
+                return _count(group, "replicas", 1)
+    return 1
+
+
+def _kserve_workers(keys: Keys) -> int:
+    """Return the workers of one replica. The size (``ParallelismSpec.GetSize``) includes the leader."""
+    size = 1
+    if parallelism := keys.mapping("parallelism"):
+        ranks, ranks_per_pod = _count(parallelism, "data", 0), _count(parallelism, "dataLocal", 0)
+        size = (
+            ranks // max(ranks_per_pod, 1) if ranks or ranks_per_pod else _count(parallelism, "pipeline", 1)
+        )
+    return max(size, 1) - bool(items_at(keys.section, "template", "containers"))
 
 
 def _role_of(key: str) -> str:
     """Return ``head`` for ``headGroupSpec``, ``Worker`` as it is, and nothing for ``template``."""
+    if key.endswith("Pattern"):  # It says how a RoleBasedGroup's role is deployed.
+        return ""
     return re.sub(r"(?i)(group|pod|job)?(template|spec)?$", "", key, count=1)
 
 
