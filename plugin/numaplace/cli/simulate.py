@@ -10,6 +10,7 @@ from pathlib import Path
 from numaplace.cli.comparison import comparison_document, comparison_tables
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.doctor import add_kubelet_option
+from numaplace.cli.gain import gain_sentences
 from numaplace.cli.inspect_output import reserved_text
 from numaplace.cli.inspection import add_node_options
 from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_table, summary
@@ -34,10 +35,12 @@ def parser() -> ArgumentParser:
         "Runs a scenario file (a machine, a kubelet configuration, and pods to create and delete) on\n"
         "a reimplementation of the kubelet's managers. Shows each pod's NUMA nodes, CPUs, memory and\n"
         "devices, or why it is rejected. Needs no cluster and no hardware.\n"
-        "With --from-node, prints a scenario that starts from this node's current state.",
+        "With --from-node, prints a scenario that starts from this node's current state.\n"
+        "With --from-topology, prints a scenario with a machine's hardware and typical pods.",
         epilog="the scenario file is described in docs/simulate.md\n"
         "example: numaplace simulate docs/examples/scenario.yaml\n"
-        "example: numaplace simulate --from-node >node.yaml",
+        "example: numaplace simulate --from-node >node.yaml\n"
+        "example: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt --compare",
     )
     made.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
     made.add_argument(
@@ -58,6 +61,13 @@ def parser() -> ArgumentParser:
         metavar="N",
         type=int,
         help="seed for the random choices of one run, or of the first of --runs",
+    )
+    made.add_argument(
+        "--from-topology",
+        metavar="FILE",
+        type=Path,
+        help="print a scenario for the machine in FILE: the output of nvidia-smi topo -m or lstopo --of xml, "
+        "or an NCCL topology file; - is standard input. With --compare, run it and show the gain",
     )
     add_output_option(made)
     node = made.add_argument_group("a scenario of this node")
@@ -80,16 +90,18 @@ CHANCE = (
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
+    if arguments.runs is not None and arguments.runs < 1:
+        raise InputError(f"--runs: invalid value {arguments.runs}: must be at least 1")
+    if arguments.from_topology is not None:
+        return _from_topology(arguments, console)
     if arguments.from_node:
         return _from_node(arguments, console)
     if arguments.file is None:
         example = with_installed_paths("docs/examples/scenario.yaml")
         raise InputError(
-            f"FILE is missing: name a scenario, such as {example}, or use --from-node to print one for this "
-            "node"
+            f"FILE is missing: name a scenario, such as {example}, or print one with --from-node or "
+            "--from-topology"
         )
-    if arguments.runs is not None and arguments.runs < 1:
-        raise InputError(f"--runs: invalid value {arguments.runs}: must be at least 1")
     scenario = load_scenario(arguments.file)
     for note in scenario.notes:
         console.warn(f"note: {note}")
@@ -127,7 +139,33 @@ def _from_node(arguments: Namespace, console: Console) -> int:
     return write_scenario(arguments, console)
 
 
-def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
+def _from_topology(arguments: Namespace, console: Console) -> int:
+    # Only this option needs the XML parser.
+    from numaplace.simulate.topology.read import read_hardware
+    from numaplace.simulate.topology.write import scenario_of
+
+    if arguments.file is not None or arguments.from_node:
+        raise InputError(
+            "--from-topology makes its own scenario: it excludes a scenario FILE and --from-node"
+        )
+    if not arguments.compare and (arguments.runs is not None or arguments.seed is not None):
+        raise InputError("--from-topology: --runs and --seed need --compare")
+    made = scenario_of(read_hardware(arguments.from_topology), source=str(arguments.from_topology))
+    if arguments.output == "table" and not arguments.compare:
+        console.say(made.text().rstrip("\n"))
+        return 0
+    for note in made.parsed.notes:
+        console.warn(f"note: {note}")
+    if not arguments.compare:
+        console.say_file(made.document, arguments.output)
+        return 0
+    if arguments.output == "table":
+        console.say(f"{made.title}\n")
+    return _compare(made.parsed, arguments, console, goal=made.goal)
+
+
+def _compare(scenario: Scenario, arguments: Namespace, console: Console, *, goal: str = "") -> int:
+    """Print the comparison. With a ``goal``, end with its gain."""
     now = None
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
@@ -138,12 +176,14 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
         Progress(console, sum(runs if one.by_chance else 1 for one in settings), fewest=1)
     ) as progress:
         found = tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress.advance))
+    gain = tuple(gain_sentences(found, goal=goal)) if goal else ()
     if arguments.output != "table":
-        console.say_result(
-            {**comparison_document(found, seed=seed, now=now), "notes": scenario.notes}, arguments.output
-        )
+        document = comparison_document(found, seed=seed, now=now)
+        console.say_result({**document, "notes": (*scenario.notes, *gain)}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
+        if gain:
+            console.say("\n" + "\n".join(gain))
     return 0
 
 

@@ -24,6 +24,10 @@
   run: {exit: 0, prints: "1000 runs"}
 - command: numaplace simulate docs/examples/scenario-chance.yaml --compare
   run: {exit: 0, prints: "nri, least-allocated"}
+- command: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt --compare
+  run: {exit: 0, prints: "Gain with goal: pack"}
+- command: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt
+  run: {exit: 0, prints: "ids: [GPU7]"}
 - {command: numaplace simulate --from-node >node.yaml, test: "tests/demo/emulator/test_emulator_scenario.py"}
 - {command: "echo '  - delete: ml/train-7' >>node.yaml", test: "tests/demo/emulator/test_emulator_scenario.py"}
 - command: >-

@@ -115,7 +115,9 @@ class PciPlaces:
         if not self._stated:
             return
         functions = list(PciBus(self._sysfs).functions(classes=tuple(_KINDS)))
-        kinds = {function.address: _kind_of(function.pci_class, function.vendor) for function in functions}
+        kinds = {
+            function.address: kind_of_class(function.pci_class, function.vendor) for function in functions
+        }
         if all(kinds.get(address, DeviceKind.OTHER) is DeviceKind.OTHER for address in self._stated):
             yield f"{self._file}: names no GPU or NIC of this host"
             return
@@ -137,7 +139,9 @@ class PciPlaces:
         pci_class, vendor = (
             read_text(f"{folder}/{name}").lower().removeprefix("0x") for name in ("class", "vendor")
         )
-        return Place(self.path_of(address, physfn=link_name(f"{folder}/physfn")), _kind_of(pci_class, vendor))
+        return Place(
+            self.path_of(address, physfn=link_name(f"{folder}/physfn")), kind_of_class(pci_class, vendor)
+        )
 
 
 def topology_file_problems(roots: HostRoots) -> tuple[str, ...]:
@@ -147,7 +151,7 @@ def topology_file_problems(roots: HostRoots) -> tuple[str, ...]:
     return (*places.problems, *places.mismatches())
 
 
-def _kind_of(pci_class: str, vendor: str) -> DeviceKind:
+def kind_of_class(pci_class: str, vendor: str) -> DeviceKind:
     """Return what a function is. What only shows a console or encodes radio signals is no GPU."""
     console = pci_class.startswith(_VGA) and vendor in _CONSOLES
     if console or (pci_class.startswith(_ACCELERATOR) and vendor == _INTEL):

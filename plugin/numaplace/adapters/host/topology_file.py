@@ -23,19 +23,24 @@ _MOST_PARTS = 64
 _LEADING_ZEROS = re.compile(r"^0+(?=[0-9a-f]{4,}:)")
 
 
+def parse_xml(content: bytes, *, source: str) -> Element:
+    """Return the root element. Raises ``ConfigError``."""
+    # In UTF-16, a NUL byte is beside each of these letters.
+    if b"<!ENTITY" in content.replace(b"\0", b""):
+        raise ConfigError((f"{source}: must not contain XML entities",))
+    try:
+        return fromstring(content)  # noqa: S314 - without entities, of bounded size
+    except (ParseError, ValueError, LookupError) as error:
+        raise ConfigError((f"{source}: is not XML, or is truncated: {error}",)) from error
+
+
 def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, int]]:
     """Return the devices' paths and NUMA nodes (``numaid``) by PCI address. Raises ``ConfigError``."""
-    text = read_given(file, max_bytes=MAX_FILE_BYTES)
-    if b"<!ENTITY" in text:
-        raise ConfigError((f"{file}: must not contain XML entities",))
-    try:
-        top = fromstring(text)  # noqa: S314 - without entities, of bounded size
-    except (ParseError, ValueError, LookupError) as error:
-        raise ConfigError((f"{file}: is not XML: {error}",)) from error
+    top = parse_xml(read_given(file, max_bytes=MAX_FILE_BYTES), source=str(file))
     paths: dict[str, PciPath] = {}
     nodes: dict[str, int] = {}
     for number, cpu in enumerate(top.iter("cpu")):
-        devices = dict(_devices(cpu, (f"cpu{cpu.get('numaid', number)}",)))
+        devices = {path[-1]: path for _, path in devices_below(cpu, (f"cpu{cpu.get('numaid', number)}",))}
         paths |= devices
         if (node := to_int(cpu.get("numaid", ""))) is not None and node >= 0:
             nodes |= dict.fromkeys(devices, node)
@@ -44,8 +49,8 @@ def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, 
     return paths, nodes
 
 
-def _devices(parent: Element, above: PciPath) -> Iterator[tuple[str, PciPath]]:
-    """Yield the devices below an element.
+def devices_below(parent: Element, above: PciPath) -> Iterator[tuple[Element, PciPath]]:
+    """Yield the devices below an element, each with its path, which ends in its address.
 
     A switch stands for two bridges, as in sysfs: its port towards the CPU, and one towards each device.
     """
@@ -55,6 +60,6 @@ def _devices(parent: Element, above: PciPath) -> Iterator[tuple[str, PciPath]]:
         address = _LEADING_ZEROS.sub("", one.get("busid", "").strip().lower())
         here = (*above, f"port {address.partition('.')[0]}", address)
         if one.find("pci") is not None:
-            yield from _devices(one, here)
+            yield from devices_below(one, here)
         elif address:
-            yield address, here
+            yield one, here

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import codecs
 import re
+import textwrap
 import unicodedata
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -222,6 +223,12 @@ def yaml_text(document: object) -> str:
     """Return plain values as YAML, keys in the order given; short lists and mappings on one line."""
     text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None, width=100, allow_unicode=True)
     return yaml.safe_dump(document, sort_keys=False) if text.startswith("{") else text
+
+
+def yaml_comment(sentence: str) -> str:
+    """Return the lines of a comment, about as wide as those of ``yaml_text``."""
+    lines = textwrap.wrap(sentence, 100, break_long_words=False, break_on_hyphens=False)
+    return "".join(f"# {line}\n" for line in lines)
 
 
 def load_plain(text: str | bytes) -> object:

@@ -7,13 +7,12 @@ there, what the PodResources API shows is taken instead; what differs even then 
 from __future__ import annotations
 
 import json
-import textwrap
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from numaplace.adapters.kubelet.config.read import settings_of
-from numaplace.config.yamlfile.document import yaml_text
+from numaplace.config.yamlfile.document import yaml_comment, yaml_text
 from numaplace.core.model.names import ResourceName
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.simulate.live.facts import LiveNode, Section
@@ -27,7 +26,6 @@ from numaplace.simulate.simulator.results import NodeUse
 from numaplace.simulate.simulator.run import Simulator
 from numaplace.util.errors import ScenarioError
 
-WIDTH = 100
 STEPS = """\
 # What if: write steps here, and run numaplace simulate with this file. For example:
 #   - delete: {pod}
@@ -45,9 +43,9 @@ class NodeScenario:
 
     def text(self, title: str) -> str:
         """Return the file as YAML with the notes as comments; ``title`` is its first line."""
-        parts = [_comment(title)]
+        parts = [yaml_comment(title)]
         for key, value in self.document.items():
-            comments = "".join(map(_comment, self.notes.get(key, ())))
+            comments = "".join(map(yaml_comment, self.notes.get(key, ())))
             parts.append(f"{comments}{yaml_text({key: value})}")
         return "\n".join((*parts, _steps(self.document)))
 
@@ -127,11 +125,6 @@ def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
 
 def _difference(resource: ResourceName, numa: int, what: str, is_: int, is_here: int) -> str:
     return f"{resource} of NUMA node {numa}: {is_} {what} on the node, {is_here} in the simulation"
-
-
-def _comment(sentence: str) -> str:
-    lines = textwrap.wrap(sentence, WIDTH, break_long_words=False, break_on_hyphens=False)
-    return "".join(f"# {line}\n" for line in lines)
 
 
 def _steps(document: dict[str, Any]) -> str:

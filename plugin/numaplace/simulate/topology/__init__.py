@@ -1,0 +1,1 @@
+"""Scenarios from other tools' descriptions of a machine: ``simulate --from-topology``."""

@@ -1,0 +1,67 @@
+"""What a topology file says about a machine, in any format."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from numaplace.core.model.pci import DeviceKind, PciPath, Site, site_of
+from numaplace.simulate.scenario.records import CpuGroups, NumaNode
+from numaplace.util.errors import ConfigError, cut
+
+NVIDIA, AMD = "10de", "1002"
+"""PCI vendor ids."""
+
+MAX_GPUS, MAX_DEVICES = 64, 1024
+_SHOWN_LENGTH = 60
+
+
+class TopologyError(ConfigError):
+    """A topology file is truncated, invalid or of an unknown format."""
+
+    subject = "the topology file"
+
+
+def invalid(where: str, value: str, *, expected: str) -> TopologyError:
+    return TopologyError((f'{where}: invalid value "{cut(value, _SHOWN_LENGTH)}": expected {expected}',))
+
+
+@dataclass(frozen=True, slots=True)
+class PciDevice:
+    """A GPU or NIC. ``numa`` is ``None`` and ``vendor`` empty if the file does not tell them.
+
+    ``rdma`` is false for a NIC that has no RDMA device. Only lstopo lists such NICs beside the others.
+    """
+
+    kind: DeviceKind
+    path: PciPath
+    numa: int | None
+    vendor: str = ""
+    rdma: bool = True
+
+    @property
+    def id(self) -> str:
+        """The PCI address, or nvidia-smi's name, such as ``GPU0``."""
+        return self.path[-1]
+
+    @property
+    def site(self) -> Site:
+        return site_of(self.path, 0 if self.numa is None else 1 << self.numa)
+
+
+@dataclass(frozen=True, slots=True)
+class Hardware:
+    """A machine. CPUs, memory and distances are empty if the file lacks them.
+
+    ``nodes`` are in the order of their ids, and ``distances`` are by pair of ids. ``notes`` are sentences
+    about what the reader has assumed or ignored.
+    """
+
+    nodes: tuple[NumaNode, ...]
+    devices: tuple[PciDevice, ...]
+    notes: tuple[str, ...] = ()
+    distances: Mapping[tuple[int, int], int] = field(default_factory=dict)
+    cpu_groups: CpuGroups = field(default_factory=CpuGroups)
+
+    def of_kind(self, kind: DeviceKind) -> list[PciDevice]:
+        return [device for device in self.devices if device.kind is kind]

@@ -1,0 +1,77 @@
+"""Reads NCCL's XML: a provider's ``NCCL_TOPO_FILE``, or the output of ``NCCL_TOPO_DUMP_FILE``.
+
+Devices get the PCI paths that the daemon gives them on a flat bus with this file as ``host.topologyFile``.
+"""
+
+from __future__ import annotations
+
+from xml.etree.ElementTree import Element
+
+from numaplace.adapters.host.places import kind_of_class
+from numaplace.adapters.host.topology_file import devices_below
+from numaplace.config.yamlfile.kinds import integer, matching
+from numaplace.config.yamlfile.names import PCI_ADDRESS
+from numaplace.core.model.mask import MAX_NODE
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.text import listed
+from numaplace.simulate.scenario.records import NumaNode
+from numaplace.simulate.topology.attributes import MASK, attribute
+from numaplace.simulate.topology.hardware import AMD, Hardware, PciDevice, TopologyError
+
+_NUMA_ID = integer(-1, MAX_NODE)
+"""NCCL writes -1 where the kernel knows no NUMA node."""
+_CLASS = matching(r"((0[xX])?[0-9a-fA-F]{2,6})?", "a PCI class such as 0x030200")
+
+
+def read_nccl(system: Element, *, source: str) -> Hardware:
+    """Return the machine of a ``system`` element. Raises ``TopologyError``."""
+    notes = []
+    # The dump of an NVLink domain has all of its hosts.
+    hosts = list(dict.fromkeys(cpu.get("host_hash") for cpu in system.findall("cpu")))
+    if len(hosts) > 1:
+        notes.append(f"The file describes {len(hosts)} hosts: using the first.")
+    cpus: dict[int, frozenset[int]] = {}
+    devices, classless = [], []
+    for cpu in system.findall("cpu"):
+        if cpu.get("host_hash") != hosts[0]:
+            continue
+        numa = attribute(cpu, "numaid", _NUMA_ID, source=source)
+        affinity = attribute(cpu, "affinity", MASK, source=source)
+        cpus[numa] = affinity.union(cpus.get(numa, ()))
+        for element, path in devices_below(cpu, (f"cpu{numa}",)):
+            address = attribute(element, "busid", PCI_ADDRESS, source=source)
+            kind = _kind(element, source)
+            if kind is None:
+                classless.append(address)
+            elif kind is not DeviceKind.OTHER:
+                # A scenario's pciPath allows no blanks.
+                parts = tuple(part.replace(" ", "-") for part in path)
+                devices.append(PciDevice(kind, parts, numa if numa >= 0 else None, _vendor(element)))
+    if not any(device.kind is DeviceKind.GPU for device in devices):
+        problem = (
+            f'{source}: names no GPU: expected a <pci> with class="0x03..." or a <gpu>, below a <cpu>. NCCL '
+            "completes such a file on the machine: use its NCCL_TOPO_DUMP_FILE, or lstopo --of xml"
+        )
+        raise TopologyError((problem,))
+    if classless:
+        notes.append(f"Ignoring devices without a class: {listed(classless)}.")
+    nodes = tuple(NumaNode(numa, cpus[numa], {}) for numa in sorted(cpus) if numa >= 0)
+    notes.append(
+        "On a virtual machine, numaplace needs this file as host.topologyFile to see these PCI paths."
+    )
+    return Hardware(nodes or (NumaNode(0, cpus[-1], {}),), tuple(devices), tuple(notes))
+
+
+def _kind(pci: Element, source: str) -> DeviceKind | None:
+    if pci.find("gpu") is not None:
+        return DeviceKind.GPU
+    if pci.find("nic") is not None:
+        return DeviceKind.NIC
+    pci_class = attribute(pci, "class", _CLASS, source=source).lower().removeprefix("0x")
+    return kind_of_class(pci_class, _vendor(pci)) if pci_class else None
+
+
+def _vendor(pci: Element) -> str:
+    # RCCL, AMD's port of NCCL, names a GPU's architecture in gcn.
+    implied = "" if pci.find("gpu[@gcn]") is None else AMD
+    return pci.get("vendor", implied).strip().lower().removeprefix("0x")

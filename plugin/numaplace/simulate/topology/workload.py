@@ -1,0 +1,144 @@
+"""Resources and typical pods for a machine. A topology file has neither.
+
+On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all that are left. That keeps
+the comparison fair without a model of NVLinks: a vendor's plugin prefers linked GPUs, but a single GPU has no
+links to compare, and the last pod has no choice.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from numaplace.core.model.names import MEMORY
+from numaplace.core.model.pci import GPUDIRECT, DeviceKind, level_between
+from numaplace.core.model.quantity import binary_text
+from numaplace.core.model.text import counted, listed
+from numaplace.simulate.scenario.records import NumaNode
+from numaplace.simulate.topology.hardware import AMD, NVIDIA, Hardware, PciDevice
+
+_GPU_RESOURCES = {
+    NVIDIA: "nvidia.com/gpu",
+    AMD: "amd.com/gpu",
+    "1da3": "habana.ai/gaudi",
+    "8086": "gpu.intel.com/i915",
+}
+_OTHER_GPU, _NIC, _OTHER_NIC, _VF = (f"example.com/{name}" for name in ("gpu", "nic", "other-nic", "vf"))
+_VFS_PER_PORT, _NETWORK_PODS = 8, 8
+_MOST_PORTS = 16
+"""A file with more NICs than this is taken to list the VFs themselves."""
+_MIB, _GIB = 1 << 20, 1 << 30
+
+
+@dataclass(frozen=True, slots=True)
+class TypicalWorkload:
+    """The devices of each resource, the amounts of each pod, the chart's ``goal``, and the assumptions.
+
+    ``vfs`` is the number of VFs that stand for each device; 0 if pods get whole devices.
+    """
+
+    resources: Mapping[str, Sequence[PciDevice]]
+    pods: Mapping[str, Mapping[str, Any]]
+    goal: str
+    notes: Sequence[str]
+    vfs: int = 0
+
+
+def typical_workload(hardware: Hardware) -> TypicalWorkload:
+    """Return the workload of a machine whose NUMA nodes all have CPUs and memory."""
+    return _gpu_workload(hardware) if hardware.of_kind(DeviceKind.GPU) else _network_workload(hardware)
+
+
+def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
+    resources: dict[str, list[PciDevice]] = {name: [] for name in (*_GPU_RESOURCES.values(), _OTHER_GPU)}
+    for gpu in hardware.of_kind(DeviceKind.GPU):
+        resources[_GPU_RESOURCES.get(gpu.vendor or NVIDIA, _OTHER_GPU)].append(gpu)
+    # A processor's own graphics may be beside the GPUs that pods use.
+    resource, gpus = max(resources.items(), key=lambda item: len(item[1]))
+    all_nics = hardware.of_kind(DeviceKind.NIC)
+    candidates = [nic for nic in all_nics if nic.rdma] or all_nics
+    nearest = [_nearest(gpu, candidates) for gpu in gpus]
+    nics = [nic for nic in candidates if any(nic in some for some in nearest)]
+    others = [nic for nic in candidates if nic not in nics]
+
+    last = (len(gpus) + 1) // 2
+    sizes = {f"infer-{number}": 1 for number in range(len(gpus) - last)} | {"train": last}
+    pods = {}
+    for name, size in sizes.items():
+        # A pod gets its GPUs' share of the NICs. Where NICs are scarce, training needs one most.
+        share = min(size * len(nics) // len(gpus), size * min(map(len, nearest)))
+        if nics and name == "train":
+            share = max(share, 1)
+        pods[name] = {resource: size} | ({_NIC: share} if share else {})
+    cpus, memory_bytes = _share_of_each(hardware.nodes, [gpu.numa for gpu in gpus])
+
+    notes = [
+        "Assuming that pods share the node, and that plugins choose single GPUs and all NICs at random. "
+        "NVLinks are not modelled."
+    ]
+    if without_rdma := len(all_nics) - len(candidates):
+        notes.append(f"Ignoring {counted(without_rdma, 'NIC')} without RDMA.")
+    if others:
+        names = listed(nic.id for nic in others)
+        notes.append(f"No pod requests {names}: every GPU has a nearer NIC.")
+    if not nics:
+        notes.append("The file has no NIC, so pairs of GPUs and NICs are not compared.")
+    elif all(level_between(gpu.site, nic.site) > GPUDIRECT for gpu in gpus for nic in nics):
+        notes.append(
+            f"No GPU has a NIC within {GPUDIRECT.label}, so a near NIC may still lack GPUDirect RDMA. If a "
+            "virtual machine hides the PCI tree, use the provider's NCCL file, here and as host.topologyFile."
+        )
+    return TypicalWorkload(
+        resources | {_NIC: nics, _OTHER_NIC: others},
+        {name: pods[name] | _amounts(size * cpus, size * memory_bytes) for name, size in sizes.items()},
+        "pack",
+        notes,
+    )
+
+
+def _network_workload(hardware: Hardware) -> TypicalWorkload:
+    """Return equal pods with exclusive CPUs, and with a VF if the machine has NICs."""
+    nics = hardware.of_kind(DeviceKind.NIC)
+    vfs = _VFS_PER_PORT if len(nics) <= _MOST_PORTS else 0
+    if not nics:
+        note = "The file has no GPU or NIC: the pods request only CPUs and memory."
+    elif vfs:
+        note = f"The file has no GPU: assuming {vfs} VFs on each NIC, all in one resource."
+    else:
+        note = "The file has no GPU: assuming that all NICs are VFs of one resource."
+    nodes = list(dict.fromkeys(nic.numa for nic in nics)) or [None]
+    homes = [nodes[number % len(nodes)] for number in range(_NETWORK_PODS)]
+    amounts = ({_VF: 1} if nics else {}) | _amounts(*_share_of_each(hardware.nodes, homes))
+    pods = {f"app-{number}": amounts for number in range(_NETWORK_PODS)}
+    return TypicalWorkload({_VF: nics}, pods, "spread", [note], vfs)
+
+
+def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:
+    """Return the NICs that are nearest to a GPU. All levels that allow GPUDirect RDMA count as one."""
+    levels = {nic: max(level_between(gpu.site, nic.site), GPUDIRECT) for nic in nics}
+    least = min(levels.values(), default=None)
+    return {nic for nic, level in levels.items() if level == least}
+
+
+def _share_of_each(nodes: Sequence[NumaNode], users: Sequence[int | None]) -> tuple[int, int]:
+    """Return CPUs and bytes for each user, so that they fill at most half of any NUMA node.
+
+    ``users`` has the NUMA node of each GPU or pod; one without a node may be on any. With that much to
+    spare, only devices decide the result.
+    """
+    counts = Counter(users)
+    cpus, sizes = [], []
+    for node in nodes:
+        if parts := 2 * (counts[node.id] + counts[None]):
+            hugepages = sum(size for name, size in node.sizes.items() if name != MEMORY)
+            cpus.append(len(node.cpus) // parts)
+            sizes.append((node.sizes[MEMORY] - hugepages) // parts)
+    unit = _GIB if min(sizes) >= _GIB else _MIB
+    return min(cpus), min(sizes) // unit * unit
+
+
+def _amounts(cpus: int, memory_bytes: int) -> dict[str, Any]:
+    """Return a container's amounts. On a very small machine it requests none."""
+    return {"cpu": cpus, "memory": binary_text(memory_bytes)} if cpus and memory_bytes > 0 else {}

@@ -1,0 +1,130 @@
+"""Writes the scenario of a machine, and names each assumption."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from itertools import count, islice, product
+from typing import Any
+
+from numaplace.config.yamlfile.document import yaml_comment, yaml_text
+from numaplace.core.model.names import MEMORY, ResourceName
+from numaplace.core.model.pairs import usual_kind
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.quantity import binary_text
+from numaplace.core.model.ranges import ranges
+from numaplace.core.model.text import counted, listed
+from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.scenario.records import Scenario
+from numaplace.simulate.topology.hardware import Hardware
+from numaplace.simulate.topology.workload import TypicalWorkload, typical_workload
+
+_ASSUMED_CPUS, _ASSUMED_MEMORY_BYTES = 32, 256 << 30
+_KUBELET = "Assuming the kubelet's defaults: no Topology Manager policy, and no exclusive CPUs."
+
+
+@dataclass(frozen=True, slots=True)
+class TopologyScenario:
+    """A scenario as plain values, and parsed. The notes of ``parsed`` are the assumptions."""
+
+    title: str
+    goal: str
+    document: dict[str, Any]
+    parsed: Scenario
+
+    def text(self) -> str:
+        """Return the file as YAML, with the title and the assumptions as comments."""
+        return "".join(map(yaml_comment, (self.title, *self.parsed.notes))) + yaml_text(self.document)
+
+
+def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
+    """Return the scenario; ``ScenarioError`` if the file contradicts itself, as with a CPU in two cores."""
+    hardware = _with_memory(_with_cpus(hardware))
+    workload = typical_workload(hardware)
+    node = _node(hardware) | {"devices": list(_devices(workload))}
+    document = {
+        "node": {key: value for key, value in node.items() if value},
+        "placement": {"goal": workload.goal},
+        "steps": [
+            {"create": {"name": name, "containers": [{"name": "main", **amounts}]}}
+            for name, amounts in workload.pods.items()
+        ],
+    }
+    devices = [device for some in workload.resources.values() for device in some]
+    notes = list(hardware.notes)
+    if len(hardware.nodes) > 2 and not node["distances"]:
+        notes.append("Assuming equal distances between the NUMA nodes.")
+    if unlocated := [device.id for device in devices if device.numa is None]:
+        notes.append(f"The NUMA node of {listed(unlocated)} is unknown: such devices never count as split.")
+    parsed = parse_scenario(yaml_text(document), source=f"the scenario of {source}")
+    gpus = len(hardware.of_kind(DeviceKind.GPU))
+    title = (
+        f"A machine with {counted(len(hardware.nodes), 'NUMA node')}, {counted(gpus, 'GPU')} and "
+        f"{counted(len(devices) - gpus, 'NIC')}. Pods and resource names are examples."
+    )
+    parsed = replace(parsed, notes=(*notes, *workload.notes, _KUBELET, *parsed.notes))
+    return TopologyScenario(title, workload.goal, document, parsed)
+
+
+def _with_cpus(hardware: Hardware) -> Hardware:
+    """Give CPUs to each NUMA node without its own. Some providers' files repeat one mask for all nodes."""
+    unused = (cpu for cpu in count() if not any(cpu in node.cpus for node in hardware.nodes))
+    size = max(len(node.cpus) for node in hardware.nodes) or _ASSUMED_CPUS
+    taken: set[int] = set()
+    nodes, assumed = [], []
+    for node in hardware.nodes:
+        if node.cpus and taken.isdisjoint(node.cpus):
+            taken |= node.cpus
+            nodes.append(node)
+        else:
+            assumed.append(node.id)
+            nodes.append(replace(node, cpus=frozenset(islice(unused, size))))
+    if not assumed:
+        return hardware
+    note = f"The file has no separate CPUs for NUMA {ranges(assumed)}: assuming {size} for each NUMA node."
+    return replace(hardware, nodes=tuple(nodes), notes=(*hardware.notes, note))
+
+
+def _with_memory(hardware: Hardware) -> Hardware:
+    assumed = [node.id for node in hardware.nodes if not node.sizes]
+    if not assumed:
+        return hardware
+    nodes = tuple(
+        replace(node, sizes=node.sizes or {MEMORY: _ASSUMED_MEMORY_BYTES}) for node in hardware.nodes
+    )
+    size = binary_text(_ASSUMED_MEMORY_BYTES)
+    note = f"The file has no memory for NUMA {ranges(assumed)}: assuming {size} for each NUMA node."
+    return replace(hardware, nodes=nodes, notes=(*hardware.notes, note))
+
+
+def _node(hardware: Hardware) -> dict[str, Any]:
+    ids = [node.id for node in hardware.nodes]
+    distances = []
+    if all(pair in hardware.distances for pair in product(ids, ids)):
+        distances = [[hardware.distances[node, other] for other in ids] for node in ids]
+    groups = hardware.cpu_groups
+    cpu_topology = {
+        "sockets": {id_: ranges(cpus) for id_, cpus in groups.sockets.items()},
+        "uncoreCaches": {id_: ranges(cpus) for id_, cpus in groups.uncore_caches.items()},
+        "cores": list(map(ranges, groups.cores)),
+    }
+    return {
+        "numaNodes": [
+            {"id": node.id, "cpus": ranges(node.cpus)}
+            | {str(name): binary_text(size) for name, size in node.sizes.items()}
+            for node in hardware.nodes
+        ],
+        "distances": distances,
+        "cpuTopology": {key: value for key, value in cpu_topology.items() if value},
+    }
+
+
+def _devices(workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
+    for resource, devices in workload.resources.items():
+        for device in devices:
+            entry: dict[str, Any] = {"resource": resource, "numa": device.numa}
+            entry |= {"count": workload.vfs, "group": device.id} if workload.vfs else {"ids": [device.id]}
+            entry["pciPath"] = list(device.path)
+            if device.kind is not usual_kind(ResourceName(resource)):
+                entry["kind"] = str(device.kind)
+            yield entry
