@@ -28,6 +28,7 @@ from bench.report import as_json, as_table, summary
 from bench.size import measure_size
 from bench.stats import Row
 from bench.steering import measure_steering
+from bench.topology import measure_topology
 
 CALLS, WARM_UP = 600, 60
 
@@ -53,6 +54,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "admission": lambda *_: measure_admission(),
     "labels": lambda *_: measure_fit_labels(),
     "fleet": lambda folder, _: measure_fleet(folder),
+    "topology": lambda folder, _: measure_topology(folder),
 }
 """Each part takes a directory that does not exist yet, and the number of calls."""
 

@@ -4,24 +4,20 @@ from __future__ import annotations
 
 import json
 import random
-import resource
-import subprocess
-import sys
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
-from bench.stats import Row, middle_round
+from bench.command import beside_version
+from bench.stats import Row
 
 NODES = 200
 CPUS_PER_NUMA_NODE = 64
 GPUS_PER_NUMA_NODE = 4
 REQUEST = "nvidia.com/gpu=4,cpu=32"
-REPEATS = 9
 MAX_RATIO = 6.0
 GIB = 1 << 30
 
@@ -97,25 +93,6 @@ def measure_fleet(folder: Path) -> Iterator[Row]:
     listed = folder / "daemons"
     with daemons(NODES) as urls:
         listed.write_text("".join(f"{name} {url}\n" for name, url in urls.items()))
-        fits, starts = [], [_cpu_seconds("version") for _ in range(2)]
-        for _ in range(REPEATS):
-            fits.append(_cpu_seconds("fit", REQUEST, "--daemons", str(listed)))
-            starts += [_cpu_seconds("version") for _ in range(2)]
-    # A virtual machine's speed changes within seconds: each run is compared with the starts around it.
-    around = [fmean(starts[2 * at : 2 * at + 4]) for at in range(REPEATS)]
-    value, reference = middle_round(fits, around, 50, rounds=REPEATS)
+        value, reference = beside_version("fit", REQUEST, "--daemons", str(listed))
     name = f"numaplace fit over {NODES} nodes: CPU time, beside numaplace version"
     yield Row(name, "s", value, reference, max_ratio=MAX_RATIO)
-
-
-def _cpu_seconds(*arguments: str) -> float:
-    def used() -> float:
-        found = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return found.ru_utime + found.ru_stime
-
-    before = used()
-    command = [sys.executable, "-m", "numaplace", *arguments]
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(f"{arguments}: {done.returncode}: {done.stderr}")
-    return used() - before
