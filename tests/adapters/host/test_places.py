@@ -95,6 +95,35 @@ def test_a_virtual_machine_with_a_topology_file(
     assert level(source("gpu", vendor="nvidia").scan(), source("sriov").scan()) is Level[expected]
 
 
+def test_an_unlisted_port_is_beside_function_0_of_its_card(host, source, file):
+    host.gpu("nvidia", GPU, numa=-1)
+    host.pf("0000:19:00.1", "ib1", numa=-1, vfs=1)
+    vfs = source("sriov").scan()
+    assert level(source("gpu", vendor="nvidia").scan(), vfs) is Level.PIX
+    assert [(vf.pci_path[-1], vf.nodes) for vf in vfs.devices] == [("0000:19:00.1", (0,))]
+
+
+@pytest.mark.parametrize(
+    ("between", "expected"),
+    [((), "PIX"), (("0000:17:00.0",), "PIX"), (("0000:17:00.0", "0000:20:00.0", "0000:21:00.0"), "PXB")],
+)
+def test_an_unlisted_gpu_joins_the_nearest_listed_bridge(between, expected, host, source, file):
+    host.put_below(GPU, *SWITCH, *between)
+    host.gpu("nvidia", GPU, numa=-1)
+    host.pf(PF, "ib0", numa=-1, vfs=1)
+    tree = f'<pci busid="{SWITCH[1]}"><pci busid="{SWITCH[2]}"><pci busid="{PF}"/></pci></pci>'
+    file.write_text(f'<system><cpu numaid="1">{tree}</cpu></system>')
+    gpus = source("gpu", vendor="nvidia").scan()
+    assert level(gpus, source("sriov").scan()) is Level[expected]
+    assert (gpus.devices[0].nodes, topology_file_problems(host.roots)) == ((1,), ())
+
+
+def test_entities_are_rejected_in_utf_16_too(file):
+    file.write_text(f'<!DOCTYPE a [<!ENTITY b "c">]>{CLOUD}', encoding="utf-16")
+    with pytest.raises(ConfigError, match="XML entities"):
+        load_topology_file(file)
+
+
 def test_a_bad_topology_file_is_said_and_changes_nothing(host: FakeHost, source: Any, file: Path) -> None:
     host.gpu("nvidia", GPU, numa=0)
     gpus = source("gpu", vendor="nvidia")

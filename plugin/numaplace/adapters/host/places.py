@@ -3,6 +3,12 @@
 From sysfs: ``/sys/bus/pci/devices/<address>`` is a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``.
 A topology file, if there is one, comes first: inside virtual machines the bus is often flat. Its NUMA
 nodes count only where sysfs has none.
+
+Providers' files omit functions, because NCCL completes them from sysfs (``ncclTopoGetXmlFromSys``). A path
+from sysfs shares no part with the file's paths, so such a function is attached to an *anchor* that the file
+names: function 0 of its card, or else the nearest bridge above it. For example, a file lists a switch and
+its NICs only. sysfs has a GPU below that switch, so the GPU gets the switch's path from the file, followed by
+the rest of its own.
 """
 
 from __future__ import annotations
@@ -85,15 +91,34 @@ class PciPlaces:
 
     def path_of(self, address: str, *, physfn: str = "") -> PciPath:
         """Return a function's path, that of a VF's PF; empty if sysfs does not say."""
-        for one in (address, physfn):
-            if one in self._stated:
-                return self._stated[one]
-        parts = link_target(f"{self._directory}/{physfn or address}").split("/")
+        _, path = self._anchored(address, physfn)
+        return path or self._sysfs_path(physfn or address)
+
+    def _anchored(self, address: str, physfn: str) -> tuple[str, PciPath]:
+        """Return a function's anchor in the topology file, and its path there; both empty without one."""
+        if not self._stated:
+            return "", ()
+        function = physfn or address
+        for listed in (address, function):
+            if listed in self._stated:
+                return listed, self._stated[listed]
+        if (first := f"{function.rpartition('.')[0]}.0") in self._stated:
+            return first, (*self._stated[first][:-1], function)
+        bridges = self._sysfs_path(function)[:-1]
+        for index in reversed(range(len(bridges))):
+            if (bridge := bridges[index]) in self._stated:
+                # The file's devices are a port away from their switch, even if sysfs has none between them.
+                between = bridges[index + 1 :] or (f"port {first}",)
+                return bridge, (*self._stated[bridge], *between, function)
+        return "", ()
+
+    def _sysfs_path(self, address: str) -> PciPath:
+        parts = link_target(f"{self._directory}/{address}").split("/")
         bridge = next((number for number, part in enumerate(parts) if _HOST_BRIDGE.fullmatch(part)), None)
         return () if bridge is None else tuple(parts[bridge:])
 
     def stated_node(self, address: str) -> int | None:
-        """Return the topology file's NUMA node of a function or its PF, unless sysfs has one, as NCCL does.
+        """Return the topology file's NUMA node of a function's anchor, unless sysfs has one, as NCCL does.
 
         A file with a NUMA node that the host lacks gives none at all: if only some devices of a resource have
         a NUMA node, the Topology Manager may reject pods that need the others.
@@ -102,8 +127,8 @@ class PciPlaces:
             return None
         if (kernel_node := read_numa_node(self._sysfs, address)) is not None and kernel_node >= 0:
             return None
-        physfn = link_name(f"{self._directory}/{address}/physfn")
-        return self._stated_nodes.get(address, self._stated_nodes.get(physfn))
+        anchor, _ = self._anchored(address, link_name(f"{self._directory}/{address}/physfn"))
+        return self._stated_nodes.get(anchor)
 
     def node_of(self, address: str, kernel_node: int | None) -> int | None:
         """Return a function's NUMA node: ``stated_node``, else the one from sysfs."""
@@ -122,9 +147,7 @@ class PciPlaces:
             yield f"{self._file}: names no GPU or NIC of this host"
             return
         named = {
-            function.address
-            for function in functions
-            if {function.address, function.physfn} & self._stated.keys()
+            function.address for function in functions if self._anchored(function.address, function.physfn)[0]
         }
         if gpus := [
             address for address, kind in kinds.items() if kind is DeviceKind.GPU and address not in named

@@ -35,15 +35,24 @@ def parse_xml(content: bytes, *, source: str) -> Element:
 
 
 def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, int]]:
-    """Return the devices' paths and NUMA nodes (``numaid``) by PCI address. Raises ``ConfigError``."""
+    """Return the paths and NUMA nodes (``numaid``) of devices and switches, by PCI address.
+
+    Raises ``ConfigError``.
+    """
     top = parse_xml(read_given(file, max_bytes=MAX_FILE_BYTES), source=str(file))
     paths: dict[str, PciPath] = {}
     nodes: dict[str, int] = {}
     for number, cpu in enumerate(top.iter("cpu")):
-        devices = {path[-1]: path for _, path in devices_below(cpu, (f"cpu{cpu.get('numaid', number)}",))}
-        paths |= devices
+        # After the CPU, a path has a port and an address for each switch, and then for the device.
+        named = {
+            path[index]: path[: index + 1]
+            for _, path in devices_below(cpu, (f"cpu{cpu.get('numaid', number)}",))
+            for index in range(2, len(path), 2)
+            if path[index]
+        }
+        paths |= named
         if (node := to_int(cpu.get("numaid", ""))) is not None and node >= 0:
-            nodes |= dict.fromkeys(devices, node)
+            nodes |= dict.fromkeys(named, node)
     if not paths:
         raise ConfigError((f"{file}: has no <pci busid=...> below a <cpu>: is it an NCCL topology file?",))
     return paths, nodes
