@@ -10,7 +10,7 @@ from pathlib import Path
 from numaplace.adapters.host.files import names_in
 from numaplace.adapters.host.host import read_topology
 from numaplace.adapters.host.pci import PciBus
-from numaplace.adapters.host.places import PciPlaces
+from numaplace.adapters.host.places import GPU_AND_NIC_CLASSES, PciPlaces
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.api.topology import PciDevices, PciTopology
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser
@@ -21,9 +21,6 @@ from numaplace.config.schema import HostConfig
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.pci import DeviceKind, site_of
 from numaplace.util.errors import InputError
-
-CLASSES = ("02", "03", "12")
-"""Network, display, processing accelerators."""
 
 
 def parser() -> ArgumentParser:
@@ -79,7 +76,7 @@ def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PciDevices]:
     places.refresh()
     if places.problems:
         raise InputError("\n".join(places.problems))
-    for function in bus.functions(classes=CLASSES):
+    for function in bus.functions(classes=GPU_AND_NIC_CLASSES):
         if not function.is_vf:
             place = places.place_of(function.address)
             if place.kind is DeviceKind.OTHER:

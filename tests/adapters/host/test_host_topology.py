@@ -19,6 +19,14 @@ def test_sparse_nodes_with_cpus_and_distances(root: Path) -> None:
     )
 
 
+def test_distances_stay_beside_a_node_that_the_kubelet_cannot_name(root: Path) -> None:
+    host = FakeHost(root)
+    host.numa_node(0, cpus="0", distances=(10, 40, 80))
+    host.numa_node(8, cpus="1", distances=(40, 10, 80))
+    host.numa_node(250, cpus="", distances=(80, 80, 10))
+    assert read_topology(host.roots.sysfs).distances == {0: {0: 10, 8: 40}, 8: {0: 40, 8: 10}}
+
+
 def test_a_kernel_without_numa_is_one_node(root: Path) -> None:
     host = FakeHost(root)
     assert read_topology(host.roots.sysfs) == NumaTopology(nodes=(0,), cpus={0: frozenset()})
@@ -54,6 +62,7 @@ def test_a_broken_distance_row_reads_as_the_defaults(text: str, host: Any) -> No
     [
         ("0-3,8", {0, 1, 2, 3, 8}),
         ("5", {5}),
+        ("0-1\n\0", {0, 1}),
         ("", set()),
         (" 1 , 2-3\n", {1, 2, 3}),
         ("x,1,2-x,3-2", {1}),

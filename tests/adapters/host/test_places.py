@@ -172,7 +172,15 @@ def test_declared_devices_say_where_they_are(below_a_switch: FakeHost, source: A
 
 @pytest.mark.parametrize(
     ("pci_class", "kind"),
-    [("020000", "nic"), ("020700", "nic"), ("030200", "gpu"), ("120000", "gpu"), ("010802", "other")],
+    [
+        ("020000", "nic"),
+        ("020700", "nic"),
+        ("030200", "gpu"),
+        ("120000", "gpu"),
+        ("010802", "other"),
+        ("0c0600", "nic"),
+        ("0c0330", "other"),
+    ],
 )
 def test_kinds_by_pci_class(pci_class: str, kind: str, below_a_switch: FakeHost) -> None:
     below_a_switch.pci(GPU, vendor="15b3", device="1021", pci_class=pci_class)

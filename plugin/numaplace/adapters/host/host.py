@@ -23,26 +23,28 @@ def read_topology(sysfs: Path) -> NumaTopology:
     can name and are dropped. Source: Linux ``Documentation/ABI/stable/sysfs-devices-node``.
     """
     base = sysfs / _NODES
-    nodes = _node_ids(base)
+    online = _node_ids(base)
+    nodes = _nameable(online)
     if not nodes:
         cpus = parse_cpulist(read_text(sysfs / "devices/system/cpu/online"))
         return NumaTopology(nodes=(0,), cpus={0: cpus})
     return NumaTopology(
         nodes=nodes,
         cpus={node: parse_cpulist(read_text(base / f"{_PREFIX}{node}/cpulist")) for node in nodes},
-        distances={node: _distances(base, node, nodes) for node in nodes},
+        distances={node: _distances(base, node, online) for node in nodes},
     )
 
 
 def read_nodes(sysfs: Path) -> tuple[int, ...]:
     """Return only the ids of ``read_topology``."""
-    return _node_ids(sysfs / _NODES) or (0,)
+    return _nameable(_node_ids(sysfs / _NODES)) or (0,)
 
 
 def parse_cpulist(text: str) -> frozenset[int]:
     """Return the ids of a kernel list such as ``0-3,8``; other parts are skipped."""
     ids: set[int] = set()
-    for part in text.split(","):
+    # Some kernels end the file with a NUL byte.
+    for part in text.replace("\0", "").split(","):
         with suppress(ValueError):
             ids.update(parse_range(part.strip(), highest=_MAX_ID))
     return frozenset(ids)
@@ -56,11 +58,17 @@ def _node_ids(base: Path) -> tuple[int, ...]:
         if name.startswith(_PREFIX) and (number := to_int(name.removeprefix(_PREFIX))) is not None
     }
     online = parse_cpulist(read_text(base / "online"))
-    return tuple(sorted(node for node in (present & online or present) if 0 <= node <= MAX_NODE))
+    return tuple(sorted(node for node in (present & online or present) if node >= 0))
 
 
-def _distances(base: Path, node: int, nodes: tuple[int, ...]) -> dict[int, int]:
-    """Return one row; empty (the defaults) unless it has one positive number per node."""
+def _nameable(nodes: tuple[int, ...]) -> tuple[int, ...]:
+    return tuple(node for node in nodes if node <= MAX_NODE)
+
+
+def _distances(base: Path, node: int, online: tuple[int, ...]) -> dict[int, int]:
+    """Return one row; empty (the defaults) unless it has one positive number per online node."""
     row = [to_int(word) for word in read_text(base / f"{_PREFIX}{node}/distance").split()]
     numbers = [number for number in row if number is not None and number > 0]
-    return dict(zip(nodes, numbers, strict=True)) if len(row) == len(numbers) == len(nodes) else {}
+    if not len(row) == len(numbers) == len(online):
+        return {}
+    return {other: distance for other, distance in zip(online, numbers, strict=True) if other <= MAX_NODE}

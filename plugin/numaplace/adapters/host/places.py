@@ -25,8 +25,9 @@ from numaplace.core.model.pci import DeviceKind, PciPath
 from numaplace.util.errors import ConfigError
 
 _HOST_BRIDGE = re.compile(r"pci[0-9a-f]{4,8}:[0-9a-f]{2}")
-_KINDS = {"02": DeviceKind.NIC, "03": DeviceKind.GPU, "12": DeviceKind.GPU}
-"""By PCI class: network (Ethernet, InfiniBand), display, processing accelerator."""
+_KINDS = {"02": DeviceKind.NIC, "03": DeviceKind.GPU, "12": DeviceKind.GPU, "0c06": DeviceKind.NIC}
+"""By PCI class: network (Ethernet, InfiniBand), display, processing accelerator, older InfiniBand cards."""
+GPU_AND_NIC_CLASSES = tuple(_KINDS)
 
 _VGA = "0300"
 _CONSOLES = (
@@ -139,7 +140,7 @@ class PciPlaces:
         """Yield how the topology file differs from this host."""
         if not self._stated:
             return
-        functions = list(PciBus(self._sysfs).functions(classes=tuple(_KINDS)))
+        functions = list(PciBus(self._sysfs).functions(classes=GPU_AND_NIC_CLASSES))
         kinds = {
             function.address: kind_of_class(function.pci_class, function.vendor) for function in functions
         }
@@ -179,4 +180,4 @@ def kind_of_class(pci_class: str, vendor: str) -> DeviceKind:
     console = pci_class.startswith(_VGA) and vendor in _CONSOLES
     if console or (pci_class.startswith(_ACCELERATOR) and vendor == _INTEL):
         return DeviceKind.OTHER
-    return _KINDS.get(pci_class[:2], DeviceKind.OTHER)
+    return _KINDS.get(pci_class[:4]) or _KINDS.get(pci_class[:2], DeviceKind.OTHER)
