@@ -255,6 +255,20 @@ async def test_ids_that_cannot_be_located_for_pairs(running, resource, id_, clos
 
 
 @pytest.mark.parametrize(
+    ("id_", "nodes", "warned"), [("0", None, False), ("0", [0], True), ("a", None, True)]
+)
+async def test_shared_rdma_devices_need_no_pci_path(running, id_, nodes, warned):
+    resource = "rdma/shared_ib"
+    async with SmallPlugin(running.kubelet.device_plugins_dir, resource, [device(id_, nodes)]) as plugin:
+        await plugin.register()
+        await running.kubelet.wait_registered(resource, count=1)
+        report = await running.examine(
+            resources=[*VF_ONLY, {"name": resource, "relay": {}}], closeness=[[resource, "intel.com/vf"]]
+        )
+    assert ("pci-path-unknown" in {finding.code for finding in report.worse_than_ok()}) == warned
+
+
+@pytest.mark.parametrize(
     ("blocked", "metric", "warned"),
     [(True, None, True), (False, None, False), (False, 1, True), (True, 0, False)],
 )

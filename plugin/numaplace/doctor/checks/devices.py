@@ -223,6 +223,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         # Intel's plugin has resources such as i915_monitoring, whose one device stands for all GPUs.
         if not ids or resource.endswith("monitoring"):
             continue
+        if kinds[resource] is DeviceKind.NIC and _has_only_tokens(facts, resource):
+            continue
         count = f"{resource}: {len(ids)} of {counted(len(places), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
@@ -244,6 +246,18 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
             yield Finding.unknown(
                 "pci-path-unknown", f"{count}: if they are GPUs or NICs, they form no pairs", detail
             )
+
+
+def _has_only_tokens(facts: Facts, resource: ResourceName) -> bool:
+    """Return whether another plugin's devices are numbers without NUMA nodes.
+
+    The RDMA shared plugin has such devices. Each gives a pod all NICs, so there is nothing to pair.
+    """
+    capacity = facts.pod_resources.capacity
+    if capacity is None or resource in facts.scans:
+        return False
+    blocks = (block for block in capacity.devices if block.resource == resource)
+    return all(not block.nodes and all(map(str.isdecimal, block.ids)) for block in blocks)
 
 
 def _places_by_resource(facts: Facts) -> dict[ResourceName, dict[DeviceId, Place]]:
