@@ -51,3 +51,10 @@ admissionregistration.k8s.io/v1beta1
 - relay.vendors: the redirection cannot follow affinity.nodeAffinity, so it would reach nodes without a daemon. Select the nodes with nodeLabel and nodeSelector, or set relay.redirect to false.
 {{- end }}
 {{- end -}}
+
+{{/* The API server's defaults for a policy's matchConstraints. If they are omitted, GitOps tools report a difference. */}}
+{{- define "numaplace.policy.matchDefaults" -}}
+matchPolicy: Equivalent
+namespaceSelector: {}
+objectSelector: {}
+{{- end -}}

@@ -72,6 +72,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    {{- include "numaplace.policy.matchDefaults" $ | nindent 4 }}
     resourceRules:
       - apiGroups: [""]
         apiVersions: [v1]

@@ -12,8 +12,9 @@ spec:
   # A later webhook may add devices, as the SR-IOV operator's does.
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    {{- include "numaplace.policy.matchDefaults" $ | nindent 4 }}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: "*"}
   matchConditions:
     # A pod with nodeName gets no turn, and a DaemonSet must also run on nodes without the marker.
     - name: pod-is-scheduled
@@ -68,6 +69,8 @@ metadata:
 spec:
   policyName: {{ $name | quote }}
   matchResources:
+    matchPolicy: Equivalent
+    objectSelector: {}
     namespaceSelector:
       matchLabels: {numaplace.io/inject-marker: "true"}
 {{- end }}

@@ -28,8 +28,9 @@ spec:
   reinvocationPolicy: IfNeeded
   paramKind: {apiVersion: v1, kind: Node}
   matchConstraints:
+    {{- include "numaplace.policy.matchDefaults" $ | nindent 4 }}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: "*"}
   matchConditions:
     - name: pod-is-for-this-node
       expression: >-
@@ -82,6 +83,8 @@ spec:
     parameterNotFoundAction: Allow
   {{- end }}
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
         - {key: {{ $key }}, operator: {{ if $values }}In, values: {{ toJson $values }}{{ else }}Exists{{ end }}}
