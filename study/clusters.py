@@ -14,7 +14,7 @@ from numaplace.simulate.scenario.records import Enforcement
 
 from study.__main__ import table_parser
 from study.arms import Arm
-from study.cluster import Scoring, Setup, play_cluster
+from study.cluster import NVIDIA, PACK, Scoring, Setup, play_cluster
 from study.stats import estimate
 from study.traces import arrivals_per_duration, generate
 from study.worlds import WORLDS
@@ -24,7 +24,6 @@ WARM_UP = 8.0
 """In mean job durations. With their long tail, the cluster is then within 2 % of its load."""
 
 _WORLDS = {world.name: world for world in WORLDS}
-_PACK = Arm(PolicyName.NONE, Enforcement.PREFERRED, Strategy.MOST_ALLOCATED)
 # The gate follows KEP-6007, which is cheaper to simulate.
 _STRICT_PACK = Arm(PolicyName.SINGLE_NUMA_NODE, Enforcement.KUBELET, Strategy.MOST_ALLOCATED)
 _STRICT_SPREAD = Arm(PolicyName.SINGLE_NUMA_NODE, Enforcement.KUBELET, Strategy.LEAST_ALLOCATED)
@@ -52,9 +51,9 @@ class Row:
 
 COLUMNS = {
     "gpu-2x4": (
-        Column("split: NVIDIA's plugin", "split", Arm(PolicyName.NONE, linked=True)),
-        Column("packed", "split", _PACK),
-        Column("with labels", "split", _PACK, labels=True),
+        Column("split: NVIDIA's plugin", "split", NVIDIA),
+        Column("packed", "split", PACK),
+        Column("with labels", "split", PACK, labels=True),
         Column("denied: packed", "denied", _STRICT_PACK),
         Column("with labels", "denied", _STRICT_PACK, labels=True),
     ),
@@ -79,7 +78,9 @@ def measure(row: Row, column: Column, seed: int, jobs: int) -> float:
     warm_up = round(WARM_UP * arrivals_per_duration(world, load))
     trace = generate(world, load, seed=seed, jobs=warm_up + jobs)
     setup = Setup(world, row.nodes, row.scoring, column.arm, column.labels)
-    return play_cluster(setup, trace, seed=seed, warm_up=warm_up)[column.measure]
+    fates = play_cluster(setup, trace, seed=seed)
+    affected = fates.split if column.measure == "split" else fates.denied
+    return 100 * sum(number >= warm_up for number in affected) / jobs
 
 
 def tables(rows: Sequence[Row], *, seeds: int, jobs: int, processes: int) -> Iterator[str]:

@@ -62,6 +62,9 @@ class Books:
         for key, amount in held.items():
             self._free[key] += amount
 
+    def free(self, name: ResourceName) -> int:
+        return sum(self._free[node, name] for node in range(self._world.nodes))
+
     def room(self, amounts: Amounts, nodes: Iterable[int]) -> bool:
         where = tuple(nodes)
         return all(sum(self._free[node, name] for node in where) >= n for name, n in amounts.items())

@@ -113,7 +113,8 @@ def _devices(world: World, name: ResourceName) -> Sequence[Device]:
 
     return [
         Device(
-            DeviceId(f"{short}-{node}-{number}"),
+            # With a dash before the number, the ids of one NUMA node would look like the shares of a card.
+            DeviceId(f"{short}-{node}.{number}"),
             (node,),
             pci_path=path_of(node, number),
             kind=usual_kind(name),

@@ -1,7 +1,8 @@
-"""The pods and expected affinities of ``cases/affinity.yaml``."""
+"""The pods of ``cases/affinity.yaml``, and generated ones."""
 
 from __future__ import annotations
 
+import random
 from pathlib import Path
 
 import yaml
@@ -27,14 +28,49 @@ def manifest(case):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": case["id"]}, "spec": spec}
 
 
-def expected(case, goal):
-    """Return the pod's ``affinity``, or ``None``."""
-    terms = []
-    for weight, least, *more in case["terms"]:
-        only = "pack" if next(iter(least)).startswith("leftover") else "spread" if "spread" in more else goal
-        if only == goal:
-            above = [{"key": key, "operator": "Gt", "values": [str(n - 1)]} for key, n in least.items()]
-            exact = {} if "spread" in more else dict(*more)
-            equal = [{"key": key, "operator": "In", "values": [str(n)]} for key, n in exact.items()]
-            terms.append({"weight": weight, "preference": {"matchExpressions": above + equal}})
-    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}} if terms else None
+DEVICES = [
+    *(
+        "nvidia.com/gpu",
+        "nvidia.com/GH100_H100",
+        "nvidia.com/mig-1g.10gb",
+        "nvidia.com/hostdev",
+        "amd.com/cpx",
+    ),
+    *("habana.ai/gaudi", "intel.com/sriov_vf", "mellanox.com/rail0", "rdma/ib", "example.com/fpga"),
+    *("devices.kubevirt.io/kvm", "numaplace.io/numa", "deviceclass.resource.kubernetes.io/dra.net"),
+]
+
+
+def generated(seed):
+    """Return a pod without preferences of its own."""
+    chance = random.Random(seed)
+    devices, guaranteed = chance.sample(DEVICES, chance.choice([1, 1, 2, 3, 8])), chance.random() < 0.6
+
+    def container():
+        limits = {name: chance.choice([0, 1, 1, 2, 4, 9]) for name in devices if chance.random() < 0.7}
+        if guaranteed or chance.random() < 0.3:
+            limits["cpu"] = chance.choice([1, 4, "500m", "2000m", "1.5"])
+            limits["memory"] = chance.choice(["64Mi", "1.5Gi", "3G", "0.1Gi", "1Ti", "1e9"])
+            limits |= {
+                f"hugepages-{size}": "2Gi" for size in ("2Mi", "1Gi", "32Mi") if chance.random() < 0.15
+            }
+        return limits
+
+    init = [container() | chance.choice([{}, {"sidecar": True}]) for _ in range(chance.choice([0, 0, 1, 3]))]
+    pod = manifest(
+        {"id": f"p{seed}", "init": init, "containers": [container() for _ in range(chance.randint(1, 3))]}
+    )
+    if choice := chance.choice(["", "", "", "", "none", "avoid", "pack"]):
+        pod["metadata"]["labels"] = {"numaplace.io/affinity": choice}
+    if owner := chance.choice(["", "", "Job", "ReplicaSet", "StatefulSet"]):
+        pod["metadata"]["ownerReferences"] = [
+            {"apiVersion": "apps/v1", "kind": owner, "name": "o", "uid": "o"}
+        ]
+    zones = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+    rare = {
+        "schedulerName": "volcano",
+        "topologySpreadConstraints": [zones],
+        "resourceClaims": [{"name": "c", "resourceClaimName": "c"}],
+    }
+    pod["spec"] |= {key: value for key, value in rare.items() if chance.random() < 0.08}
+    return pod

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 from chart_tools import CHART, HelmError, load, render
-from numaplace.core.scheduling import keys
-from numaplace.core.scheduling.affinity import MAX_POD_RESOURCES
+from numaplace.core.scheduling import keys, legacy, request
 
 IMAGE = {"image": {"repository": "example.com/numaplace"}}
 OFF = {"config": {"cluster": {"fitLabels": False}}}
@@ -74,10 +73,10 @@ def test_a_cluster_that_cannot_confine_the_daemons_gets_no_labels(tmp_path):
     ],
     ids=str,
 )
-def test_only_packing_prefers_leftovers(values, packs, tmp_path):
+def test_pods_get_the_terms_for_packing_only_if_some_nodes_pack(values, packs, tmp_path):
     policy = render(IMAGE | values, tmp_path).of("MutatingAdmissionPolicy")["numa-np-numaplace-affinity"]
-    (terms,) = (one["expression"] for one in policy["spec"]["variables"] if one["name"] == "terms")
-    assert (keys.LEFTOVER in terms) == packs
+    (found,) = (one["expression"] for one in policy["spec"]["variables"] if one["name"] == "someNodesPack")
+    assert found == str(packs).lower()
 
 
 def test_the_policy_confines_the_daemons_own_account(tmp_path):
@@ -91,6 +90,24 @@ def test_the_policies_have_the_limits_of_the_daemon():
     text = "".join(
         (CHART / "templates" / f"{name}-policy.yaml").read_text() for name in ("affinity", "fit-labels")
     )
-    most_labels = 1 + keys.MAX_RESOURCES * (2 + len(keys.CPUS_BESIDE) + len(keys.FEWEST_CPUS))
-    for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", f"until {MAX_POD_RESOURCES}"):
+    most_labels = 1 + legacy.MAX_RESOURCES * (2 + len(legacy.CPUS_BESIDE) + len(legacy.FEWEST_CPUS))
+    most_labels += 5 * keys.MAX_RESOURCES + 3 * len(keys.COMPUTE)
+    patterns = (request.GPU_NAME, request.NIC_NAME, request.GPU_VENDOR)
+    for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", str(keys.UNLIMITED), *patterns):
         assert limit in text
+
+
+def test_the_policies_state_the_fields_that_the_api_server_defaults(tmp_path):
+    values = {"goal": "pack", "relay": {"vendors": ["nvidia"]}, "gate": {"nomination": True}}
+    chart = render(IMAGE | values, tmp_path)
+    matches = [
+        one["spec"][field]
+        for kind in ("Validating", "Mutating")
+        for ending, field in (("", "matchConstraints"), ("Binding", "matchResources"))
+        for one in chart.of(f"{kind}AdmissionPolicy{ending}").values()
+        if field in one["spec"]
+    ]
+    assert len(matches) >= 6
+    for match in matches:
+        assert match.keys() >= {"matchPolicy", "namespaceSelector", "objectSelector"}
+        assert all("scope" in rule for rule in match.get("resourceRules", ()))

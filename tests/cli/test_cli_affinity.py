@@ -7,30 +7,159 @@ import json
 
 import pytest
 import yaml
-from affinity_cases import CASES, expected, manifest
+from affinity_cases import CASES, manifest
 from cli_runner import Runner
+
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+CLASS = "deviceclass.resource.kubernetes.io/gpu.nvidia.com"
+
+
+@pytest.fixture
+def affinity(monkeypatch):
+    def run(*objects, options=()):
+        monkeypatch.setattr("sys.stdin", io.StringIO(yaml.safe_dump_all(objects)))
+        return Runner()("affinity", "-f", "-", *options)
+
+    return run
+
+
+def terms_of(result):
+    assert result.code == 0, result.err
+    terms = yaml.safe_load(result.out)["affinity"]["nodeAffinity"][PREFERRED]
+    return [(term["weight"], term["preference"]["matchExpressions"]) for term in terms]
+
+
+def request_in(result):
+    """Return the least amounts that the terms accept, in their order."""
+    return {
+        one["key"].split(".", 2)[2].replace("numaplace.io/", "/").replace("./", "/").lstrip("/"): int(
+            one["values"][-1]
+        )
+        + 1
+        for _, expressions in terms_of(result)
+        for one in expressions
+        if one["key"].startswith("free.") and one["operator"] in ("Gt", "NotIn")
+    }
+
+
+def packs(result):
+    return "leftover.pack" in str(terms_of(result))
+
+
+def workload(kind, labels=None, **spec):
+    template = {"metadata": {"labels": labels or {}}, "spec": manifest(CASES[0])["spec"] | spec}
+    return {"kind": kind, "metadata": {"name": "w"}, "spec": {"template": template}}
 
 
 @pytest.mark.parametrize("goal", ["pack", "spread"])
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["id"])
-def test_the_affinity_of_a_pod(case, goal, tmp_path):
-    (tmp_path / "pod.json").write_text(json.dumps(manifest(case)))
-    result = Runner()("affinity", "-f", str(tmp_path / "pod.json"), "--goal", goal)
-    if affinity := expected(case, goal):
-        assert (result.code, yaml.safe_load(result.out)) == (0, {"affinity": affinity})
+def test_the_request_of_a_pod(case, goal, affinity):
+    result = affinity(manifest(case), options=("--goal", goal))
+    if case["request"]:
+        assert list(request_in(result).items()) == list(case["request"].items())
+        assert packs(result) == (goal == "pack" and case.get("packs", True))
     else:
         assert (result.code, result.out) == (1, "")
         assert "no pod requests devices" in result.err
 
 
-def test_workloads_of_standard_input(monkeypatch):
-    template = {"spec": manifest(CASES[0])["spec"]}
-    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": {"template": template}}
-    monkeypatch.setattr("sys.stdin", io.StringIO(yaml.safe_dump_all([job, manifest(CASES[-1])])))
-    result = Runner()("affinity", "-f", "-", "-o", "json")
-    assert json.loads(result.out)["workloads"] == [
-        {"kind": "Job", "name": "j", "affinity": expected(CASES[0], "pack")}
+def test_the_terms_of_a_pod_with_gpus_and_a_vf(affinity):
+    result = affinity(manifest({"id": "p", "containers": [{"x.io/gpu": 2, "x.io/vf": 1}]}))
+
+    def short(one):
+        return " ".join([*one["key"].split(".x.io.numaplace.io/"), one["operator"], *one["values"]])
+
+    first = ["free.first gpu NotIn 0 1", "free.first vf NotIn 0"]
+    assert [(weight, *map(short, expressions)) for weight, expressions in terms_of(result)] == [
+        (1, "free.aligned gpu NotIn 0 1"),
+        (2, *first),
+        (2, "free.first gpu Lt 2", "free.other gpu Gt 1", "free.other vf NotIn 0"),
+        (2, "free.first vf Lt 1", "free.other vf Gt 0", "free.other gpu NotIn 0 1", first[0]),
+        (3, "leftover.pack gpu Gt 0", *first),
+        (3, "leftover.pack gpu Gt 1", *first),
+        (3, "leftover.pack gpu Gt 2", *first),
+        (3, "leftover gpu Gt 1", "leftover.pack gpu Gt 0", *first),
+        (3, "leftover gpu In 2", "leftover.pack gpu Gt 0", *first),
     ]
+
+
+def test_json_names_the_workloads_with_devices(affinity):
+    result = affinity(workload("Job"), manifest({"id": "p", "containers": [{}]}), options=("-o", "json"))
+    as_text = yaml.safe_load(affinity(workload("Job")).out)
+    assert json.loads(result.out)["workloads"] == [{"kind": "Job", "name": "w", **as_text}]
+
+
+@pytest.mark.parametrize(
+    ("found", "expected"),
+    [
+        (workload("Job"), True),
+        (workload("PyTorchJob"), True),
+        (workload("Deployment"), False),
+        (workload("StatefulSet"), False),
+        (workload("Rollout"), False),
+        (workload("Deployment", {"numaplace.io/affinity": "pack"}), True),
+        (workload("Job", {"numaplace.io/affinity": "avoid"}), False),
+        (workload("Job", schedulerName="volcano"), False),
+        (workload("Job", topologySpreadConstraints=[{"whenUnsatisfiable": "DoNotSchedule"}]), False),
+    ],
+)
+def test_pods_that_something_else_distributes_are_packed_only_on_request(found, expected, affinity):
+    assert packs(affinity(found)) == expected
+
+
+@pytest.mark.parametrize(
+    ("objects", "code", "note"),
+    [
+        ([workload("Job", {"numaplace.io/affinity": "none"})], 1, "numaplace.io/affinity: none"),
+        ([workload("Job", {"numaplace.io/affinity": "off"})], 2, "'off' is not one of none, avoid, pack"),
+        (
+            [workload("Job", topologySpreadConstraints=[{"whenUnsatisfiable": "ScheduleAnyway"}])],
+            0,
+            "outvote",
+        ),
+        ([workload("Job"), {"kind": "Model", "metadata": {"name": "chat"}}], 0, "ignoring Model chat"),
+        ([manifest({"id": "p", "containers": [{"x.io/vf": 17}]})], 0, "do not cover x.io/vf"),
+    ],
+)
+def test_input_that_is_not_applied_is_named(objects, code, note, affinity):
+    result = affinity(*objects)
+    assert result.code == code
+    assert note in result.err
+
+
+def claiming(request, name="gpus", **devices):
+    claim = {"spec": {"devices": {"requests": [{"name": "r", **request}], **devices}}}
+    claims = [{"name": "c", "resourceClaimTemplateName": "gpus"}]
+    return (
+        {"kind": "ResourceClaimTemplate", "metadata": {"name": name}, "spec": claim},
+        workload("Job", containers=[{"name": "main"}], resourceClaims=claims),
+    )
+
+
+FOUR = {"deviceClassName": "gpu.nvidia.com", "count": 4}
+
+
+@pytest.mark.parametrize("request_", [{"exactly": FOUR}, FOUR], ids=["v1", "v1beta1"])
+def test_a_claim_template_gives_terms_for_its_class(request_, affinity):
+    result = affinity(*claiming(request_))
+    assert (request_in(result), packs(result), result.err) == ({CLASS: 4}, True, "")
+
+
+@pytest.mark.parametrize(
+    ("objects", "code", "note"),
+    [
+        (claiming({"exactly": FOUR}, name="other"), 1, "add the ResourceClaimTemplate gpus"),
+        (claiming({"exactly": FOUR}, constraints=[{"matchAttribute": "a/b"}]), 1, "its constraints"),
+        (claiming({"exactly": FOUR | {"selectors": [{"cel": {}}]}}), 1, "request r of claim c"),
+        (claiming({"exactly": FOUR | {"allocationMode": "All"}}), 1, "request r of claim c"),
+        (claiming({"firstAvailable": [FOUR]}), 1, "request r of claim c"),
+        (claiming({"exactly": FOUR | {"count": "four"}}), 2, "requests[0].exactly.count"),
+    ],
+)
+def test_a_claim_that_first_fit_does_not_describe_is_named(objects, code, note, affinity):
+    result = affinity(*objects)
+    assert (result.code, result.out) == (code, "")
+    assert note in result.err
 
 
 @pytest.mark.parametrize("text", [None, "kind: Pod\nmetadata: {name: p}\nspec: {containers: 3}"])

@@ -23,6 +23,7 @@ from numaplace.simulate.simulator.run import Simulator
 
 GPU, VF = "nvidia.com/gpu", "intel.com/vf"
 STATIC = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,16"}
+FEW_LABELS = {"cluster": {"legacyFitLabels": False}}
 
 
 def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2, minor=0, **more):
@@ -91,13 +92,17 @@ def test_packing_would_keep_the_large_job_on_one_numa_node(assess):
         "nri most-allocated": 0,
         "nri least-allocated": 1,
     }
-    assert group["recommended"]["values"] == {"goal": "pack", "relay": {"vendors": ["nvidia"]}}
+    assert group["recommended"]["values"] == {
+        "goal": "pack",
+        "relay": {"vendors": ["nvidia"]},
+        "config": FEW_LABELS,
+    }
 
 
 @pytest.mark.parametrize(("minors", "keys"), [((37, 38), {"goal"}), ((37, 36), {"goal", "relay"})])
 def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess, minors, keys):
     (group,) = assess({f"n{one}": state(SCATTERED, minor=one) for one in minors}, "-o", "json")["groups"]
-    assert group["recommended"]["values"].keys() == keys
+    assert group["recommended"]["values"].keys() == {*keys, "config"}
 
 
 def test_the_gate_would_spread_pods_under_an_aligning_policy(assess):
@@ -110,7 +115,7 @@ def test_the_gate_would_spread_pods_under_an_aligning_policy(assess):
         "gate most-allocated": {"cpu": 80, VF: 50},
         "gate least-allocated": {"cpu": 0, VF: 0},
     }
-    assert group["recommended"]["values"] == {"goal": "spread"}
+    assert group["recommended"]["values"] == {"goal": "spread", "config": FEW_LABELS}
 
 
 def test_nri_would_pin_guaranteed_pods_on_a_node_without_devices(assess):
@@ -123,7 +128,10 @@ def test_nri_would_pin_guaranteed_pods_on_a_node_without_devices(assess):
         "nri least-allocated": 0,
     }
     assert estimates(group, "emptyNumaNodes")["nri least-allocated"] == 0
-    assert group["recommended"]["values"] == {"goal": "spread", "config": {"nri": {"mode": "exclusive"}}}
+    assert group["recommended"]["values"] == {
+        "goal": "spread",
+        "config": {"nri": {"mode": "exclusive"}, **FEW_LABELS},
+    }
 
 
 def test_a_pod_with_devices_and_unpinned_cpus_counts_once(assess):
@@ -148,7 +156,10 @@ def test_the_values_accept_a_resource_of_another_vendor_by_name(assess):
     node = state([pod("a", ["0a"], resource="x.io/fpga")], resource="x.io/fpga")
     text = assess({"n": node}, "--strategy", "most-allocated")
     block = re.search(r"chart values:\n((?:  .*\n)+)", text)[1]
-    assert yaml.safe_load(block) == {"goal": "pack", "config": {"relay": {"accept": ["x.io/fpga"]}}}
+    assert yaml.safe_load(block) == {
+        "goal": "pack",
+        "config": {"relay": {"accept": ["x.io/fpga"]}, **FEW_LABELS},
+    }
 
 
 def test_a_static_cpu_manager_without_devices_or_alignment_allows_no_setting(assess):

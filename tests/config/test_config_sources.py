@@ -49,6 +49,7 @@ OTHER_VALUES = {
     "cluster.enabled": "false",
     "cluster.events": "false",
     "cluster.fitLabels": "true",
+    "cluster.legacyFitLabels": "false",
     "cluster.nodeResourceTopology": "true",
     "cluster.podsFingerprint": "all",
     "kubelet.devicePluginDirectory": "/d",

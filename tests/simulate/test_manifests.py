@@ -229,21 +229,3 @@ def test_pods_of_several_nodes_get_a_note():
     pods = [item("Pod", name, nodeName=name) for name in "ab"]
     [note] = parse_scenario(safe_dump_all([NODE, *pods]), source="s").notes
     assert "pods of 2 nodes" in note
-
-
-def test_a_workload_has_its_template_as_written():
-    bare = {"spec": SPEC | {"hostNetwork": True, "nodeSelector": {"rack": "7"}}}
-    text = safe_dump_all([item("Deployment"), item("Pod", "solo"), item("Job", "bare", template=bare)])
-    assert [one.template for one in parse_manifests(text, source="f").workloads] == [
-        TEMPLATE["template"],
-        {"metadata": {"name": "solo"}, "spec": SPEC},
-        {"metadata": {}, **bare},
-    ]
-
-
-def test_the_objects_of_claims_are_kept_as_written():
-    devices = {"devices": {"requests": [{"name": "gpus", "exactly": {"count": 2}}]}}
-    template = {"kind": "ResourceClaimTemplate", "metadata": {"name": "two"}, "spec": {"spec": devices}}
-    classes = {"kind": "DeviceClassList", "items": [{"metadata": {"name": "gpu"}}]}
-    found = parse_manifests(safe_dump_all([template, SERVICE, classes, item("Pod")]), source="f")
-    assert found.claim_objects == (template, {"kind": "DeviceClass", "metadata": {"name": "gpu"}})

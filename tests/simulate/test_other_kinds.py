@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from numaplace.config.yamlfile.document import plain_value
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.scenario.manifests import parse_manifests
 from numaplace.simulate.scenario.records import Create, Delete
@@ -212,7 +213,7 @@ def test_a_bare_pod_spec_has_the_labels_and_annotations_of_its_clique():
     metadata = {"labels": {"app": "chat"}, **NETWORKS}
     manifest = custom("PodCliqueSet", cliques=[{"name": "a", "spec": {"podSpec": spec()}, **metadata}])
     [workload] = parse_manifests(safe_dump_all([manifest]), source="f").workloads
-    assert workload.template == {"metadata": metadata, "spec": spec()}
+    assert plain_value(workload.template_section) == {"metadata": metadata, "spec": spec()}
 
 
 def test_resources_in_a_patch_get_a_note_and_those_of_a_volume_none():

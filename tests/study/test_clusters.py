@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from study.cluster import Scoring, Setup, play_cluster
+from study.cluster_node import RememberingNode, SimulatedNode
 from study.clusters import COLUMNS, ROWS, Row, main, measure
 from study.traces import Job
 from study.worlds import GPU, WORLDS
@@ -14,14 +17,14 @@ _, PACKED, _, STRICT, _ = (column.arm for column in COLUMNS["gpu-2x4"])
 
 def play(sizes, arm, *, labels, scoring=Scoring.DEFAULT):
     trace = [Job(number / 100, 9.0, {GPU: size}) for number, size in enumerate(sizes)]
-    return play_cluster(Setup(WORLDS[0], 2, scoring, arm, labels), trace, seed=0, warm_up=0)
+    return play_cluster(Setup(WORLDS[0], 2, scoring, arm, labels), trace, seed=0)
 
 
 @pytest.mark.parametrize(("arm", "fate"), [(PACKED, "split"), (STRICT, "denied")])
 def test_labels_avoid_the_fuller_node_that_cannot_align_a_job(arm, fate):
     """The first two jobs leave one GPU on each NUMA node of a node."""
     results = [play([3, 3, 2], arm, labels=on, scoring=Scoring.MOST_ALLOCATED) for on in (False, True)]
-    assert [round(one[fate]) for one in results] == [33, 0]
+    assert [getattr(one, fate) for one in results] == [{2}, set()]
 
 
 def test_labels_gain_against_the_default_scoring():
@@ -31,7 +34,31 @@ def test_labels_gain_against_the_default_scoring():
 
 
 def test_labels_cannot_help_where_no_numa_node_has_room():
-    assert [play([3, 3, 3, 3, 2], PACKED, labels=on)["split"] for on in (False, True)] == [20, 20]
+    assert [play([3, 3, 3, 3, 2], PACKED, labels=on).split for on in (False, True)] == [{4}, {4}]
+
+
+def test_a_job_that_no_numa_node_can_hold_is_not_split():
+    assert play([8, 6], PACKED, labels=False).split == set()
+
+
+def test_labels_keep_a_whole_node_free():
+    waits = [play([4, 4, 8], PACKED, labels=on).waits[2] for on in (False, True)]
+    assert waits == [pytest.approx(8.98), 0]
+
+
+def test_a_remembering_node_places_and_labels_as_the_simulator_does():
+    nodes = [kind(WORLDS[0], PACKED, "seed") for kind in (SimulatedNode, RememberingNode)]
+    chance, running = random.Random(0), {}
+    for number in range(150):
+        amounts = {GPU: chance.choice([1, 1, 2, 3, 4, 8])}
+        if nodes[0].books.room_in_total(amounts):
+            running[number], remembered = (node.admit(number, amounts) for node in nodes)
+            assert remembered == running[number]
+            assert nodes[0].labels() == nodes[1].labels()
+        else:
+            held = running.pop(ended := chance.choice(list(running)))
+            for node in nodes:
+                node.delete(ended, held)
 
 
 def test_the_tables_have_a_cell_for_each_column(capsys):

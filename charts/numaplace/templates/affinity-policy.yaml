@@ -2,8 +2,12 @@
 {{- $api := include "numaplace.policyApi" . }}
 {{- if and $goal $api }}
 {{- $name := printf "%s-affinity" (include "numaplace.clusterRoleName" .) }}
-{{- $preferred := "preferredDuringSchedulingIgnoredDuringExecution" }}
-# The same terms as numaplace.core.scheduling.affinity. Kubernetes 1.34 has no flatten(), distinct() or sort().
+{{- $ignored := prepend ((include "numaplace.gate" . | fromJson).markerIgnores | default list) "numaplace.io/" }}
+# Adds the preferred node affinity of docs/scheduler.md. The variables follow the modules choice, request and affinity
+# of numaplace.core.scheduling, which explain them. Kubernetes 1.34 has no flatten(), distinct() or sort().
+#
+# Policies run before webhooks, and again after them if they have changed the pod. So the first invocation only labels
+# the pod as pending. Webhooks then see the pod's own affinity, and the second invocation sees their changes.
 apiVersion: {{ $api }}
 kind: MutatingAdmissionPolicy
 metadata:
@@ -12,35 +16,66 @@ metadata:
     {{- include "numaplace.labels" . | nindent 4 }}
 spec:
   failurePolicy: Ignore
-  # A later webhook may add devices, as the SR-IOV operator's does.
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    {{- include "numaplace.policy.matchDefaults" . | nindent 4 }}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: "*"}
   matchConditions:
-    - name: has-extended-resources
+    # A policy that does not match at first is not invoked again. A webhook adds VFs for Multus's annotations, and the
+    # marker's policy, which may run after this one, adds the marker for hugepages and whole CPUs.
+    - name: has-or-may-get-devices
       expression: >-
-        [dyn(object.spec).containers, dyn(object.spec).?initContainers.orValue([])].exists(list,
-        list.exists(c, c.?resources.?limits.orValue({}).exists(name, name.contains("/"))))
-    - name: scheduler-chooses-the-node
-      expression: >-
-        object.spec.?nodeName.orValue("") == "" &&
-        !object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "DaemonSet")
-    # Added terms would dilute the pod's own, and `kubectl apply` of the same Pod would then fail. The terms of an
-    # earlier invocation are replaced.
-    - name: has-no-preference-of-its-own
-      expression: >-
-        size(object.spec.?affinity.?podAffinity.?{{ $preferred }}.orValue([])) == 0 &&
-        size(object.spec.?affinity.?podAntiAffinity.?{{ $preferred }}.orValue([])) == 0 &&
-        object.spec.?affinity.?nodeAffinity.?{{ $preferred }}.orValue([]).all(term,
-        term.weight <= 13 && has(term.preference.matchExpressions) && !has(term.preference.matchFields) &&
-        term.preference.matchExpressions.all(e, e.key.matches("{{ include "numaplace.fitLabels.keys" . }}")))
-    # Karpenter would drop all required terms but the last before it drops a preferred term.
-    - name: has-no-alternative-requirements
-      expression: >-
-        size(object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution
-        .?nodeSelectorTerms.orValue([])) < 2
+        object.metadata.?labels[?"numaplace.io/affinity-added"].hasValue() ||
+        object.metadata.?annotations[?"k8s.v1.cni.cncf.io/networks"].hasValue() ||
+        object.metadata.?annotations[?"v1.multus-cni.io/default-network"].hasValue() ||
+        (dyn(object.spec).containers + dyn(object.spec).?initContainers.orValue([])).exists(c,
+          c.?resources.?limits.orValue({}).exists(name,
+            {{- if include "numaplace.injectsMarker" . }}
+            name.startsWith("hugepages-") ||
+            name == "cpu" && c.resources.?requests.?cpu.orValue("") == c.resources.limits.cpu &&
+              quantity(c.resources.limits.cpu).isInteger() ||
+            {{- end }}
+            name.contains("/")))
   variables:
+    # 1. The choice: none, avoid or pack.
+
+    - name: owners
+      expression: object.metadata.?ownerReferences.orValue([]).map(owner, owner.kind)
+    - name: affinity
+      expression: dyn(object.spec).?affinity.orValue({})
+    - name: spreadConstraints
+      expression: dyn(object.spec).?topologySpreadConstraints.orValue([])
+    - name: hasItsNode
+      expression: object.spec.?nodeName.orValue("") != "" || "DaemonSet" in variables.owners
+    # The scheduler adds up scores, so even a term of weight 1 could outvote these.
+    - name: hasOwnPreference
+      expression: >-
+        variables.spreadConstraints.exists(constraint, constraint.whenUnsatisfiable == "ScheduleAnyway") ||
+        ["nodeAffinity", "podAffinity", "podAntiAffinity"].exists(kind,
+          size(variables.affinity[?kind].?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) > 0)
+    # Karpenter would drop all required terms but the last before it drops a preferred term.
+    - name: hasAlternatives
+      expression: >-
+        size(variables.affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution
+          .?nodeSelectorTerms.orValue([])) > 1
+    - name: isDistributedByOthers
+      expression: >-
+        variables.owners.exists(kind, kind in ["ReplicaSet", "StatefulSet", "ReplicationController"]) ||
+        size(variables.spreadConstraints) > 0 ||
+        object.spec.?schedulerName.orValue("default-scheduler") != "default-scheduler"
+    - name: defaultChoice
+      expression: >-
+        request.namespace == "kube-system" ? "none" : variables.isDistributedByOthers ? "avoid" : "pack"
+    - name: choice
+      expression: >-
+        variables.hasItsNode || variables.hasOwnPreference || variables.hasAlternatives ? "none" :
+        object.metadata.?labels[?"numaplace.io/affinity"]
+          .or(namespaceObject.metadata.?labels[?"numaplace.io/affinity"])
+          .orValue(variables.defaultChoice)
+
+    # 2. The request: the names of its resources, and their amounts in the labels' units.
+
     - name: containers
       expression: dyn(object.spec).?initContainers.orValue([]) + dyn(object.spec).containers
     - name: limits
@@ -49,83 +84,172 @@ spec:
     - name: stays
       expression: >-
         variables.containers.transformList(i, c,
-        i >= size(object.spec.?initContainers.orValue([])) || c.?restartPolicy.orValue("") == "Always")
-    - name: exclusiveCPUs
+          i >= size(object.spec.?initContainers.orValue([])) || c.?restartPolicy.orValue("") == "Always")
+    # Whether static managers pin the pod's CPUs and memory.
+    - name: isPinned
       expression: >-
         size(dyn(object.spec).?resources.orValue({})) == 0 &&
-        variables.containers.all(c, ["cpu", "memory"].all(name, c.?resources.?limits[?name].orValue("0") != "0" &&
-        quantity(c.resources.limits[name]) == quantity(c.resources.?requests[?name].orValue("0"))))
-    - name: named
+        variables.containers.all(c, ["cpu", "memory"].all(name,
+          c.?resources.?limits[?name].orValue("0") != "0" &&
+          quantity(c.resources.limits[name]) == quantity(c.resources.?requests[?name].orValue("0"))))
+    - name: namesOfAllContainers
       expression: >-
-        variables.limits.map(limits, limits.filter(name, limits[name] != "0" && name.matches("^[^/]{1,231}/") &&
-        !name.contains("kubernetes.io/") && !name.startsWith("numaplace.io/")).join(",")).join(",").split(",")
-    - name: distinct
-      expression: variables.named.transformList(i, name, name != "" && variables.named.indexOf(name) == i, name)
-    # The first four by name.
-    - name: devices
+        variables.limits.map(limits, limits.filter(name, limits[name] != "0").join(",")).join(",").split(",")
+    - name: ignoredPrefixes
+      expression: {{ toJson $ignored | quote }}
+    - name: names
       expression: >-
-        [0, 1, 2, 3].map(rank, rank < size(variables.distinct),
-        variables.distinct.filter(name, size(variables.distinct.filter(other, other < name)) == rank)[0])
-    # By resource, the whole amount of each container.
-    - name: amounts
+        variables.namesOfAllContainers
+          .transformList(i, name, variables.namesOfAllContainers.indexOf(name) == i, name)
+          .filter(name, name.contains("/") || variables.isPinned && name.matches("^(cpu$|memory$|hugepages-)"))
+          .filter(name, !variables.ignoredPrefixes.exists(prefix, name.startsWith(prefix)))
+    # By resource, the amount of each container. A fraction of a CPU makes the container's CPUs shared.
+    - name: ofContainers
       expression: >-
-        (variables.devices + ["cpu"]).transformMapEntry(i, name, {name: variables.limits.map(limits,
-        name in limits && quantity(limits[name]).isInteger() ? quantity(limits[name]).asInteger() : 0)})
+        variables.names.transformMapEntry(i, name, {name: variables.limits
+          .map(limits, quantity(limits[?name].orValue("0")))
+          .map(amount, amount.isInteger() ? amount.asInteger() : name == "cpu" ? 0 : int(amount.asApproximateFloat()))})
     # By resource, the most that the pod needs at once.
     - name: needs
       expression: >-
-        variables.amounts.transformMap(name, amounts, amounts.transformList(i, amount,
-        ([int(amount)] + amounts.transformList(j, earlier, j < i && variables.stays[j], int(earlier))).sum()).max())
-    - name: cpus
-      expression: 'variables.exclusiveCPUs ? [int(variables.needs["cpu"]), 999].min() : 0'
-    # By device resource: the keys without their first part, the count, and the ends of the keys for CPUs.
+        variables.ofContainers.transformMap(name, amounts, amounts.transformList(i, amount,
+          ([int(amount)] + amounts.transformList(j, earlier, j < i && variables.stays[j], int(earlier))).sum()).max())
+    # The device resources that can have labels, each after a digit for its importance.
+    - name: ranked
+      expression: >-
+        variables.names
+          .filter(name, name.startsWith("deviceclass.resource.kubernetes.io/") ||
+            name.matches("^[^/]{1,226}/") && !name.contains("kubernetes.io/"))
+          .map(name, (
+            name.matches("(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)") ? "0" :
+            name.matches("(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib|efa|roce|infiniband|rail)") ? "2" :
+            name.matches("^(nvidia|amd)[.]com/") ? "1" : "3") + name)
+    - name: devices
+      expression: >-
+        [0, 1, 2, 3, 4].map(position, position < size(variables.ranked),
+          variables.ranked.filter(one, size(variables.ranked.filter(other, other < one)) == position)[0].substring(1))
+    - name: compute
+      expression: >-
+        ["cpu", "memory", "hugepages-2Mi", "hugepages-1Gi"].filter(name, variables.needs[?name].orValue(0) > 0)
+    - name: whole
+      expression: variables.devices + variables.compute
+    - name: amounts
+      expression: >-
+        variables.whole.map(name,
+          name in variables.devices ? [int(variables.needs[name]), 16].min() :
+          [name == "cpu" ? int(variables.needs[name]) : (int(variables.needs[name]) + 1048575) / 1048576, 999999999].min())
+    - name: hasUncounted
+      expression: >-
+        size(object.spec.?resourceClaims.orValue([])) > 0 ||
+        variables.names.exists(name, variables.needs[name] > 0 && !(name in variables.whole)) ||
+        variables.devices.exists(name, variables.needs[name] > 16)
+
+    # 3. Requirements on the labels. Each list has an entry for each resource of `whole`; the first one leads.
+
+    # A label's key without its kind.
     - name: keys
-      expression: variables.devices.map(name, "." + string(name).replace("/", ".numaplace.io/"))
-    - name: counts
-      expression: variables.devices.map(name, [int(variables.needs[name]), 16].min())
-    {{- range $name, $pods := dict "beside" 1 "besideTwo" 2 }}
-    - name: {{ $name }}
       expression: >-
-        variables.counts.transformList(i, count,
-        string([1, 2, 4].filter(step, step <= {{ $pods }} * count).max()) + variables.keys[i])
-    {{- end }}
-    - name: weight
-      expression: '1 + (size(variables.devices) - 1) * (variables.cpus > 0 ? 4 : 1)'
-    # Each term as its weight and its labels. A label has an operator and an amount, and is left out if that is 0.
-    - name: terms
-      {{- $kinds := eq $goal "pack" | ternary (list "free" "leftover") (list "free") }}
+        variables.whole.map(name, name.contains("/") ? "." + name.replace("/", ".numaplace.io/") : ".numaplace.io/" + name)
+    - name: atLeast
       expression: >-
-        size(variables.devices) == 0 ?
-        [0].map(i, variables.cpus > 0 && variables.limits.exists(limits, limits[?"numaplace.io/numa"].orValue("0") != "0"),
-        [dyn(1), dyn([[dyn("free.numaplace.io/cpu"), dyn("Gt"), dyn(variables.cpus)]])]) :
-        {{- range $i := until 4 }}
-        {{- $count := printf "dyn(variables.counts[%d])" $i }}
-        {{- $free := printf `[dyn("free" + variables.keys[%d]), dyn("Gt"), %s]` $i $count }}
-        {{- $cpus := printf `[dyn("cpus-" + variables.beside[%d]), dyn("Gt"), dyn(variables.cpus)]` $i }}
-        {{ if $i }}+ {{ end }}{{ toJson $kinds }}.map(kind, size(variables.devices) > {{ $i }},
-        [dyn(kind == "free" ? variables.weight : 1),
-        dyn([[dyn(kind + variables.keys[{{ $i }}]), dyn("Gt"), {{ $count }}], {{ $cpus }}])])
-        {{- if ne $goal "pack" }}
-        + [2].map(pods, size(variables.devices) > {{ $i }} && variables.cpus > 0, [dyn(1), dyn([{{ $free }},
-        [dyn("cpus-" + variables.besideTwo[{{ $i }}]), dyn("Gt"), dyn([pods * variables.cpus, 999].min())]])])
-        {{- end }}
-        + ["free", "cpus-", "mincpu-"].map(kind, size(variables.devices) > {{ $i }} && variables.cpus > 0,
-        [dyn(1), dyn([{{ $free }}, {{ $cpus }}, kind == "free" ?
-        [dyn(kind + variables.keys[{{ $i }}]), dyn("In"), {{ $count }}] :
-        [dyn(kind + variables.beside[{{ $i }}]), dyn("In"), dyn(variables.cpus)]])])
-        {{- end }}
+        ["free.aligned", "free.first", "free.other", "leftover"].transformMapEntry(k, kind, {kind:
+          variables.amounts.transformList(i, amount,
+            {"key": dyn(kind + variables.keys[i]), "operator": dyn("Gt"), "values": dyn([string(amount - 1)])})})
+    - name: tooFew
+      expression: >-
+        variables.amounts.map(amount, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15].map(n, n < amount, string(n)))
+    - name: enough
+      expression: >-
+        ["free.aligned", "free.first", "free.other"].transformMapEntry(k, kind, {kind:
+          variables.whole.transformList(i, name, name in variables.compute ? variables.atLeast[kind][i] :
+            {"key": dyn(kind + variables.keys[i]), "operator": dyn("NotIn"), "values": dyn(variables.tooFew[i])})})
+    - name: lessThanOnFirst
+      expression: >-
+        variables.amounts.transformList(i, amount,
+          {"key": dyn("free.first" + variables.keys[i]), "operator": dyn("Lt"), "values": dyn([string(amount)])})
+    - name: absent
+      expression: >-
+        ["free.aligned", "free.first"].transformMapEntry(k, kind, {kind:
+          {"key": dyn(kind + ".numaplace.io/cpu"), "operator": dyn("DoesNotExist")}})
+    - name: packSteps
+      expression: >-
+        ["0", "1", "2"].map(step,
+          {"key": dyn("leftover.pack" + variables.keys[0]), "operator": dyn("Gt"), "values": dyn([step])})
+    - name: takesTheLast
+      expression: >-
+        {"key": dyn("leftover" + variables.keys[0]), "operator": dyn("In"), "values": dyn([string(variables.amounts[0])])}
+    - name: knownToFit
+      expression: >-
+        variables.enough[size(variables.whole) == 1 ? "free.aligned" : "free.first"]
+
+    # 4. The terms, each as a list of requirements.
+
+    - name: fitsWithoutDevices
+      expression: >-
+        size(variables.devices) == 0 && size(variables.compute) > 0 &&
+        "numaplace.io/numa" in variables.namesOfAllContainers ?
+          [variables.enough["free.aligned"], [variables.absent["free.aligned"]]] : []
+    - name: leadingFits
+      expression: >-
+        size(variables.devices) > 0 ? [[variables.enough["free.aligned"][0]]] : []
+    - name: onlyOnOther
+      expression: >-
+        variables.whole.transformList(position, name,
+          [variables.lessThanOnFirst[position], variables.atLeast["free.other"][position]] +
+          variables.enough["free.other"].transformList(i, requirement, i != position, requirement) +
+          variables.enough["free.first"].transformList(i, requirement, i < position, requirement))
+    - name: restFits
+      expression: >-
+        size(variables.devices) == 0 || size(variables.whole) == 1 ? [] :
+          [variables.enough["free.first"]] + variables.onlyOnOther +
+          (size(variables.compute) > 0 ? [[variables.absent["free.first"]]] : [])
+    - name: someNodesPack
+      expression: {{ eq $goal "pack" | toString | quote }}
+    - name: packs
+      expression: >-
+        variables.someNodesPack && variables.choice == "pack" && size(variables.devices) > 0 && !variables.hasUncounted
+    - name: fuller
+      expression: >-
+        !variables.packs ? [] :
+          variables.packSteps.map(step, [step] + variables.knownToFit) +
+          [variables.atLeast["leftover"][0], variables.takesTheLast].map(leftover,
+            [leftover, variables.packSteps[0]] + variables.knownToFit)
+    - name: weightedTerms
+      expression: >-
+        variables.fitsWithoutDevices.map(term, [dyn(3), dyn(term)]) +
+        variables.leadingFits.map(term, [dyn(size(variables.whole) == 1 ? 3 : 1), dyn(term)]) +
+        variables.restFits.map(term, [dyn(2), dyn(term)]) +
+        variables.fuller.map(term, [dyn(3), dyn(term)])
+
+    # 5. The invocation.
+
+    - name: labelPath
+      expression: '"/metadata/labels/numaplace.io~1affinity-added"'
+    - name: isPending
+      expression: object.metadata.?labels[?"numaplace.io/affinity-added"].orValue("") == "pending"
+    - name: isChosen
+      expression: variables.choice in ["avoid", "pack"]
   mutations:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          size(variables.terms) == 0 ? [] :
+          !variables.isPending && !variables.isChosen ? [] :
+          !variables.isPending ?
+            (has(object.metadata.labels) ? [] : [JSONPatch{op: "add", path: "/metadata/labels", value: {}}]) +
+            [JSONPatch{op: "add", path: variables.labelPath, value: "pending"}] :
+          !variables.isChosen || size(variables.weightedTerms) == 0 ?
+            [JSONPatch{op: "remove", path: variables.labelPath}] :
           (has(object.spec.affinity) ? [] : [JSONPatch{op: "add", path: "/spec/affinity", value: {}}]) +
-          (object.spec.?affinity.?nodeAffinity.hasValue() ? [] :
-          [JSONPatch{op: "add", path: "/spec/affinity/nodeAffinity", value: {}}]) +
-          [JSONPatch{op: "add", path: "/spec/affinity/nodeAffinity/{{ $preferred }}",
-          value: variables.terms.map(term, {"weight": dyn(term[0]), "preference": dyn({"matchExpressions":
-          term[1].map(label, label[2] > 0, {"key": dyn(label[0]), "operator": dyn(label[1]),
-          "values": dyn([string(label[2] - (label[1] == "Gt" ? 1 : 0))])})})})}]
+          (has(variables.affinity.nodeAffinity) ? [] : [JSONPatch{op: "add", path: "/spec/affinity/nodeAffinity", value: {}}]) +
+          [
+            JSONPatch{op: "add", path: variables.labelPath, value: variables.packs ? "pack" : "avoid"},
+            JSONPatch{
+              op: "add",
+              path: "/spec/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution",
+              value: variables.weightedTerms.map(term,
+                {"weight": dyn(term[0]), "preference": dyn({"matchExpressions": term[1]})})
+            }
+          ]
 ---
 apiVersion: {{ $api }}
 kind: MutatingAdmissionPolicyBinding

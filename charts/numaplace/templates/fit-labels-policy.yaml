@@ -11,8 +11,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    {{- include "numaplace.policy.matchDefaults" $ | nindent 4 }}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [nodes]}
+      - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [nodes], scope: "*"}
   matchConditions:
     - name: from-a-daemon
       expression: {{ printf "request.userInfo.username == %s" (toJson $account) | quote }}
@@ -36,9 +37,9 @@ spec:
         field in ["labels", "managedFields"] || dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])) &&
         [variables.labels, variables.before].all(labels, labels.all(key,
         key.matches("{{ include "numaplace.fitLabels.keys" . }}") || variables.labels[?key] == variables.before[?key]))
-    - message: a node has at most 65 fit labels, each a number below 1000
+    - message: a node has at most 157 fit labels, each a number of up to 9 digits
       reason: Forbidden
-      expression: size(variables.own) <= 65 && variables.own.all(key, variables.labels[key].matches("^[0-9]{1,3}$"))
+      expression: size(variables.own) <= 157 && variables.own.all(key, variables.labels[key].matches("^[0-9]{1,9}$"))
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

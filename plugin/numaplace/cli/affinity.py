@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from numaplace.cli.claimed_devices import ClaimTemplates
 from numaplace.cli.console import Console, add_output_option, command_parser, file_text
 from numaplace.cli.manifest import manifest_text
-from numaplace.core.scheduling.affinity import Term, preferred_terms
-from numaplace.simulate.scenario.manifests import parse_manifests
+from numaplace.config.yamlfile.document import items_at, text_at
+from numaplace.core.scheduling.affinity import Requirement, Term, preferred_terms
+from numaplace.core.scheduling.choice import CHOICE_LABEL, DEFAULT_SCHEDULER, Choice, default_choice
+from numaplace.core.scheduling.request import Request, request_of
+from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
+
+_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_REPLICA_OWNERS = ("ReplicaSet", "StatefulSet", "ReplicationController")
+_BATCH_KINDS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster")
+"""Kinds with such an ending create no replicas. Any other kind may create one of ``_REPLICA_OWNERS``."""
 
 
 def parser() -> ArgumentParser:
@@ -35,19 +45,69 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
-    manifests = parse_manifests(manifest_text(arguments.filename), source=str(arguments.filename))
-    found = [
-        {"kind": workload.kind, "name": workload.pod.name, "affinity": _affinity(terms)}
-        for workload in manifests.workloads
-        if (terms := preferred_terms(workload.pod, pack=arguments.goal == "pack"))
-    ]
+    source = str(arguments.filename)
+    manifests = parse_manifests(manifest_text(arguments.filename), source=source, for_scheduler=True)
+    templates = ClaimTemplates(manifests.claim_templates)
+    found, notes = [], list(manifests.notes)
+    for workload in manifests.workloads:
+        request, choice = _request(workload, templates), _choice(workload)
+        terms = preferred_terms(request, pack=choice is Choice.PACK and arguments.goal == "pack")
+        if terms and choice is not Choice.NONE:
+            found.append({"kind": workload.kind, "name": workload.pod.name, "affinity": _affinity(terms)})
+        if terms or request.uncounted:
+            notes += (f"{workload.kind} {workload.pod.name}: {note}" for note in _notes(workload, request))
+    for note in notes:
+        console.warn(f"note: {note}")
     if arguments.output != "text":
         console.say_result({"workloads": found}, arguments.output)
     elif found:
         console.say("\n---\n".join(map(_text, found)))
     else:
-        console.warn(f"numaplace: {arguments.filename}: no pod requests devices")
+        console.warn(f"numaplace: {arguments.filename}: no pod requests devices that get an affinity")
     return 0 if found else 1
+
+
+def _request(workload: Workload, templates: ClaimTemplates) -> Request:
+    claimed = templates.claimed_by(workload)
+    request = request_of(workload.pod, claimed.counts)
+    return replace(request, uncounted=(*request.uncounted, *claimed.uncounted))
+
+
+def _choice(workload: Workload) -> Choice:
+    """Return the choice of the pod's label, else the default. The namespace's label is not known here."""
+    template = workload.template_section
+    if label := text_at(template, "metadata", "labels", CHOICE_LABEL):
+        if label not in tuple(Choice):
+            allowed = ", ".join(Choice)
+            raise ManifestError(
+                [f"{template.where}: label {CHOICE_LABEL}: {label!r} is not one of {allowed}"]
+            )
+        return Choice(label)
+    owners = {text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")}
+    return default_choice(
+        is_replica=not workload.kind.endswith(_BATCH_KINDS) or not owners.isdisjoint(_REPLICA_OWNERS),
+        has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
+        scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
+    )
+
+
+def _notes(workload: Workload, request: Request) -> Iterator[str]:
+    if _choice(workload) is Choice.NONE:
+        yield f"it has the label {CHOICE_LABEL}: {Choice.NONE}"
+        return
+    if request.uncounted:
+        yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
+    if _has_own_preference(workload):
+        yield "these terms can outvote its own preferences, so the chart's policy does not add them"
+
+
+def _has_own_preference(workload: Workload) -> bool:
+    template = workload.template_section
+    constraints = items_at(template, "spec", "topologySpreadConstraints")
+    return any(text_at(one, "whenUnsatisfiable") == "ScheduleAnyway" for one in constraints) or any(
+        items_at(template, "spec", "affinity", kind, _PREFERRED)
+        for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
+    )
 
 
 def _text(found: dict[str, Any]) -> str:
@@ -55,13 +115,13 @@ def _text(found: dict[str, Any]) -> str:
 
 
 def _affinity(terms: Sequence[Term]) -> dict[str, Any]:
-    def expressions(term: Term) -> list[dict[str, Any]]:
-        return [
-            *({"key": key, "operator": "Gt", "values": [str(n - 1)]} for key, n in term.at_least.items()),
-            *({"key": key, "operator": "In", "values": [str(n)]} for key, n in term.exactly.items()),
-        ]
-
     preferred = [
-        {"weight": one.weight, "preference": {"matchExpressions": expressions(one)}} for one in terms
+        {"weight": term.weight, "preference": {"matchExpressions": list(map(_expression, term.requirements))}}
+        for term in terms
     ]
-    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    return {"nodeAffinity": {_PREFERRED: preferred}}
+
+
+def _expression(requirement: Requirement) -> dict[str, Any]:
+    values = {"values": list(map(str, requirement.values))} if requirement.values else {}
+    return {"key": requirement.key, "operator": str(requirement.operator), **values}

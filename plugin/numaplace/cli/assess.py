@@ -51,6 +51,7 @@ VENDORS = {one.removesuffix("/*"): name for name, patterns in chart.VENDORS.item
 """The chart's ``relay.vendors``, by the domain of their resources."""
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
+LEGACY_LABELS = "Leave out legacyFitLabels if your manifests have an affinity that numaplace 0.4.0 printed."
 NEXT_STEP = {
     Enforcement.PREFERRED: "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md.",
     Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed: docs/gate.md.",
@@ -249,6 +250,8 @@ def _values(group: Group, setting: Setting) -> dict[str, Any]:
             values["relay"] = {"vendors": known}
         if others := [name for name, vendor in vendors.items() if vendor is None]:
             values["config"] = {"relay": {"accept": others}}
+    if not group.active:
+        values.setdefault("config", {})["cluster"] = {"legacyFitLabels": False}
     return values
 
 
@@ -298,6 +301,8 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         step = ATTACHES if attaches else with_installed_paths(NEXT_STEP[advice.enforcement])
         values = textwrap.indent(yaml_text(_values(group, advice)), "  ")
         yield f"Add these chart values:\n{values}{OVERRIDDEN if switches else step}"
+        if not group.active:
+            yield LEGACY_LABELS
     if advice.enforcement is Enforcement.PREFERRED and any(one.unpinned for one in group.now):
         yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
 

@@ -30,6 +30,7 @@ class NodeStateHolder:
         """Set by the first List, and when it was waited for in vain."""
         self.on_granted: Subscribers[[]] = Subscribers()
         """Called while the kubelet waits for Allocate's response, so a subscriber may only take note."""
+        self.on_claims: Subscribers[[]] = Subscribers()
 
     def without_ended(self, observation: Observation, phases: Phases | None) -> Observation:
         """Return the next List without ended pods. ``phases`` is ``None`` without an API server."""
@@ -52,6 +53,7 @@ class NodeStateHolder:
 
     def set_claims(self, claims: Claims) -> None:
         self.now = self.now.with_claims(claims)
+        self.on_claims()
 
     def offered(self, resource: ResourceName, ids: Ids) -> NodeState:
         self.now = self.now.offered(resource, ids, now_seconds=self._clock())

@@ -1,4 +1,4 @@
-"""The fit labels of a node, and whether a pod's terms match them exactly where the pod fits."""
+"""The fit labels of a node, and the points that a pod's terms give it."""
 
 from __future__ import annotations
 
@@ -6,95 +6,124 @@ import re
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
+from labelled_nodes import GPU, TOPOLOGY, devices, pod, view
 from numaplace.core.model.device import Device
-from numaplace.core.model.names import CPU, MARKER, MEMORY
-from numaplace.core.model.pod import Container, Pod
-from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.core.model.names import MARKER, MEMORY
+from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.scheduling.affinity import preferred_terms
-from numaplace.core.scheduling.keys import MAX_DOMAIN_LENGTH, is_fit_label
-from numaplace.core.scheduling.labels import Arrival, fit_labels, unlabelled_resources
-from numaplace.core.state.view import NodeView
+from numaplace.core.scheduling.affinity import FITS, LEADING_FITS, preferred_terms, score
+from numaplace.core.scheduling.keys import MAX_DOMAIN_LENGTH, MAX_RESOURCES, is_fit_label
+from numaplace.core.scheduling.labels import fit_labels, unlabelled_resources
+from numaplace.core.scheduling.request import Request
+from numaplace.core.scheduling.room import Arrival
+from numaplace.core.state.claims import Claims, PodClaims
+from numaplace.core.state.view import AlignmentPolicy, NodeView
+from numaplace.core.topology_manager.options import PolicyName
 
-GPU = "nvidia.com/gpu"
-FREE, LEFTOVER = "free.nvidia.com.numaplace.io/gpu", "leftover.nvidia.com.numaplace.io/gpu"
-FEWEST = "mincpu-1.nvidia.com.numaplace.io/gpu"
-TOPOLOGY = NumaTopology((0, 1), cpus={0: frozenset(range(16)), 1: frozenset(range(16, 32))})
-
-
-def devices(each, nodes=((0,), (1,))):
-    return {f"{at}-{n}": Device(f"{at}-{n}", on) for at, on in enumerate(nodes) for n in range(each)}
+VF, CLASS, GIB = "intel.com/vf", "deviceclass.resource.kubernetes.io/gpus", 2**30
 
 
-def view(gpus=(0, 0), cpus=None, *, hardware=None, granted=None):
-    """Return a node on which pod ``old`` holds so many GPUs and CPUs of each NUMA node."""
-    ids = tuple(f"{node}-{n}" for node in (0, 1) for n in range(gpus[node]))
-    held = frozenset(16 * node + n for node in (0, 1) for n in range((cpus or (0, 0))[node]))
-    use = PodUse("ns", "old", (ContainerUse("main", (DeviceBlock(GPU, ids),) if ids else (), held),))
-    allocatable = Allocatable(cpus=frozenset(range(32) if cpus else ()))
-    return NodeView.of(TOPOLOGY, allocatable, [use], devices=hardware or {GPU: devices(4)}, granted=granted)
+def points(node, wanted, compute=None, **options):
+    terms = preferred_terms(Request(wanted, compute or {}, has_marker=True), pack=True)
+    return score(terms, {} if node is None else fit_labels(node, legacy=False, **options))
 
 
-def pod(gpus, cpus=0, name="new"):
-    amounts = {GPU: gpus, CPU: 1000 * cpus, MEMORY: 1}
-    return Pod(name, "ns", name, (Container("main", amounts, amounts),))
-
-
-def room(labels):
-    return int(labels[FREE]), int(labels[LEFTOVER])
+def holding(hardware, ids, topology=TOPOLOGY, resource=GPU):
+    use = PodUse("ns", "old", (ContainerUse("main", (DeviceBlock(resource, tuple(ids)),)),))
+    return NodeView.of(topology, Allocatable(), [use], devices={resource: hardware})
 
 
 def test_the_labels_of_a_node_with_exclusive_cpus():
-    assert fit_labels(view((3, 1), (2, 10))) == {
-        "free.numaplace.io/cpu": "14",
-        FREE: "3",
-        LEFTOVER: "3",
-        "cpus-1.nvidia.com.numaplace.io/gpu": "14",
-        "cpus-2.nvidia.com.numaplace.io/gpu": "6",
-        "cpus-4.nvidia.com.numaplace.io/gpu": "0",
-        FEWEST: "6",
-        "mincpu-2.nvidia.com.numaplace.io/gpu": "6",
-        "mincpu-4.nvidia.com.numaplace.io/gpu": "0",
+    labels = fit_labels(view((3, 1), (2, 10)), legacy=False)
+    assert {key: value for key, value in labels.items() if value != "999999999"} == {
+        "free.aligned.nvidia.com.numaplace.io/gpu": "3",
+        "free.aligned.numaplace.io/cpu": "14",
+        "free.first.nvidia.com.numaplace.io/gpu": "3",
+        "free.first.numaplace.io/cpu": "6",
+        "free.other.nvidia.com.numaplace.io/gpu": "1",
+        "free.other.numaplace.io/cpu": "14",
+        "leftover.nvidia.com.numaplace.io/gpu": "3",
+        "leftover.pack.nvidia.com.numaplace.io/gpu": "2",
     }
 
 
 @pytest.mark.parametrize(
-    ("gpus", "cpus", "expected"),
-    [((0, 4), (2, 10), "14"), ((0, 0), (2, 16), "14"), ((4, 0), (2, 16), "0"), ((0, 0), None, "999")],
+    ("free", "packing", "spreading"),
+    [((1, 1), 0, 0), ((4, 4), 3, 3), ((3, 4), 9, 3), ((2, 4), 12, 3), ((2, 0), 18, 3)],
 )
-def test_the_fewest_cpus_are_on_a_numa_node_that_a_pod_can_use(gpus, cpus, expected):
-    assert fit_labels(view(gpus, cpus))[FEWEST] == expected
+def test_the_points_for_two_gpus(free, packing, spreading):
+    node = view((4 - free[0], 4 - free[1]))
+    assert [points(node, {GPU: 2}, pack=pack) for pack in (True, False)] == [packing, spreading]
 
 
-@pytest.mark.parametrize(("used", "exact"), [((10, 12), 1), ((2, 10), 1), ((10, 10), 2), ((9, 11), 0)])
-def test_a_pod_prefers_numa_nodes_whose_cpus_it_uses_up(used, exact):
-    labels = fit_labels(view(cpus=used))
-    terms = [one for one in preferred_terms(pod(1, 6), pack=False) if one.exactly]
-    assert sum(all(labels[key] == str(n) for key, n in one.exactly.items()) for one in terms) == exact
+@pytest.mark.parametrize("wanted", [{GPU: 1}, {GPU: 8}, {GPU: 4, "rdma/shared": 1}, {}])
+@pytest.mark.parametrize("compute", [{"cpu": 4, "memory": 1}, {"cpu": 30, "hugepages-1Gi": 1024}])
+def test_a_node_without_a_daemon_ranks_like_an_empty_one(wanted, compute):
+    assert {points(node, wanted, compute) for node in (None, view(), view(cpus=(0, 0)))} == {FITS}
 
 
 @pytest.mark.parametrize(
-    ("used", "expected"), [((0, 0), (4, 0)), ((1, 0), (4, 3)), ((4, 0), (4, 0)), ((4, 4), (0, 0))]
+    ("gpus", "cpus", "expected"),
+    [(1, 6, FITS), (3, 6, FITS), (1, 14, FITS), (2, 7, LEADING_FITS), (4, 1, 0), (0, 15, 0)],
 )
-def test_leftovers_are_on_numa_nodes_in_use(used, expected):
-    assert room(fit_labels(view(used))) == expected
+def test_gpus_and_cpus_must_be_free_on_the_same_numa_node(gpus, cpus, expected):
+    assert points(view((3, 1), (2, 10)), {GPU: gpus} if gpus else {}, {"cpu": cpus}, pack=False) == expected
 
 
-def test_unhealthy_devices_are_not_free():
-    broken = {key: replace(one, healthy=not key.endswith("3")) for key, one in devices(4).items()}
-    assert room(fit_labels(view(hardware={GPU: broken}))) == (3, 0)
+def test_a_node_whose_free_gpus_are_far_from_the_port_is_avoided():
+    hardware = {GPU: devices(4), VF: devices(4, ((0,),))}
+    assert points(view((4, 0), hardware=hardware), {GPU: 1, VF: 1}) == LEADING_FITS
 
 
-def test_devices_without_a_numa_node_fit_everywhere():
-    assert room(fit_labels(view((1, 0), hardware={GPU: devices(4, ((0,), ()))}))) == (7, 7)
+@pytest.mark.parametrize("kind", [MEMORY, "hugepages-1Gi"])
+@pytest.mark.parametrize(
+    ("held", "gib", "fits"),
+    [
+        ({(0,): 200, (1,): 200}, 56, True),
+        ({(0,): 200, (1,): 200}, 57, False),
+        ({(0,): 32}, 300, False),
+        ({(0, 1): 300}, 1, False),
+        ({}, 300, True),
+    ],
+)
+def test_pinned_memory_counts(kind, held, gib, fits):
+    allocatable = Allocatable(memory=tuple(MemoryBlock(kind, 256 * GIB, (node,)) for node in (0, 1)))
+    blocks = tuple(MemoryBlock(kind, size * GIB, nodes) for nodes, size in held.items())
+    use = PodUse("ns", "old", (ContainerUse("main", memory=blocks),))
+    node = NodeView.of(TOPOLOGY, allocatable, [use], devices={GPU: devices(4)})
+    assert points(node, {GPU: 1}, {kind: 1024 * gib}) == (FITS if fits else LEADING_FITS)
 
 
-def test_a_resource_without_numa_nodes_has_labels_only_on_a_machine_with_one():
-    hardware = {GPU: devices(4, ((),))}
-    assert FREE not in fit_labels(view(hardware=hardware))
-    assert fit_labels(NodeView.of(NumaTopology((0,)), Allocatable(), devices=hardware))[FREE] == "4"
+@pytest.mark.parametrize(("policy", "drawn"), [(PolicyName.NONE, False), (PolicyName.BEST_EFFORT, True)])
+def test_a_kubelet_that_pins_cpus_without_aligning_them_draws_no_such_pod(policy, drawn):
+    node = replace(view((4, 0), (4, 0)), policy=AlignmentPolicy(policy))
+    assert points(node, {GPU: 1}, {"cpu": 4}) == (9 if drawn else FITS)
+
+
+@pytest.mark.parametrize(("policy", "expected"), [(PolicyName.NONE, 6), (PolicyName.SINGLE_NUMA_NODE, 0)])
+def test_a_node_with_one_gpu_per_numa_node_is_filled_unless_it_rejects_the_pod(policy, expected):
+    node = holding(devices(1, [(n,) for n in range(8)]), ["0.0"], NumaTopology(tuple(range(8))))
+    assert points(replace(node, policy=AlignmentPolicy(policy)), {GPU: 2}) == expected
+
+
+@pytest.mark.parametrize(
+    ("resource", "pattern", "nodes", "drawn"),
+    [
+        (GPU, "GPU-a::{}", (0,), False),
+        (GPU, "unknown_{}", (0,), False),
+        ("rdma/ib", "{}", (), False),
+        (GPU, "GPU-{}f", (), True),
+    ],
+)
+def test_shares_draw_no_pods(resource, pattern, nodes, drawn):
+    hardware = {name: Device(name, nodes) for name in map(pattern.format, range(4))}
+    node = holding(hardware, [pattern.format(0)], NumaTopology((0,)), resource)
+    assert points(node, {resource: 1}) == (6 if drawn else FITS)
+
+
+@pytest.mark.parametrize("used", [(1, 0), (4, 0), (4, 2), (4, 4)])
+def test_a_spreading_node_that_can_split_no_pod_has_the_labels_of_an_empty_one(used):
+    assert fit_labels(view(used), pack=False, legacy=False) == fit_labels(view(), pack=False, legacy=False)
 
 
 def test_plentiful_devices_cause_no_change():
@@ -102,60 +131,50 @@ def test_plentiful_devices_cause_no_change():
     assert fit_labels(view((1, 0), hardware=many)) == fit_labels(view((30, 9), hardware=many))
 
 
+def test_gpus_have_labels_beside_too_many_resources_but_draw_no_pods():
+    longest, too_long = (f"{'a' * n}/{'n' * 63}" for n in (MAX_DOMAIN_LENGTH, MAX_DOMAIN_LENGTH + 1))
+    names = [GPU, longest, too_long, MARKER, *(f"b.io/r{n:02}" for n in range(MAX_RESOURCES - 1))]
+    node = view((1, 1), hardware=dict.fromkeys(names, devices(4)))
+    assert unlabelled_resources(node) == (too_long, names[-1])
+    assert [points(node, {GPU: count}) for count in (3, 4)] == [FITS, 0]
+    labels = fit_labels(holding(devices(4), ["0.0"], resource=longest))
+    assert max(len(key.partition("/")[0]) for key in labels) == 253
+    assert all(is_fit_label(key) and re.fullmatch(r"\d{1,9}", value) for key, value in labels.items())
+
+
+NO_PLUGINS = NodeView.of(TOPOLOGY, Allocatable())
+
+
+def claims(order, held="", nics="01234567"):
+    """Devices 0 to 3 are on NUMA node 0. The pod ``old`` has claimed the GPUs ``held``."""
+    cards = {name: Device(name, (int(name) // 4,)) for name in order}
+    first_fit = dict.fromkeys((GPU, CLASS), tuple((GPU, name) for name in order))
+    pods = {("ns", "old"): PodClaims("old", {"main": (DeviceBlock(GPU, tuple(held)),)})}
+    return Claims({GPU: cards, VF: cards}, pods, first_fit | {VF: tuple((VF, name) for name in nics)})
+
+
 @pytest.mark.parametrize(
-    ("arrivals", "pack", "expected"),
+    ("order", "held", "aligned"),
     [
-        ([Arrival(pod(2))], True, (4, 1)),
-        ([Arrival(pod(2))], False, (3, 3)),
-        ([Arrival(pod(2), (1,))], True, (3, 3)),
-        ([Arrival(pod(4))], True, (3, 3)),
-        ([Arrival(pod(6))], True, (1, 1)),
-        ([Arrival(pod(2)), Arrival(pod(2, name="next"))], True, (2, 2)),
-        ([Arrival(pod(9))], True, (0, 0)),
-        ([Arrival(pod(1, name="old"))], True, (4, 3)),
+        ("01234567", "", 4),
+        ("12345670", "", 3),
+        ("01234567", "0", 3),
+        ("12345670", "123", 4),
+        ("04152637", "", 1),
     ],
-    ids=["pack", "spread", "planned", "whole", "split", "two", "too-large", "listed"],
 )
-def test_pods_on_their_way_count(arrivals, pack, expected):
-    assert room(fit_labels(view((1, 0)), arrivals, pack=pack)) == expected
+def test_claimed_gpus_are_aligned_as_far_as_first_fit_stays_on_one_numa_node(order, held, aligned):
+    for name in (GPU, CLASS):
+        fitting = [n for n in (1, 2, 3, 4) if points(NO_PLUGINS, {name: n}, claims=claims(order, held))]
+        assert fitting == list(range(1, aligned + 1))
 
 
-def test_a_pod_under_admission_gets_its_cpus_beside_its_devices():
-    labels = fit_labels(view((0, 1), (0, 0)), [Arrival(pod(1, 10, name="old"))], pack=False)
-    assert labels == fit_labels(view((0, 1), (0, 10)))
+@pytest.mark.parametrize(("nics", "expected"), [("01234567", FITS), ("45670123", LEADING_FITS)])
+def test_first_fit_must_take_gpus_and_nics_of_the_same_numa_node(nics, expected):
+    assert points(NO_PLUGINS, {GPU: 2, VF: 2}, claims=claims("01234567", nics=nics)) == expected
 
 
-def test_a_grant_and_its_pod_count_once():
-    granted = view(granted={GPU: frozenset({"0-0", "0-1"})})
-    assert room(fit_labels(granted)) == room(fit_labels(granted, [Arrival(pod(2))])) == (4, 2)
-
-
-def test_labels_are_valid_distinct_and_bounded():
-    longest, too_long = (
-        f"{'a' * length}/{'n' * 63}" for length in (MAX_DOMAIN_LENGTH, MAX_DOMAIN_LENGTH + 1)
-    )
-    names = [longest, too_long, "a.b/c_d", "a.b/c.d", *(f"z.io/r{n}" for n in range(7)), MARKER]
-    node = view(hardware={"a.a/kvm": devices(1, ((),)), **dict.fromkeys(names, devices(1))})
-    labels = fit_labels(node)
-    assert len(labels) == 1 + 8 * 8
-    assert all(re.fullmatch(r"[-a-z0-9.]{1,253}/[-\w.]{1,63}", key) and is_fit_label(key) for key in labels)
-    assert any(key.endswith("n" * 63) for key in labels)
-    assert unlabelled_resources(node.snapshot) == (too_long, "z.io/r5", "z.io/r6")
-
-
-@pytest.mark.parametrize("key", ["numaplace.io/enabled", "free.example.com/gpu", "free.notnumaplace.io/x"])
-def test_other_labels_are_not_taken_for_fit_labels(key):
-    assert not is_fit_label(key)
-
-
-@given(
-    gpus=st.tuples(*[st.integers(0, 4)] * 2),
-    cpus=st.none() | st.tuples(*[st.integers(0, 16)] * 2),
-    wanted=st.tuples(st.sampled_from([1, 2, 4]), st.integers(0, 16)),
-)
-def test_the_first_term_matches_exactly_if_one_numa_node_holds_the_pod(gpus, cpus, wanted):
-    labels = fit_labels(view(gpus, cpus))
-    term, *others = preferred_terms(pod(*wanted), pack=False)
-    fits = any(4 - gpus[n] >= wanted[0] and (cpus is None or 16 - cpus[n] >= wanted[1]) for n in (0, 1))
-    assert all(int(labels[key]) >= least for key, least in term.at_least.items()) == fits
-    assert fits or not any(all(int(labels[key]) >= n for key, n in one.at_least.items()) for one in others)
+def test_a_pod_counts_once_before_and_after_its_claim_is_read():
+    read = fit_labels(NO_PLUGINS, claims=claims("12345670", "12"))
+    assert fit_labels(NO_PLUGINS, [Arrival(pod(2))], claims=claims("12345670")) == read
+    assert fit_labels(NO_PLUGINS, [Arrival(pod(2, name="old"))], claims=claims("12345670", "12")) == read

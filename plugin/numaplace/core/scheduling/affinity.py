@@ -1,71 +1,153 @@
-"""The preferred node affinity that matches the fit labels. The chart's policy computes the same in CEL."""
+"""The preferred node affinity that matches the fit labels: one rule with two parts.
+
+*Avoid.* Every node gets ``FITS`` points, unless its labels show that it would split or reject the pod. A node
+without labels gets them too, so it ranks like an empty one, and the scheduler's other scores decide.
+
+*Pack.* A node that packs, and on which the whole request is known to fit, gets more points the fuller it is.
+
+The scheduler adds up the weights of the terms that a node matches, and scales the best node's sum to 200
+points. Its preference for idle nodes has at most 100. For a pod with 2 GPUs, on nodes with 4 + 4:
+
+    free GPUs    1 + 1    4 + 4    no daemon    3 + 4    2 + 4    2 + 0
+    avoid            0        3            3        3        3        3
+    pack             0        0            0        6        9       15
+
+The chart's ``affinity-policy.yaml`` builds the same terms from variables with the same names, and
+``e2e/cluster/test_fit_labels.py`` compares both on generated pods.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
 
-from numaplace.core.model.names import CPU, MARKER
-from numaplace.core.model.pod import Pod
-from numaplace.core.scheduling.keys import (
-    CPUS_BESIDE,
-    FEWEST_CPUS,
-    FREE,
-    FREE_CPUS,
-    LEFTOVER,
-    MAX_CPUS,
-    MAX_DEVICES,
-    key_of,
-)
-from numaplace.core.scheduling.request import labelled_request
+from numaplace.core.model.names import CPU, Amounts, ResourceName
+from numaplace.core.scheduling.keys import ALIGNED, COMPUTE, FIRST, LEFTOVER, OTHER, PACK, PACK_STEPS, key_of
+from numaplace.core.scheduling.request import Request
 
-MAX_POD_RESOURCES = 4
-"""A pod's further device resources, in the order of their names, get no terms."""
+LEADING_FITS, REST_FITS = 1, 2
+"""A node that holds only the GPUs together loses two thirds of the points, more than idleness can gain."""
+FITS = LEADING_FITS + REST_FITS
+FULLER = 3
+
+
+class Operator(StrEnum):
+    """Of a node selector requirement. Only ``NotIn`` and ``DoesNotExist`` match a node without the label."""
+
+    GT = "Gt"
+    LT = "Lt"
+    IN = "In"
+    NOT_IN = "NotIn"
+    DOES_NOT_EXIST = "DoesNotExist"
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """A condition on one of a node's labels."""
+
+    key: str
+    operator: Operator
+    values: tuple[int, ...] = ()
+
+    def holds(self, labels: Mapping[str, str]) -> bool:
+        """Follow ``Requirement.Matches`` of apimachinery."""
+        if self.key not in labels:
+            return self.operator in (Operator.NOT_IN, Operator.DOES_NOT_EXIST)
+        value = int(labels[self.key])
+        match self.operator:
+            case Operator.GT:
+                return value > self.values[0]
+            case Operator.LT:
+                return value < self.values[0]
+            case Operator.IN:
+                return value in self.values
+            case Operator.NOT_IN:
+                return value not in self.values
+            case Operator.DOES_NOT_EXIST:
+                return False
 
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """A preferred scheduling term. A node matches if its labels have at least, or exactly, these values."""
+    """A preferred scheduling term. A node matches if it meets all requirements."""
 
     weight: int
-    at_least: Mapping[str, int]
-    exactly: Mapping[str, int] = field(default_factory=dict)
+    requirements: tuple[Requirement, ...]
 
 
-def preferred_terms(pod: Pod, *, pack: bool) -> tuple[Term, ...]:
-    """Return the pod's terms; with ``pack`` they also prefer NUMA nodes that are in use.
+def preferred_terms(request: Request, *, pack: bool) -> tuple[Term, ...]:
+    """Return the terms that avoid nodes and, with ``pack``, those that fill nodes."""
+    if not request.devices:
+        return tuple(_avoid_without_devices(request))
+    packing = _pack(request) if pack and not request.uncounted else ()
+    return (*_avoid(request), *packing)
 
-    Each resource has its own terms, so a resource that no node has labels for does not void the others. Room
-    for one resource outweighs the further terms of all others. A pod without devices gets a term only if it
-    has the marker: otherwise the term would draw it to the nodes with devices.
 
-    In a burst the labels are stale, and the scheduler knows only each node's sums. So a pod with CPUs also
-    prefers an exact fit, which leaves no remainders that add up to false room, and without ``pack`` a NUMA
-    node with room for a second such pod.
+def score(terms: Iterable[Term], labels: Mapping[str, str]) -> int:
+    """Return the sum by which the scheduler's plugin NodeAffinity ranks a node."""
+    return sum(term.weight for term in terms if all(one.holds(labels) for one in term.requirements))
+
+
+def _avoid_without_devices(request: Request) -> Iterator[Term]:
+    """Yield terms for CPUs and memory alone, if the pod has opted in with the marker."""
+    if request.has_marker and request.compute:
+        yield Term(FITS, _enough(ALIGNED, request.compute))
+        yield Term(FITS, (_absent(ALIGNED, CPU),))
+
+
+def _avoid(request: Request) -> Iterator[Term]:
+    """Say "the whole request fits the first NUMA node or another one", in terms that exclude each other.
+
+    Terms add up, so a plain term for each side would prefer a node on which both fit. Instead the other NUMA
+    nodes have a term for each resource, which matches if that is the earliest resource that the first lacks.
     """
-    request = labelled_request(pod)
-    cpus = min(request.pop(CPU, 0), MAX_CPUS)
-    if not request:
-        return (Term(1, {FREE_CPUS: cpus}),) if cpus and pod.effective_limits.get(MARKER) else ()
-    resources = sorted(request)[:MAX_POD_RESOURCES]
-    weight = 1 + (len(resources) - 1) * (4 if cpus else 1)
-    terms = []
-    for resource in resources:
-        count = min(request[resource], MAX_DEVICES)
-        free, beside = key_of(FREE, resource), key_of(CPUS_BESIDE[_step(count)], resource)
-        with_cpus = {beside: cpus} if cpus else {}
-        room = {free: count, **with_cpus}
-        terms.append(Term(weight, room))
-        if pack:
-            terms.append(Term(1, {key_of(LEFTOVER, resource): count, **with_cpus}))
-        elif cpus:
-            for_two = key_of(CPUS_BESIDE[_step(2 * count)], resource)
-            terms.append(Term(1, {free: count, for_two: min(2 * cpus, MAX_CPUS)}))
-        if cpus:
-            exact = {free: count, beside: cpus, key_of(FEWEST_CPUS[_step(count)], resource): cpus}
-            terms += (Term(1, room, {key: amount}) for key, amount in exact.items())
-    return tuple(terms)
+    whole = {**request.devices, **request.compute}
+    if len(whole) == 1:
+        yield Term(FITS, _enough(ALIGNED, whole))
+        return
+    leading = next(iter(whole))
+    yield Term(LEADING_FITS, _enough(ALIGNED, {leading: whole[leading]}))
+    on_first, on_other = _enough(FIRST, whole), _enough(OTHER, whole)
+    yield Term(REST_FITS, on_first)
+    for position, (name, amount) in enumerate(whole.items()):
+        only_on_other = (_less_than(FIRST, name, amount), _at_least(OTHER, name, amount))
+        rest_on_other = on_other[:position] + on_other[position + 1 :]
+        yield Term(REST_FITS, only_on_other + rest_on_other + on_first[:position])
+    if request.compute:
+        # A node without a daemon, where the comparisons of CPUs and memory fail.
+        yield Term(REST_FITS, (_absent(FIRST, CPU),))
 
 
-def _step(count: int) -> int:
-    return max(step for step in CPUS_BESIDE if step <= count)
+def _pack(request: Request) -> Iterator[Term]:
+    """Prefer fuller nodes, a NUMA node that is in use, and a NUMA node whose last devices the pod takes."""
+    whole = {**request.devices, **request.compute}
+    leading, count = next(iter(whole.items()))
+    known_to_fit = _enough(ALIGNED if len(whole) == 1 else FIRST, whole)
+    for step in range(1, len(PACK_STEPS) + 1):
+        yield Term(FULLER, (_at_least(PACK, leading, step), *known_to_fit))
+    takes_the_last = Requirement(key_of(LEFTOVER, leading), Operator.IN, (count,))
+    for leftover in (_at_least(LEFTOVER, leading, count), takes_the_last):
+        yield Term(FULLER, (leftover, _at_least(PACK, leading, 1), *known_to_fit))
+
+
+def _enough(kind: str, amounts: Amounts) -> tuple[Requirement, ...]:
+    """Require the amounts. Devices exclude the values that are too small, so a missing label is no limit."""
+    return tuple(
+        _at_least(kind, name, amount)
+        if name in COMPUTE
+        else Requirement(key_of(kind, name), Operator.NOT_IN, tuple(range(amount)))
+        for name, amount in amounts.items()
+    )
+
+
+def _at_least(kind: str, resource: ResourceName, amount: int) -> Requirement:
+    return Requirement(key_of(kind, resource), Operator.GT, (amount - 1,))
+
+
+def _less_than(kind: str, resource: ResourceName, amount: int) -> Requirement:
+    return Requirement(key_of(kind, resource), Operator.LT, (amount,))
+
+
+def _absent(kind: str, resource: ResourceName) -> Requirement:
+    return Requirement(key_of(kind, resource), Operator.DOES_NOT_EXIST)

@@ -1,45 +1,68 @@
-"""The keys and limits of the fit labels. The chart's policies repeat them in CEL, and tests compare both."""
+"""The keys, units and limits of the fit labels. The chart's policies repeat them, and tests compare both.
+
+Every key matches the pattern of 0.4.0. After a rollback, that version's admission policy therefore permits
+the removal of today's labels, and its daemon and its ``cleanup`` remove them.
+"""
 
 from __future__ import annotations
 
 import re
 
-from numaplace.core.model.names import ResourceName, is_extended_resource
+from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_resource
 
-FREE = "free"
-"""The most devices that are free on one NUMA node."""
+ALIGNED = "free.aligned"
+"""The largest request for this resource alone that the node does not split or reject."""
+FIRST = "free.first"
+"""The same on the NUMA node with the most room. A request within all these labels is known to fit."""
+OTHER = "free.other"
+"""The same on any of the other NUMA nodes. Absent if they hold no request that the first cannot hold."""
+PACK = "leftover.pack"
+"""How many of ``PACK_STEPS`` the devices in use exceed. Absent unless the node should draw more pods."""
 LEFTOVER = "leftover"
-"""The same among the NUMA nodes on which a device of the resource is in use."""
-CPUS_BESIDE = {1: "cpus-1", 2: "cpus-2", 4: "cpus-4"}
-"""By a number of devices: the most free exclusive CPUs on a NUMA node that has so many devices free."""
-FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
-"""The same with the fewest CPUs above 0."""
-FREE_CPUS = "free.numaplace.io/cpu"
-"""The most free exclusive CPUs on one NUMA node."""
+"""The most devices that are free on a NUMA node on which a device of the resource is in use."""
+
+PACK_STEPS = (0, 3 / 8, 5 / 8)
+"""Fractions of a node's devices. With one step, pods would spread over the nodes in use, and none drains."""
+
+COMPUTE = (CPU, MEMORY, ResourceName("hugepages-2Mi"), ResourceName("hugepages-1Gi"))
+"""The resources other than devices that have labels: exclusive CPUs, and pinned memory in MiB."""
+MIB = 2**20
+UNLIMITED = 999_999_999
+"""The value of a label that limits no request."""
 
 MAX_DEVICES = 16
-"""Larger counts are published as this, so that pods with plentiful devices cause no writes."""
-MAX_CPUS = 999
-"""Also the value of each CPU label on a node without exclusive CPUs, where any number fits."""
-MAX_RESOURCES = 8
-MAX_DOMAIN_LENGTH = 253 - len(f"{LEFTOVER}..numaplace.io")
+"""So many free devices count as unlimited, so that pods with plentiful devices cause no writes."""
+MAX_RESOURCES = 16
+MAX_DOMAIN_LENGTH = 253 - len(f"{PACK}..numaplace.io")
+MAX_NAME_LENGTH = 63
+
+DEVICE_CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
+"""With a DeviceClass's name, the extended resource that Kubernetes gives every class."""
+WITHOUT_HARDWARE = ("numaplace.io/", "devices.kubevirt.io/", "vpc.amazonaws.com/pod-eni")
+"""Prefixes of resources that are on no NUMA node: the marker, and the chart's ``gate.markerIgnores``."""
 
 _KEY = re.compile(r"(free|leftover|(cpus|mincpu)-[124])[.]([^/]+[.])?numaplace[.]io/")
 
 
 def has_labels(resource: ResourceName) -> bool:
-    """Return whether it is another project's extended resource whose domain fits a label's prefix."""
-    domain = resource.partition("/")[0]
-    return is_extended_resource(resource) and domain != "numaplace.io" and len(domain) <= MAX_DOMAIN_LENGTH
+    """Return whether it is a resource of real devices whose name fits a label's key."""
+    domain, _, name = resource.partition("/")
+    if resource.startswith(DEVICE_CLASS_PREFIX):
+        return len(name) <= MAX_NAME_LENGTH
+    return (
+        is_extended_resource(resource)
+        and not resource.startswith(WITHOUT_HARDWARE)
+        and len(domain) <= MAX_DOMAIN_LENGTH
+    )
 
 
 def key_of(kind: str, resource: ResourceName) -> str:
-    """Return a key such as ``free.nvidia.com.numaplace.io/gpu``.
+    """Return a key such as ``free.first.nvidia.com.numaplace.io/gpu`` or ``free.first.numaplace.io/cpu``.
 
     The domain goes into the prefix, because a resource's own name may take all 63 characters of a label's.
     """
-    domain, _, name = resource.partition("/")
-    return f"{kind}.{domain}.numaplace.io/{name}"
+    domain, _, name = resource.rpartition("/")
+    return f"{kind}.{domain}.numaplace.io/{name}" if domain else f"{kind}.numaplace.io/{name}"
 
 
 def is_fit_label(key: str) -> bool:

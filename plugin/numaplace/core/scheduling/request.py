@@ -2,12 +2,74 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.model.names import CPU, ResourceName
+from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import Pod
-from numaplace.core.scheduling.keys import has_labels
+from numaplace.core.scheduling.keys import COMPUTE, MAX_DEVICES, MIB, UNLIMITED, WITHOUT_HARDWARE, has_labels
+
+MAX_POD_RESOURCES = 5
+"""GPUs and four rails. The size of the affinity grows with the square of this number."""
+
+# An admission policy sees only a resource's name. These patterns are valid in CEL too.
+GPU_NAME = "(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)"
+NIC_NAME = "(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib|efa|roce|infiniband|rail)"
+GPU_VENDOR = "^(nvidia|amd)[.]com/"
 
 
-def labelled_request(pod: Pod) -> dict[ResourceName, int]:
-    """Return the most devices and exclusive CPUs that the pod needs at once."""
-    return {name: amount for name, amount in amounts_of(pod, None).items() if name == CPU or has_labels(name)}
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The most that a pod needs at once, in the labels' units.
+
+    ``devices`` begin with the *leading* resource, usually the GPUs. ``compute`` has the CPUs, memory and
+    hugepages that a node's static managers would pin. ``uncounted`` names the parts of the pod's request that
+    the labels cannot describe; with any, no node is known to fit.
+    """
+
+    devices: Amounts
+    compute: Amounts
+    has_marker: bool = False
+    uncounted: tuple[str, ...] = ()
+
+
+def request_of(pod: Pod, claimed: Amounts | None = None) -> Request:
+    """Return the pod's request. ``claimed`` are the devices of its claims, by their classes' resources."""
+    amounts = amounts_of(pod, None)
+    if MEMORY in amounts:
+        # Also the hugepages that only init containers request.
+        amounts |= {name: size for name, size in pod.effective_limits.items() if size and is_memory(name)}
+    for name, count in (claimed or {}).items():
+        amounts[name] = amounts.get(name, 0) + count
+    names = by_importance(filter(has_labels, amounts))[:MAX_POD_RESOURCES]
+    devices = {name: min(amounts[name], MAX_DEVICES) for name in names}
+    compute = {name: _in_label_units(name, amounts[name]) for name in COMPUTE if name in amounts}
+    uncounted = (
+        name
+        for name, amount in amounts.items()
+        if name not in compute and devices.get(name) != amount and not name.startswith(WITHOUT_HARDWARE)
+    )
+    return Request(devices, compute, MARKER in amounts, tuple(sorted(uncounted)))
+
+
+def by_importance(resources: Iterable[ResourceName]) -> list[ResourceName]:
+    """Sort GPUs first, then likely GPUs such as ``nvidia.com/GH100_H100``, then NICs, then the rest."""
+    return sorted(resources, key=lambda name: (_rank(name), name))
+
+
+def is_named_as_gpu(resource: ResourceName) -> bool:
+    return _rank(resource) <= 1
+
+
+def _rank(resource: ResourceName) -> int:
+    if re.search(GPU_NAME, resource):
+        return 0
+    if re.search(NIC_NAME, resource):
+        return 2
+    return 1 if re.search(GPU_VENDOR, resource) else 3
+
+
+def _in_label_units(resource: ResourceName, amount: int) -> int:
+    return min(amount if resource == CPU else -(-amount // MIB), UNLIMITED)

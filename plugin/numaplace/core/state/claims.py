@@ -19,6 +19,9 @@ from numaplace.core.state.snapshot import Snapshot
 
 NO_API_SERVER = "the pod is not known from the API server"
 
+ClaimedDevice = tuple[ResourceName, DeviceId]
+"""The keys of a device in ``Claims.devices``."""
+
 
 @dataclass(frozen=True, slots=True)
 class PodClaims:
@@ -31,10 +34,15 @@ class PodClaims:
 
 @dataclass(frozen=True)
 class Claims:
-    """``devices`` are by extended resource or, without one, by driver. ``pods`` are those with claims."""
+    """``devices`` are by extended resource or, without one, by driver. ``pods`` are those with claims.
+
+    ``first_fit`` has each DeviceClass's devices in the order in which the scheduler allocates them, by the
+    resource names of the class.
+    """
 
     devices: Mapping[ResourceName, Mapping[DeviceId, Device]] = field(default_factory=dict)
     pods: Mapping[PodKey, PodClaims] = field(default_factory=dict)
+    first_fit: Mapping[ResourceName, tuple[ClaimedDevice, ...]] = field(default_factory=dict)
 
     def of(self, pod: PodKey, container: str) -> tuple[DeviceBlock, ...]:
         return self.pods[pod].containers.get(container, ()) if pod in self.pods else ()

@@ -9,6 +9,10 @@ from numaplace.core.scheduling.keys import MAX_DOMAIN_LENGTH, MAX_RESOURCES
 from numaplace.doctor.findings import Finding
 
 _STALE = "the Node's fit labels are stale or missing, so the scheduler may misjudge this node"
+_READERS = (
+    "they change with the node's pods. Where Node labels are copied to metrics, add a labeldrop of "
+    "'.*_numaplace_io_.*'. For MetalLB and the descheduler, see docs/scheduler.md"
+)
 
 
 def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
@@ -19,11 +23,11 @@ def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
         advice = status.advice or "see the daemon's log; it retries at least every 90 seconds"
         yield Finding.warning("fit-labels-stale", _STALE, status.problem, advice)
     else:
-        yield Finding.ok("fit-labels-current", "the Node's fit labels are up to date")
+        yield Finding.ok("fit-labels-current", "the Node's fit labels are up to date", advice=_READERS)
     if status is not None and status.unlabelled:
         yield Finding.warning(
             "fit-labels-incomplete",
-            "some resources have no fit labels, so the scheduler takes this node as full for them",
+            "some resources have no fit labels, so the node does not pack, and their pods do not avoid it",
             ", ".join(status.unlabelled),
             f"use at most {MAX_RESOURCES} resources on a node, with domains of at most {MAX_DOMAIN_LENGTH} "
             "characters",

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from itertools import chain
-from typing import Any
 
 from numaplace.config.yamlfile.document import (
     Items,
@@ -19,7 +18,6 @@ from numaplace.config.yamlfile.document import (
     items_at,
     kind_name,
     parse_documents,
-    plain_value,
     text_at,
 )
 from numaplace.config.yamlfile.keys import Keys
@@ -52,7 +50,7 @@ _RUNTIMES = ("TrainingRuntime", "ClusterTrainingRuntime", "LLMInferenceServiceCo
 _BLUEPRINTS = ("Template", "Runtime", *_RUNTIMES)
 """Kinds with such an ending have pod templates for other objects, and create no pods."""
 
-_CLAIM_KINDS = ("ResourceClaimTemplate", "ResourceClaim", "DeviceClass")
+CLAIM_TEMPLATE = "ResourceClaimTemplate"
 
 _OWNER_PATHS = {"Pod": (), "CronJob": ("spec", "jobTemplate", "spec")}
 """Where the mapping with the template and its count is, if not in ``spec``."""
@@ -86,11 +84,6 @@ class Workload:
     selects: bool = False
 
     @property
-    def template(self) -> Mapping[str, Any]:
-        """The pod template as written: the plain mappings ``metadata``, which may be empty, and ``spec``."""
-        return {name: plain_value(at(self.template_section, name)) or {} for name in ("metadata", "spec")}
-
-    @property
     def owner(self) -> PodKey:
         """The namespace and name of the object."""
         return self.pod.namespace, text_at(self.keys.section, "metadata", "name") or self.pod.name
@@ -119,32 +112,39 @@ class Workload:
 class Manifests:
     """The workloads of a file, in its order. ``notes`` name the objects and fields that are not applied.
 
-    ``claim_objects`` are the file's ResourceClaimTemplates, ResourceClaims and DeviceClasses as plain
-    mappings. Each has its ``kind``; nothing else in them is checked.
+    ``claim_templates`` are the file's ResourceClaimTemplates as written, if they were requested.
     """
 
     workloads: tuple[Workload, ...]
     notes: tuple[str, ...] = ()
-    claim_objects: tuple[Mapping[str, Any], ...] = ()
+    claim_templates: tuple[Section, ...] = ()
 
 
-def parse_manifests(text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE) -> Manifests:
+def parse_manifests(
+    text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE, for_scheduler: bool = False
+) -> Manifests:
     """Return the workloads of a text as ``kubectl apply -f`` takes it, or ``kubectl get`` prints it.
 
     ``source`` is its name in messages, and ``namespace`` is for objects without one. Raises ``ConfigError``,
-    also if the text has no workload.
+    also if the text has no workload. Claims and node selectors get a note, because a kubelet's decision does
+    not depend on them, unless the pods are read ``for_scheduler``.
     """
     try:
         documents, problems = parse_documents(text, source=source, max_entries=MAX_MANIFEST_ENTRIES)
     except ConfigError as error:
         raise ManifestError(error.problems) from error
     manifests = read_manifests(
-        tuple(objects_of(chain(*map(unlisted, documents)), problems)), namespace=namespace, runtimes=True
+        tuple(objects_of(chain(*map(unlisted, documents)), problems)),
+        namespace=namespace,
+        runtimes=True,
+        claims=for_scheduler,
     )
     if not problems and not manifests.workloads:
         problems.extend((f"{source}: has no pod: {_EXPECTED}", *manifests.notes))
     if problems:
         raise ManifestError(problems)
+    if for_scheduler:
+        return manifests
     workloads = manifests.workloads
     notes = [*manifests.notes, *claim_notes(workload.pod for workload in workloads)]
     if selecting := [workload.pod.name for workload in workloads if workload.selects and not workload.node]:
@@ -178,15 +178,19 @@ def read_manifests(
     namespace: str = DEFAULT_NAMESPACE,
     need_pods: bool = True,
     runtimes: bool = False,
+    claims: bool = False,
 ) -> Manifests:
     """Return the workloads of the objects; problems are added to those of the file.
 
     An object without pods gets a note, unless its kind has no effect; with ``need_pods`` it is a problem if
     no workload is beside it. Of several objects, pods that have ended are left out, and so is an owner whose
     pods or ReplicaSets are there themselves. With ``runtimes``, the templates of ``_RUNTIMES`` are workloads
-    too: that suits questions about one pod, but a scenario would create pods that do not exist.
+    too: that suits questions about one pod, but a scenario would create pods that do not exist. With
+    ``claims``, claim templates are returned instead of a note.
     """
     found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
+    claim_templates = tuple(keys.section for kind, keys in found if claims and kind == CLAIM_TEMPLATE)
+    found = [(kind, keys) for kind, keys in found if not (claims and kind == CLAIM_TEMPLATE)]
     owners = {owner for _, keys in found for owner in _owners(keys.section, namespace)}
     workloads: list[Workload] = []
     notes: list[str] = []
@@ -219,10 +223,7 @@ def read_manifests(
         elif kind not in WITHOUT_EFFECT or any(map(_has_more, same)):
             named = f"{kind} {listed(filter(None, names), most=MOST_NAMED)}".rstrip()
             notes.append(f"{same[0].where}: ignoring {named}: {advice}")
-    claim_objects = tuple(
-        plain_value(keys.section) | {"kind": kind} for kind, keys in found if kind in _CLAIM_KINDS
-    )
-    return Manifests(tuple(workloads), tuple(notes), claim_objects)
+    return Manifests(tuple(workloads), tuple(notes), claim_templates)
 
 
 def read_pod_manifest(keys: Keys) -> Pod | None:

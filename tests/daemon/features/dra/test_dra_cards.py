@@ -14,6 +14,7 @@ from numaplace.adapters.apiserver.budget import SHARE_BYTES, Share
 from numaplace.adapters.apiserver.objects import Change
 from numaplace.daemon.features.dra.cards import cards_of
 from numaplace.daemon.features.dra.claims import ClaimTracker
+from numaplace.daemon.features.dra.first_fit import first_fit_orders
 from numaplace.daemon.features.dra.objects import (
     DEVICE_CLASS,
     SLICE,
@@ -111,6 +112,26 @@ def test_a_class_names_the_resource(cards, expression, selected):
     gpus = resource_slice([entry("a", {"type": "gpu", "index": 3})])
     card = cards(gpus, classes=[device_class("nvidia.com/gpu", expression)])["pool", "a"]
     assert card.resource == ("nvidia.com/gpu" if selected else DRIVER)
+
+
+@pytest.mark.parametrize(
+    ("slices", "order"),
+    [
+        ([resource_slice([entry("b", {}), entry("a", {})])], "ba"),
+        ([resource_slice([entry("a", {})], name="2"), resource_slice([entry("b", {})], name="1")], "ba"),
+        ([resource_slice([entry("a", {})], pool="z", generation=2), resource_slice([entry("b", {})])], "ba"),
+        ([resource_slice([entry("a", {}, taints=[{"effect": "NoSchedule"}]), entry("b", {})])], "b"),
+        ([resource_slice([entry("a", {PCI: ON_0}), entry("a-mig", {PCI: ON_0})])], ""),
+        ([resource_slice([entry("a", {}, allowMultipleAllocations=True)])], ""),
+    ],
+    ids=["position", "slice", "pool", "taint", "partitions", "shared"],
+)
+def test_the_order_of_first_fit(cards, slices, order):
+    located = {(DRIVER, *key): card for key, card in cards(*slices).items()}
+    classes = read(DEVICE_CLASS, device_class(None))
+    orders = first_fit_orders(current_devices(read(SLICE, *slices)), classes, cards=located)
+    expected = tuple((DRIVER, name) for name in order)
+    assert orders == ({"deviceclass.resource.kubernetes.io/gpus": expected} if order else {})
 
 
 def test_the_store_is_bounded_on_both_paths(monkeypatch):

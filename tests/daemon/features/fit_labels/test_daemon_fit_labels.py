@@ -9,8 +9,9 @@ from functools import partial
 
 import pytest
 from cluster_site import NODE, connected, created, env_of
-from daemon_site import GPU, MACHINE, build_site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
 from doubles.runtime import FakeRuntime
+from dra_objects import NUMA, claim, device_class, entry, resource_slice
 from gated_site import gated, spec
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.daemon.features.fit_labels import feature
@@ -104,6 +105,33 @@ async def test_cpus_that_numaplace_pins_count_beside_the_devices(root, api):
         await until(lambda: room(api) == (3, 3))
         beside = "cpus-1.nvidia.com.numaplace.io/gpu"
         await until(lambda: int(labels(api)[beside]) <= 3 < int(labels(api)["free.numaplace.io/cpu"]))
+
+
+async def test_claimed_gpus_count_in_the_order_of_their_slice(site, api):
+    api.put(resource_slice([entry(f"gpu-{n}", {NUMA: n // 4}) for n in (1, 2, 3, 4, 5, 6, 7, 0)]))
+    api.put(device_class(GPU))
+
+    def aligned():
+        keys = ("nvidia.com.numaplace.io/gpu", "deviceclass.resource.kubernetes.io.numaplace.io/gpus")
+        return {labels(api).get(f"free.aligned.{key}") for key in keys}
+
+    async with connected(site, api, strategy="most-allocated", resources=[{"name": VF, **SOURCES[VF]}], **ON):
+        await until(lambda: aligned() == {"3"})
+        api.put(claim("two", {"gpu": "gpu-1 gpu-2"}))
+        claims = [{"name": "c", "resourceClaimName": "two"}]
+        claiming = {"nodeName": NODE, "containers": [{"name": "main"}], "resourceClaims": claims}
+        api.put({"metadata": {"namespace": "default", "name": "p", "uid": "p"}, "spec": claiming})
+        await until(lambda: aligned() == {"1"})
+        assert room(api) == (1, 1)
+        api.delete("default", "p")
+        await until(lambda: aligned() == {"3"})
+
+
+async def test_the_legacy_labels_can_be_turned_off(site, api):
+    labels(api)["free.nvidia.com.numaplace.io/gpu"] = "4"
+    async with connected(site, api, cluster={"fitLabels": True, "legacyFitLabels": False}):
+        await until(lambda: "free.first.numaplace.io/cpu" in labels(api))
+        assert room(api) == (-1, -1)
 
 
 async def test_labels_of_an_earlier_daemon_are_replaced(site, api):

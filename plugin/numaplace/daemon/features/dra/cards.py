@@ -39,7 +39,7 @@ def cards_of(
     used: set[tuple[str, str]] = set()
     for address, parts in _by_card(entries):
         driver, pool, name = min((part.key for part in parts), key=lambda key: (len(key[2]), key))
-        serving = (found.resource for found in classes if any(map(found.selects, parts)))
+        serving = (found.resource for found in classes if found.resource and any(map(found.selects, parts)))
         resource = ResourceName(next(serving, driver))
         # A name is unique only in its pool.
         id_ = f"{driver}/{pool}/{name}" if (resource, name) in used else name

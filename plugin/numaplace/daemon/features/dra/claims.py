@@ -22,11 +22,12 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import DeviceBlock
-from numaplace.core.state.claims import Claims, PodClaims
+from numaplace.core.state.claims import ClaimedDevice, Claims, PodClaims
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.apiserver.cluster import REPEAT_SECONDS, Cluster
 from numaplace.daemon.feature import Feature, NodeServices, Tasks
 from numaplace.daemon.features.dra.cards import Card, cards_of
+from numaplace.daemon.features.dra.first_fit import first_fit_orders
 from numaplace.daemon.features.dra.objects import (
     API,
     DEVICE_CLASS,
@@ -72,6 +73,7 @@ class ClaimTracker(Feature):
         self._classes = ObjectStore(DEVICE_CLASS, Share.CLASSES, self._inventory_changed)
         self._cards: dict[DeviceKey, Card] = {}
         self._devices: dict[ResourceName, dict[DeviceId, Device]] = {}
+        self._first_fit: Mapping[ResourceName, tuple[ClaimedDevice, ...]] = {}
         self._plugin_resources: frozenset[ResourceName] = frozenset()
         self._pods: dict[PodKey, Pod] = {}
         self._budget = Budget()
@@ -245,9 +247,8 @@ class ClaimTracker(Feature):
             await self._cards_due.wait()
             self._cards_due.clear()
             classes = [
-                found
+                replace(found, resource="") if found.resource in self._plugin_resources else found
                 for _, found in sorted(self._classes.items.items())
-                if found.resource and found.resource not in self._plugin_resources
             ]
             entries = current_devices(self._slices.items.values())
             locate = partial(
@@ -257,6 +258,8 @@ class ClaimTracker(Feature):
             try:
                 async with asyncio.timeout(SYSFS_SECONDS):
                     cards = await in_thread(locate, name="DRA devices")
+                    order = partial(first_fit_orders, entries, classes, cards=cards)
+                    self._first_fit = await in_thread(order, name="DRA classes")
             except TimeoutError:
                 self._failures.happened("sysfs", reason=f"sysfs did not respond in {SYSFS_SECONDS:.0f} s")
                 self._cards_due.set()
@@ -286,7 +289,7 @@ class ClaimTracker(Feature):
         self._resolved = {
             key: self._resolved.get(key) or self._resolve(pod) for key, pod in self._pods.items()
         }
-        self._node.set_claims(Claims(self._devices, self._resolved))
+        self._node.set_claims(Claims(self._devices, self._resolved, self._first_fit))
         self._changed.set()
 
     def _resolve(self, pod: Pod) -> PodClaims:

@@ -77,6 +77,7 @@ class _Device(msgspec.Struct, rename="camel"):
     attributes: dict[str, _Attribute] | None = None
     consumes_counters: list[_Consumption] | None = None
     taints: list[_Taint] | None = None
+    allow_multiple_allocations: bool | None = None
 
 
 class _Pool(msgspec.Struct):
@@ -148,7 +149,7 @@ class _Claim(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class SliceDevice:
-    """An entry of a slice. ``counter_set`` is the first it consumes.
+    """An entry of a slice. ``counter_set`` is the first it consumes. ``shared``: it serves many claims.
 
     ``addresses`` and ``numa_nodes`` are attributes' values, the most reliable first. Classes only test for
     equality, so a ``_digest`` of each attribute is enough for them.
@@ -160,6 +161,7 @@ class SliceDevice:
     numa_nodes: tuple[Value, ...]
     counter_set: str = ""
     tainted: bool = False
+    shared: bool = False
 
     @property
     def size_bytes(self) -> int:
@@ -184,18 +186,18 @@ class ResourceSlice:
 
 @dataclass(frozen=True, slots=True)
 class DeviceClass:
-    """``resource`` is its extended resource; empty if it has none, or selectors that are not understood."""
+    """``resource`` is its extended resource, if any. Selectors that are not understood select nothing."""
 
     name: str
     resource: str = ""
-    conditions: frozenset[int] = frozenset()
+    conditions: frozenset[int] | None = None
 
     @property
     def size_bytes(self) -> int:
-        return _OBJECT_BYTES + _texts_bytes((self.name, self.resource, *self.conditions))
+        return _OBJECT_BYTES + _texts_bytes((self.name, self.resource, *(self.conditions or ())))
 
     def selects(self, device: SliceDevice) -> bool:
-        return all(condition in device.digests for condition in self.conditions)
+        return self.conditions is not None and all(one in device.digests for one in self.conditions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +250,7 @@ def _read_device(device: _Device, driver: str, pool: str) -> SliceDevice:
         values(_NUMA_NODES),
         device.consumes_counters[0].counter_set if device.consumes_counters else "",
         any(taint.effect in ("NoSchedule", "NoExecute") for taint in device.taints or ()),
+        bool(device.allow_multiple_allocations),
     )
 
 
@@ -259,7 +262,7 @@ def _read_class(text: msgspec.Raw) -> DeviceClass:
     for selector in found.spec.selectors or ():
         for term in (selector.cel.expression if selector.cel else "").split("&&"):
             match = _EQUALITY.fullmatch(term.strip("() \t\n"))
-            if match is None or not resource:
+            if match is None:
                 return DeviceClass(name)
             domain, value = match["domain"], match["value"]
             attribute = f"{domain[1:-1]}/{match['name'] or match['quoted'][1:-1]}" if domain else _DRIVER

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from numaplace.core.model.pod import Pod, PodUid
-from numaplace.core.scheduling.labels import Arrival
+from numaplace.core.scheduling.room import Arrival
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.node_state import NodeState
 from numaplace.util.recent import Recent

@@ -82,6 +82,7 @@ class FitLabelsFeature(Feature):
         self._problem, self._advice = "they have not been written yet", ""
         gate.on_allowed.add(self._allowed)
         cluster.on_pods_paced.add(self._pods_changed)
+        services.state.on_claims.add(self._changed.set)
 
     def acting_tasks(self) -> Tasks:
         return {"fit-labels": self._run}
@@ -111,7 +112,7 @@ class FitLabelsFeature(Feature):
 
     def _status(self) -> FitLabelsStatus:
         view = self.services.view()
-        unlabelled = () if view is None else unlabelled_resources(view.snapshot)
+        unlabelled = () if view is None else unlabelled_resources(view, self.services.state.now.claims)
         return FitLabelsStatus(dict(self._on_node), self._problem, self._advice, unlabelled)
 
     async def _run(self) -> None:
@@ -153,8 +154,14 @@ class FitLabelsFeature(Feature):
         view = services.view()
         if view is None:
             return False
-        arrivals = self._arrivals.current(services.state.now, cluster.specs)
-        wanted = fit_labels(view, arrivals, pack=services.config().strategy is not Strategy.LEAST_ALLOCATED)
+        state, config = services.state.now, services.config()
+        wanted = fit_labels(
+            view,
+            self._arrivals.current(state, cluster.specs),
+            pack=config.strategy is Strategy.MOST_ALLOCATED,
+            claims=state.claims,
+            legacy=config.cluster.legacy_fit_labels,
+        )
         changed = wanted != self._on_node
         if changed:
             await self._write({**dict.fromkeys(self._on_node), **wanted})

@@ -1,0 +1,28 @@
+"""Which parts of the rule a workload gets. The choices of its owner and of other programs come first."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+CHOICE_LABEL = "numaplace.io/affinity"
+"""On a pod or a namespace, it replaces the default choice."""
+DEFAULT_SCHEDULER = "default-scheduler"
+
+
+class Choice(StrEnum):
+    """``PACK`` includes ``AVOID``."""
+
+    NONE = "none"
+    AVOID = "avoid"
+    PACK = "pack"
+
+
+def default_choice(*, is_replica: bool, has_spread_constraints: bool, scheduler: str) -> Choice:
+    """Pack, unless something else distributes the pods.
+
+    The scheduler spreads replicas, so that a service survives the failure of a node. No weight packs them
+    and keeps that: packing must outvote the preference for idle nodes, which can be stronger than the
+    spreading. Another scheduler has its own scores, such as a gang's network topology.
+    """
+    is_distributed_by_others = is_replica or has_spread_constraints or scheduler != DEFAULT_SCHEDULER
+    return Choice.AVOID if is_distributed_by_others else Choice.PACK

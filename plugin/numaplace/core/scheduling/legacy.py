@@ -1,0 +1,45 @@
+"""The labels that the affinity of 0.4.0 reads. Users have pasted that into manifests, so they stay."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from numaplace.core.model.names import CPU, ResourceName, is_extended_resource
+from numaplace.core.scheduling.keys import LEFTOVER, MAX_DEVICES, key_of
+from numaplace.core.scheduling.room import Room
+
+FREE = "free"
+"""The most devices, or exclusive CPUs, that are free on one NUMA node."""
+CPUS_BESIDE = {1: "cpus-1", 2: "cpus-2", 4: "cpus-4"}
+"""By a number of devices: the most free exclusive CPUs on a NUMA node that has so many devices free."""
+FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
+"""The same with the fewest CPUs above 0."""
+
+MAX_CPUS = 999
+"""Also the value of each CPU label on a node without exclusive CPUs, where any number fits."""
+MAX_RESOURCES = 8
+MAX_DOMAIN_LENGTH = 253 - len(f"{LEFTOVER}..numaplace.io")
+
+
+def legacy_labels(room: Room) -> dict[str, int]:
+    def cpus(nodes: Iterable[int]) -> int:
+        if CPU not in room.compute:
+            return MAX_CPUS
+        return min(max(map(room.compute[CPU].on, nodes), default=0), MAX_CPUS)
+
+    labels = {key_of(FREE, CPU): cpus(room.nodes)}
+    for name in sorted(filter(_has_labels, room.devices))[:MAX_RESOURCES]:
+        stock = room.devices[name]
+        labels[key_of(FREE, name)] = min(max(map(stock.on, room.nodes)), MAX_DEVICES)
+        labels[key_of(LEFTOVER, name)] = min(stock.leftover, MAX_DEVICES)
+        for count, kind in CPUS_BESIDE.items():
+            usable = [node for node in room.nodes if stock.on(node) >= count]
+            labels[key_of(kind, name)] = most = cpus(usable)
+            each = filter(None, (cpus([node]) for node in usable))
+            labels[key_of(FEWEST_CPUS[count], name)] = min(each, default=most)
+    return labels
+
+
+def _has_labels(resource: ResourceName) -> bool:
+    domain = resource.partition("/")[0]
+    return is_extended_resource(resource) and domain != "numaplace.io" and len(domain) <= MAX_DOMAIN_LENGTH

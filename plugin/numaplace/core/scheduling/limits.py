@@ -1,0 +1,144 @@
+"""The largest requests that a node aligns: for each resource alone, and for all resources together.
+
+A pod needs its GPUs, NICs, CPUs and memory on the *same* NUMA node, which the maximum of each cannot tell:
+
+              GPUs   CPUs
+    NUMA 0       3     10     <- first
+    NUMA 1       1     20     <- other
+    alone        3     20     but a pod with 2 GPUs and 16 CPUs fits neither
+
+So one NUMA node is described exactly, and the others by their maximum. With two NUMA nodes nothing is lost.
+With more, a request within ``first`` still fits for certain, and one within neither certainly does not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from numaplace.core.model.mask import nodes_of, union_of
+from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
+from numaplace.core.scheduling.keys import COMPUTE, MAX_DEVICES, MIB, UNLIMITED
+from numaplace.core.scheduling.room import Room
+from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
+
+_MIB_PER_GIB = 1024
+
+
+class Limits:
+    """The limits of ``devices`` and of ``COMPUTE``, in the labels' units.
+
+    A limit that covers everything free is ``UNLIMITED``, which saves writes: the scheduler sends no larger
+    request. A node that ``draws_pods`` does not rely on that, because its allocatable resources can lag.
+    """
+
+    def __init__(
+        self, view: NodeView, room: Room, *, devices: Sequence[ResourceName], draws_pods: bool
+    ) -> None:
+        self._room = room
+        self._devices = devices
+        self._draws_pods = draws_pods
+        self._nri = view.nri
+        self._policy = None if view.policy is None else view.policy.name
+        self._with_pinned_memory = room.with_pinned_memory
+        self._in_memory_groups = nodes_of(union_of(view.snapshot.memory_groups))
+        self._is_idle = not any(room.devices[name].in_use for name in devices)
+
+    def alone(self, resource: ResourceName) -> int:
+        """Return the limit for a pod that requests nothing else."""
+        stock = self._room.stocks.get(resource)
+        if stock is None:
+            return UNLIMITED
+        order = stock.best_order()
+        return max(self._limit(resource, _beginning_with(node, order)) for node in order)
+
+    def together(self) -> tuple[Amounts, Amounts]:
+        """Return the limits of the first NUMA node, and those of the others if they add anything."""
+        room = self._room
+        with_devices = [n for n in room.nodes if any(room.devices[name].on(n) for name in self._devices)]
+        order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
+        ranked = sorted(with_devices or room.nodes, key=self._roominess, reverse=True)
+        possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
+        first = self._certain(ranked[0], possible[0])
+        others = [one for one in possible if any(one[name] > first[name] for name in first)]
+        return first, {name: max(one[name] for one in others) for name in first} if others else {}
+
+    def _certain(self, node: int, possible: Amounts) -> Amounts:
+        """Reduce what a NUMA node could hold to what the kubelet is certain to align.
+
+        The difference counts as ``other``, so such a pod neither avoids the node nor is drawn to it.
+        """
+        room = self._room
+        if not self._draws_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
+            return possible
+        if self._policy in (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED):
+            # Hints of different widths merge to a hint that is not preferred, and that may hold too little.
+            return self._of_whole_request([node])
+        if self._policy is PolicyName.NONE and not self._nri:
+            # The static managers choose their NUMA node without regard to devices.
+            return {**possible, **dict.fromkeys(room.compute, 0)}
+        return possible
+
+    def _roominess(self, node: int) -> list[float]:
+        """Rank by the scarcest of the leading devices, CPUs and memory, and then by each resource."""
+        stocks = self._room.stocks
+        main = [stocks[name] for name in (*self._devices[:1], CPU, MEMORY) if name in stocks]
+        scarcest = min((stock.on(node) / max(*stock.capacity.values(), 1) for stock in main), default=0.0)
+        return [scarcest, *(stocks[name].on(node) for name in (*self._devices, *self._room.compute))]
+
+    def _of_whole_request(self, order: Sequence[int]) -> dict[ResourceName, int]:
+        if self._policy is not PolicyName.NONE:
+            # The Topology Manager makes a pod's memory span the NUMA nodes of its other resources.
+            order = self._joinable_for_memory(order)
+        return {
+            name: UNLIMITED if self._is_as_on_an_empty_node(name) else self._limit(name, order)
+            for name in (*self._devices, *COMPUTE)
+        }
+
+    def _is_as_on_an_empty_node(self, resource: ResourceName) -> bool:
+        """Return whether the resource is no reason to rank this node below a node without a daemon.
+
+        An empty node also splits some pods, such as one with a NIC of each NUMA node. Unless it rejects them,
+        no node of its model can do better. That does not hold for claims, whose order differs between nodes.
+        """
+        stock = self._room.stocks.get(resource)
+        return stock is None or (
+            self._is_idle
+            and not stock.in_use
+            and not (is_memory(resource) and self._with_pinned_memory)
+            and resource not in self._room.claimable
+            and self._policy is not PolicyName.SINGLE_NUMA_NODE
+        )
+
+    def _limit(self, resource: ResourceName, order: Sequence[int]) -> int:
+        stock = self._room.stocks[resource]
+        if self._policy is PolicyName.SINGLE_NUMA_NODE and resource not in self._room.claimable:
+            order = order[:1]
+        if is_memory(resource):
+            order = () if order[0] in self._in_memory_groups else self._joinable_for_memory(order)
+        amount = stock.largest_aligned(order)
+        # The scheduler does not know the CPUs and memory that numaplace reserves under NRI.
+        scheduler_checks = not self._draws_pods and not (self._nri and resource in COMPUTE)
+        if amount >= stock.total_free and scheduler_checks:
+            return UNLIMITED
+        return _in_label_units(resource, amount)
+
+    def _joinable_for_memory(self, order: Sequence[int]) -> Sequence[int]:
+        """Keep the NUMA nodes that memory can span: those without pinned memory (``calculateHints``)."""
+        if order[0] in self._with_pinned_memory:
+            return order[:1]
+        return [node for node in order if node not in self._with_pinned_memory]
+
+
+def _beginning_with(node: int, order: Sequence[int]) -> list[int]:
+    return [node, *(other for other in order if other != node)]
+
+
+def _in_label_units(resource: ResourceName, amount: int) -> int:
+    if resource not in COMPUTE:
+        return amount if amount < MAX_DEVICES else UNLIMITED
+    if resource == CPU:
+        return amount
+    mib = min(amount // MIB, UNLIMITED)
+    # Whole GiB, so that small pods seldom cause a write.
+    return mib - mib % _MIB_PER_GIB if resource == MEMORY and mib > _MIB_PER_GIB else mib

@@ -1,0 +1,128 @@
+"""The free resources of a node by NUMA node, after the pods that are on their way to it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import CPU, MARKER, Amounts, ResourceName, is_memory
+from numaplace.core.model.pod import Pod
+from numaplace.core.scheduling.keys import COMPUTE
+from numaplace.core.scheduling.stock import FirstFitStock, Stock
+from numaplace.core.state.claims import Claims
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.view import NodeView
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """A pod that is on its way to the node, or under admission. ``numa_nodes`` is its plan, if it has one."""
+
+    pod: Pod
+    numa_nodes: tuple[int, ...] = ()
+
+
+class Room:
+    """``devices`` are the resources with NUMA nodes, and ``compute`` the CPUs and memory that are pinned.
+
+    An arrival without a plan takes the fullest NUMA node that holds it if ``pack``, else the emptiest.
+    """
+
+    def __init__(
+        self, view: NodeView, claims: Claims, *, arrivals: Sequence[Arrival] = (), pack: bool = True
+    ) -> None:
+        snapshot = view.snapshot
+        if arrivals and view.granted:
+            # A grant in flight has no pod yet, and would count a second time in its arrival.
+            snapshot = NodeView.of(view.topology, view.allocatable, view.pods, devices=view.devices).snapshot
+        self._snapshot = snapshot
+        self.nodes = snapshot.topology.nodes
+        self.claimable = dict(_first_fit_stocks(claims, snapshot))
+        self.devices = {name: _stock(snapshot, name) for name in _located_resources(snapshot)}
+        self.devices.update(self.claimable)
+        pinned = {block.type for block in view.allocatable.memory if block.size_bytes}
+        if view.allocatable.cpus:
+            pinned.add(CPU)
+        self.compute = {name: _stock(snapshot, name) for name in COMPUTE if name in pinned}
+        self.stocks = self.devices | self.compute
+        for arrival in arrivals:
+            known = claims.pods.get(arrival.pod.key)
+            if known is None or not known.containers:
+                self._claim(arrival.pod)
+            self._take(arrival, pack=pack)
+
+    @property
+    def with_pinned_memory(self) -> set[int]:
+        """The NUMA nodes on which a container has pinned memory or hugepages."""
+        return {node for name, stock in self.compute.items() if is_memory(name) for node in stock.in_use}
+
+    def _claim(self, pod: Pod) -> None:
+        """Take the devices behind the pod's extended resources, from each class that selects them."""
+        for name, count in pod.effective_limits.items():
+            for device in list(self.claimable[name].queue)[:count] if name in self.claimable else ():
+                for stock in self.claimable.values():
+                    stock.claim(device)
+
+    def _take(self, arrival: Arrival, *, pack: bool) -> None:
+        """Subtract the part of the pod's request that the snapshot does not show yet."""
+        request = amounts_of(arrival.pod, None)
+        missing = Counter(
+            {name: n for name, n in request.items() if name in self.stocks and name not in self.claimable}
+        )
+        planned = set(arrival.numa_nodes)
+        for use in self._snapshot.pods:
+            for container in use.containers if use.key == arrival.pod.key else ():
+                for name, mask, amount in self._snapshot.held(container):
+                    missing[name] -= amount
+                    planned.update(nodes_of(mask))
+        missing = +missing
+        order = sorted(
+            self.nodes, key=lambda node: (node not in planned, *self._rank(missing, node, pack=pack))
+        )
+        for name, amount in missing.items():
+            self.stocks[name].take(amount, order)
+
+    def _rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, float]:
+        """Order the NUMA nodes that fit by the strategy, and then the others from the emptiest."""
+        stocks = [self.stocks[name] for name in request]
+        fits = all(self.stocks[name].on(node) >= amount for name, amount in request.items())
+        spare = sum(stock.free[node] / (stock.capacity[node] or 1) for stock in stocks)
+        return not fits, spare if fits and pack else -spare
+
+
+def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:
+    """Skip resources without NUMA nodes, such as /dev/kvm, which cannot be split."""
+    topology = snapshot.topology
+    for name in snapshot.device_states.keys() - {MARKER}:
+        if len(topology.nodes) == 1 or snapshot.usage(name, topology.mask).allocatable:
+            yield name
+
+
+def _stock(snapshot: Snapshot, resource: ResourceName) -> Stock:
+    usage, unlocated = snapshot.per_node(resource), snapshot.off_nodes(resource)
+    return Stock(
+        capacity={node: one.allocatable for node, one in usage.items()},
+        free={node: one.free for node, one in usage.items()},
+        in_use={node for node, one in usage.items() if one.allocated},
+        anywhere=unlocated.free,
+        capacity_anywhere=unlocated.allocatable,
+    )
+
+
+def _first_fit_stocks(claims: Claims, snapshot: Snapshot) -> Iterator[tuple[ResourceName, FirstFitStock]]:
+    """Yield the classes whose devices all have a known NUMA node."""
+    nodes, counted = snapshot.topology.nodes, claims.counted_in(snapshot)
+    for name, order in claims.first_fit.items():
+        located = {(resource, id_): claims.devices[resource][id_].nodes or nodes for resource, id_ in order}
+        if any(len(found) > 1 for found in located.values()):
+            continue
+        queue = {device: found[0] for device, found in located.items()}
+        capacity = dict.fromkeys(nodes, 0) | Counter(queue.values())
+        stock = FirstFitStock(capacity, dict(capacity), set(), queue=queue)
+        for resource, id_ in order:
+            if id_ in counted.in_use(resource):
+                stock.claim((resource, id_))
+        yield name, stock

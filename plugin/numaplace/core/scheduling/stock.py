@@ -1,0 +1,96 @@
+"""The free amounts of one resource, and the largest request that they hold without a needless split.
+
+A request is *aligned* if it takes no more NUMA nodes than the machine's size requires. With 4 + 4 GPUs, that
+is one NUMA node for up to 4 GPUs, and two for more. ``largest_aligned`` is the size up to which every request
+is aligned: 3 with 3 + 3 free GPUs, and 6 with 4 + 2.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from numaplace.core.state.claims import ClaimedDevice
+
+
+@dataclass(slots=True)
+class Stock:
+    """Devices, CPUs or bytes by NUMA node. ``anywhere`` are the free devices without a NUMA node."""
+
+    capacity: dict[int, int]
+    free: dict[int, int]
+    in_use: set[int]
+    anywhere: int = 0
+    capacity_anywhere: int = 0
+
+    @property
+    def total_free(self) -> int:
+        return sum(self.free.values()) + self.anywhere
+
+    @property
+    def used_fraction(self) -> float:
+        capacity = sum(self.capacity.values()) + self.capacity_anywhere
+        return (capacity - self.total_free) / capacity if capacity else 0.0
+
+    @property
+    def leftover(self) -> int:
+        """The most that a pod can get from one NUMA node that is in use."""
+        return max(map(self.on, self.in_use), default=0)
+
+    def on(self, node: int) -> int:
+        """Return the most that a pod can get from this NUMA node alone."""
+        return self.free[node] + self.anywhere
+
+    def best_order(self) -> list[int]:
+        """Return the NUMA nodes in the order that gives the largest aligned request."""
+        return sorted(self.free, key=lambda node: -self.free[node])
+
+    def largest_aligned(self, order: Sequence[int]) -> int:
+        """Return the largest request that is aligned if it takes the NUMA nodes in this order."""
+        found = self.anywhere
+        for node, size in zip(order, self._sizes(), strict=False):
+            found += self.free[node]
+            if self.free[node] < size:
+                break
+        return found
+
+    def take(self, amount: int, order: Sequence[int]) -> None:
+        for node in order:
+            if taken := min(amount, self.free[node]):
+                self.free[node] -= taken
+                self.in_use.add(node)
+                amount -= taken
+        self.anywhere = max(0, self.anywhere - amount)
+
+    def _sizes(self) -> list[int]:
+        return sorted(self.capacity.values(), reverse=True)
+
+
+@dataclass(slots=True)
+class FirstFitStock(Stock):
+    """The devices of a DeviceClass. The scheduler takes the first free ones, whatever their NUMA nodes.
+
+    ``queue`` has the free devices in that order, with their NUMA nodes. If those are 0, 0, 0, 1, 1, 1, 1, 0,
+    even this empty node splits a pod with 4 GPUs.
+    """
+
+    queue: dict[ClaimedDevice, int] = field(default_factory=dict)
+
+    def on(self, node: int) -> int:
+        return self.largest_aligned([node])
+
+    def best_order(self) -> list[int]:
+        return list(dict.fromkeys([*self.queue.values(), *self.free]))
+
+    def largest_aligned(self, order: Sequence[int]) -> int:
+        sizes, width = self._sizes(), 1
+        for taken, node in enumerate(self.queue.values()):
+            if taken == sum(sizes[:width]):
+                width += 1
+            if node not in order[:width]:
+                return taken
+        return len(self.queue)
+
+    def claim(self, device: ClaimedDevice) -> None:
+        if device in self.queue:
+            self.take(1, [self.queue.pop(device)])

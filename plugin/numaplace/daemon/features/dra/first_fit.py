@@ -1,0 +1,31 @@
+"""The order in which the scheduler allocates the devices of each DeviceClass."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from numaplace.core.model.names import ResourceName
+from numaplace.core.scheduling.keys import DEVICE_CLASS_PREFIX
+from numaplace.core.state.claims import ClaimedDevice
+from numaplace.daemon.features.dra.cards import Card
+from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceDevice
+
+
+def first_fit_orders(
+    entries: Sequence[SliceDevice], classes: Iterable[DeviceClass], *, cards: Mapping[DeviceKey, Card]
+) -> dict[ResourceName, tuple[ClaimedDevice, ...]]:
+    """Return each class's untainted devices, under each resource name by which a pod can request the class.
+
+    The order follows ``GatherPools`` of the scheduler's allocator: by driver and pool, and within a pool as
+    in ``entries``, by the slice's name and the position in it. A class of partitions or shared devices is
+    left out, because a card that is in use may or may not serve another request.
+    """
+    ordered = sorted((entry for entry in entries if not entry.tainted), key=lambda entry: entry.key[:2])
+    orders: dict[ResourceName, tuple[ClaimedDevice, ...]] = {}
+    for device_class in classes:
+        selected = list(filter(device_class.selects, ordered))
+        devices = tuple((cards[entry.key].resource, cards[entry.key].device.id) for entry in selected)
+        if devices and len(set(devices)) == len(devices) and not any(entry.shared for entry in selected):
+            for name in filter(None, (DEVICE_CLASS_PREFIX + device_class.name, device_class.resource)):
+                orders.setdefault(ResourceName(name), devices)
+    return orders
