@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import sys
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
+from numaplace.util.errors import InputError
+
+from study import replay
 from study.experiment import QUICK, Effort, run_long, run_short
 from study.plot import svg
 from study.report import as_json, as_text
@@ -18,8 +22,15 @@ from study.worlds import SHORT_WORLDS, WORLDS
 
 
 def main(argv: Sequence[str] | None = None, *, quick: Effort = QUICK) -> int:
-    """Run the study and print it; return 0. ``quick`` is what ``--quick`` runs."""
-    arguments = _parser().parse_args(argv)
+    """Run the study and print it; return the exit code. ``quick`` is what ``--quick`` runs."""
+    parser = _parser()
+    arguments = parser.parse_args(argv)
+    if arguments.trace and (arguments.world or arguments.svg or arguments.quick):
+        parser.error("--trace cannot be combined with --world, --svg or --quick")
+    if arguments.trace:
+        return _replay(arguments)
+    if arguments.nodes or arguments.load:
+        parser.error("--nodes and --load need --trace")
     effort = replace(quick if arguments.quick else Effort(), processes=arguments.processes)
     if arguments.seeds:
         effort = replace(effort, seeds=arguments.seeds)
@@ -43,6 +54,25 @@ def main(argv: Sequence[str] | None = None, *, quick: Effort = QUICK) -> int:
     return 0
 
 
+def _replay(arguments: argparse.Namespace) -> int:
+    try:
+        replays = replay.replay(
+            arguments.trace,
+            nodes=arguments.nodes or replay.NODES,
+            load=arguments.load / 100 if arguments.load else replay.LOAD,
+            seeds=arguments.seeds or replay.SEEDS,
+            processes=arguments.processes,
+        )
+    except InputError as error:
+        sys.stderr.write(f"study: {error}\n")
+        return 2
+    if arguments.output == "json":
+        sys.stdout.write(json.dumps({"replays": list(map(asdict, replays))}, indent=2) + "\n")
+    else:
+        sys.stdout.write("\n\n".join(replay.tables(replays)) + "\n")
+    return 0
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m study", description=__doc__)
     parser.add_argument("-o", "--output", choices=("table", "markdown", "json"), default="table")
@@ -60,6 +90,22 @@ def _parser() -> argparse.ArgumentParser:
         "--processes", type=positive, default=os.cpu_count() or 1, help="default: one per CPU"
     )
     parser.add_argument("--svg", type=Path, metavar="FILE", help="also write the plot of the documentation")
+    recorded = parser.add_argument_group("recorded traces (docs/internals/study.md)")
+    recorded.add_argument(
+        "--trace",
+        type=Path,
+        action="extend",
+        nargs="+",
+        metavar="FILE",
+        help="replay GPU jobs on a cluster instead: CSV with the columns duration_s and gpus",
+    )
+    recorded.add_argument("--nodes", type=positive, help=f"nodes with 2 x 4 GPUs ({replay.NODES})")
+    recorded.add_argument(
+        "--load",
+        type=positive,
+        metavar="PERCENT",
+        help=f"GPUs that the jobs would use ({100 * replay.LOAD:.0f})",
+    )
     return parser
 
 
