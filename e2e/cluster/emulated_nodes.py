@@ -8,18 +8,21 @@ import json
 import os
 import threading
 from collections import Counter
-from collections.abc import Coroutine, Iterator, Mapping
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from enum import Enum, auto
 from typing import Any, TypeVar
 
 import aiohttp
 import yaml
+from cluster import emulated_slices
 from cluster.api import Json
 from cluster.fit_chart import daemon_settings, fit_labels, node_kubeconfig
 from cluster.gated import NAMESPACE, PODS, GatedCluster, denial_of
 from cluster.kubeconfig import read_credentials
 from cluster.trees import simulate, simulated_hardware
+from demo.emulator.smallplugin import SmallPlugin, device
 from harness.forked import ForkedDaemon
 from harness.hardware import NVIDIA, SOURCES, VF
 from harness.pages import samples_of
@@ -34,9 +37,24 @@ T = TypeVar("T")
 CPUS_EACH = 33
 """Of each of the two NUMA nodes; the first is reserved."""
 EACH = {"cpu": CPUS_EACH - 1, NVIDIA: 4, VF: 8}
+SHARED = "nvidia.com/gpu.shared"
+ZONE, ZONES = "topology.kubernetes.io/zone", 3
 POOL = {"example.com/pool": "emulated"}
 RESERVED = frozenset({0, CPUS_EACH})
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+class Kind(Enum):
+    """The source of a node's devices."""
+
+    SERVED = auto()
+    """The daemon serves them."""
+    NO_DAEMON = auto()
+    """A vendor's plugin serves them, and the node has no daemon."""
+    SHARES = auto()
+    """A vendor's plugin serves the time slices of two GPUs as ``SHARED``."""
+    DRA = auto()
+    """GPUs and VFs are in ResourceSlices."""
 
 
 @dataclass(frozen=True)
@@ -45,6 +63,7 @@ class Placed:
 
     node: str
     held: Counter[tuple[int, str]]
+    claimed: frozenset[tuple[str, int]] = frozenset()
 
     @property
     def split(self) -> bool:
@@ -64,6 +83,8 @@ class EmulatedNodes:
         simulate(self._host, 2, cpus_each=CPUS_EACH)
         self._numa_of = simulated_hardware(self._host).node_of
         self.kubelets: dict[str, KubeletEmulator] = {}
+        self.kinds: dict[str, Kind] = {}
+        self._plugins = contextlib.AsyncExitStack()
         self.daemons: dict[str, ForkedDaemon] = {}
         self.placed: dict[str, Placed] = {}
         self.running: dict[str, Placed] = {}
@@ -74,7 +95,7 @@ class EmulatedNodes:
     def call(self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(120)
 
-    def add(self, name: str, policy: PolicyName, settings: Mapping[str, object]) -> None:
+    def add(self, name: str, kind: Kind, policy: PolicyName, settings: Mapping[str, object]) -> None:
         """Create the Node, and start its kubelet and its daemon."""
         folder = self._folder / name
         cpus = {numa: frozenset(range(numa * CPUS_EACH, (numa + 1) * CPUS_EACH)) for numa in (0, 1)}
@@ -88,6 +109,15 @@ class EmulatedNodes:
         )
         kubelet = self.kubelets[name] = KubeletEmulator(folder, machine)
         self.call(kubelet.start())
+        self.kinds[name] = kind
+        resource = SHARED if kind is Kind.SHARES else self.resource
+        self._register(name, {} if kind is Kind.DRA else {resource: str(2 * EACH[self.resource])})
+        if kind is Kind.DRA:
+            emulated_slices.publish(self._api, name)
+        elif kind is not Kind.SERVED:
+            self.call(self._start_plugin(kubelet, resource))
+        if kind is Kind.NO_DAEMON:
+            return
         file = folder / "kubelet.yaml"
         managers = {"cpuManagerPolicy": "static", "reservedSystemCPUs": f"0,{CPUS_EACH}"} if pins else {}
         file.write_text(
@@ -96,7 +126,7 @@ class EmulatedNodes:
         os.utime(file, (0, 0))
         config = {
             **settings,
-            "resources": [{"name": self.resource, **SOURCES[self.resource]}],
+            "resources": [{"name": self.resource, **SOURCES[self.resource]}] if kind is Kind.SERVED else [],
             "kubelet": {
                 "devicePluginDirectory": str(kubelet.device_plugins_dir),
                 "podResourcesSocket": str(kubelet.pod_resources_socket),
@@ -109,18 +139,29 @@ class EmulatedNodes:
         daemon = self.daemons[name] = ForkedDaemon(
             folder / "daemon", config, env={"NODE_NAME": name}, host=""
         )
-        self._register(name, daemon.port)
+        self._announce_daemon(name, daemon.port)
         daemon.env["KUBECONFIG"] = node_kubeconfig(self._cluster, name)
         daemon.start()
 
-    def _register(self, name: str, port: int) -> None:
-        amounts = {"cpu": str(2 * EACH["cpu"]), "memory": "64Gi", "pods": "110"}
-        amounts[self.resource] = str(2 * EACH[self.resource])
+    async def _start_plugin(self, kubelet: KubeletEmulator, resource: str) -> None:
+        pattern = "GPU-{}f::{}" if resource == SHARED else "GPU-{}{}f"
+        numa_of = {pattern.format(numa, n): numa for numa in (0, 1) for n in range(EACH[self.resource])}
+        self._numa_of.update(numa_of)
+        devices = [device(name, [numa]) for name, numa in numa_of.items()]
+        plugin = SmallPlugin(kubelet.device_plugins_dir, resource, devices)
+        await self._plugins.enter_async_context(plugin)
+        await plugin.register()
+        await kubelet.wait_registered(resource, count=len(devices))
+
+    def _register(self, name: str, devices: Mapping[str, str]) -> None:
+        amounts = {"cpu": str(2 * EACH["cpu"]), "memory": "64Gi", "pods": "110", **devices}
         status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": amounts}
         status |= {"capacity": amounts, "nodeInfo": {"kubeletVersion": "v1.37.2"}}
-        labels = {"kubernetes.io/hostname": name, **POOL}
+        labels = {"kubernetes.io/hostname": name, ZONE: f"zone-{len(self.kubelets) % ZONES}", **POOL}
         self._api.create("/api/v1/nodes", {"metadata": {"name": name, "labels": labels}, "status": status})
         self._api.create(_LEASES, {"metadata": {"name": name}, **_renewal()})
+
+    def _announce_daemon(self, name: str, port: int) -> None:
         ports = [{"name": "http", "containerPort": port}]
         self._cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, nodeName=name)
         running = {"status": {"phase": "Running", "podIP": "192.0.2.1"}}
@@ -138,6 +179,34 @@ class EmulatedNodes:
             until(lambda at=node: bool(fit_labels(self._api.get(at))) == on, "the labels", detail=daemon.tail)
         self._cluster.wait_for_gate()
 
+    def wait_for_labels(self) -> None:
+        """Wait until each Node's labels say what its kubelet has free."""
+
+        def wrong() -> list[str]:
+            shown = {node["metadata"]["name"]: fit_labels(node) for node in self.nodes()}
+            return [
+                f"{name}: {shown[name]}, not {true}"
+                for name in self.daemons
+                if not (true := self._true_labels(name)).items() <= shown[name].items()
+            ]
+
+        until(lambda: not wrong(), "true labels", every_seconds=0.25, detail=wrong)
+
+    def _true_labels(self, node: str) -> dict[str, str]:
+        """Return some labels. The others are written in the same request."""
+        pods = [one for one in list(self.running.values()) if one.node == node]
+        held = sum((one.held for one in pods), Counter())
+        resource, each = SHARED if self.kinds[node] is Kind.SHARES else self.resource, EACH[self.resource]
+        key = resource.replace("/", ".numaplace.io/")
+        if self.kinds[node] is Kind.DRA:
+            claimed = frozenset().union(*(one.claimed for one in pods))
+            return {f"free.{key}": str(emulated_slices.next_gpus_on_one_numa_node(node, claimed))}
+        free = [each - held[numa, resource] for numa in (0, 1)]
+        true = {f"free.{key}": max(free), f"leftover.{key}": max(n % each for n in free)}
+        if resource == VF:
+            true["free.numaplace.io/cpu"] = EACH["cpu"] - min(held[0, "cpu"], held[1, "cpu"])
+        return {key: str(value) for key, value in true.items()}
+
     def writes(self) -> int:
         name = "numaplace_fit_label_writes_total"
         return int(sum(n for one in self.daemons.values() for _, n in samples_of(one.metrics(), name)))
@@ -147,6 +216,8 @@ class EmulatedNodes:
         for pod in pods:
             self.call(self._end(pod))
             self._api.delete(f"{PODS}/{pod}", grace_seconds=0)
+        if Kind.DRA in self.kinds.values():
+            emulated_slices.wait_for_release(self._api, pods)
 
     async def _end(self, pod: str) -> None:
         if node := self._on_kubelet.pop(pod, None):
@@ -156,16 +227,21 @@ class EmulatedNodes:
     async def _admit(self, pod: Json) -> None:
         name, node = pod["metadata"]["name"], pod["spec"]["nodeName"]
         limits = pod["spec"]["containers"][0]["resources"]["limits"]
-        main = ContainerSpec("main", {self.resource: int(limits[self.resource])}, int(limits.get("cpu", 0)))
+        devices = {one: int(limits[one]) for one in (self.resource, SHARED) if one in limits}
+        claimed = await emulated_slices.claimed_by(self._session, pod)
+        main = ContainerSpec("main", {} if claimed else devices, int(limits.get("cpu", 0)))
         admission = await self.kubelets[node].admit(PodSpec("default", name, (main,)))
         if not admission.admitted:
             self.rejected.add(name)
             return
         held = Counter(
-            (self._numa_of[one], self.resource) for one in admission.containers["main"][self.resource]
+            (self._numa_of[one], resource)
+            for resource, ids in admission.containers["main"].items()
+            for one in ids
         )
+        held.update((emulated_slices.numa_node(n), NVIDIA) for resource, n in claimed if resource == NVIDIA)
         held.update((cpu // CPUS_EACH, "cpu") for cpu in admission.cpus.get("main", ()))
-        self.running[name] = self.placed[name] = Placed(node, held)
+        self.running[name] = self.placed[name] = Placed(node, held, claimed)
 
     async def connect(self) -> aiohttp.ClientSession:
         known = read_credentials(self._cluster.plane.kubeconfig("admin"))
@@ -174,6 +250,7 @@ class EmulatedNodes:
 
     async def follow(self, api: aiohttp.ClientSession) -> None:
         """Do the kubelets' part at the API server until ``api`` is closed."""
+        self._session = api
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._renew_leases(api))
             version = ""
@@ -210,9 +287,10 @@ class EmulatedNodes:
         for name, daemon in self.daemons.items():
             daemon.kill()
             self._api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/daemon-{name}", grace_seconds=0)
+        self.call(self._plugins.aclose())
+        for name, kubelet in self.kubelets.items():
             self._api.delete(f"/api/v1/nodes/{name}")
             self._api.delete(f"{_LEASES}/{name}")
-        for kubelet in self.kubelets.values():
             self.call(kubelet.stop())
 
 
@@ -236,9 +314,15 @@ def _event_loop() -> Iterator[asyncio.AbstractEventLoop]:
 
 @contextlib.contextmanager
 def emulated_nodes(
-    cluster: GatedCluster, count: int, *, resource: str, policy: PolicyName, goal: str
+    cluster: GatedCluster,
+    count: int,
+    *,
+    resource: str,
+    policy: PolicyName,
+    goal: str,
+    kinds: Sequence[Kind] = (Kind.SERVED,),
 ) -> Iterator[EmulatedNodes]:
-    """Run the nodes until the block ends. Their labels are off."""
+    """Run the nodes until the block ends. They take the ``kinds`` in turn, and their labels are off."""
     settings = daemon_settings(goal) | {"cluster": {"fitLabels": False}}
     with _event_loop() as loop, contextlib.ExitStack() as cleanup:
         nodes = EmulatedNodes(cluster, loop, resource)
@@ -246,9 +330,11 @@ def emulated_nodes(
         # This aborts the watch. Cancelling it would start a TLS shutdown, which can outlast the loop.
         cleanup.callback(lambda: nodes.call(api.close()))
         cleanup.callback(nodes.close)
+        if Kind.DRA in kinds:
+            cleanup.enter_context(emulated_slices.device_classes(cluster.api))
         following = asyncio.run_coroutine_threadsafe(nodes.follow(api), loop)
         for number in range(count):
-            nodes.add(f"e{number}", policy, settings)
+            nodes.add(f"e{number}", kinds[number % len(kinds)], policy, settings)
         for daemon in nodes.daemons.values():
             daemon.wait_ready(limit_seconds=300)
         until(lambda: not any(one["spec"].get("taints") for one in nodes.nodes()), "the nodes to be ready")

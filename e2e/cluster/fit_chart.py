@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator, Mapping
 
 import yaml
+from cli.cli_runner import Runner
 from cluster.api import ApiError, Json
 from cluster.builds import built
 from cluster.gated import NAMESPACE, PODS, GatedCluster
@@ -39,7 +40,7 @@ def policies(cluster: GatedCluster, goal: str) -> Iterator[None]:
     apply_roles(cluster, objects)
     cluster.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(own))
     try:
-        cluster.wait(lambda: _terms(cluster) == (2 if goal == "pack" else 1), "the policy to act")
+        cluster.wait(lambda: _terms(cluster) == (6 if goal == "pack" else 1), "the policy to act")
         yield
     finally:
         apply_roles(cluster, cluster.chart)
@@ -56,6 +57,15 @@ def apply_roles(cluster: GatedCluster, objects: list[Json]) -> None:
 def admitted(cluster: GatedCluster, pod: Mapping[str, object]) -> Json:
     """Return the pod's spec as the API server would store it."""
     return cluster.api.create(f"{PODS}?dryRun=All", pod)["spec"]
+
+
+def printed_affinity(pod: Json, goal: str) -> Json | None:
+    """Return the affinity that ``numaplace affinity`` prints for the pod."""
+    file = built("scratch") / "affinity.json"
+    file.write_text(json.dumps(pod))
+    result = Runner()("affinity", "-f", str(file), "--goal", goal)
+    assert result.code in (0, 1), result.err
+    return yaml.safe_load(result.out)["affinity"] if result.out else None
 
 
 def _terms(cluster: GatedCluster) -> int:

@@ -30,6 +30,7 @@ declare -A needs=(
     [test_dra.py]=$gated
     [test_fit_labels.py]=$gated
     [test_fit_waves.py]=$gated
+    [test_fit_workloads.py]=$gated
     [test_gate.py]=$gated
     [test_gate_burst.py]=$gated
     [test_gate_churn.py]=$gated

@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
-from affinity_cases import CASES, expected, manifest
+from affinity_cases import CASES, generated, manifest
 from cluster.api import Api, ApiError
-from cluster.fit_chart import admitted, apply_roles, fit_labels, node_kubeconfig, policies, rendered
+from cluster.fit_chart import (
+    admitted,
+    apply_roles,
+    fit_labels,
+    node_kubeconfig,
+    policies,
+    printed_affinity,
+    rendered,
+)
 from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
+from cluster.mutating_webhook import PATCH, mutating_webhook
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod
 
@@ -20,6 +30,8 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 ZONE = {"matchExpressions": [{"key": "zone", "operator": "Exists"}]}
 NEIGHBOURS = [{"weight": 1, "podAffinityTerm": {"topologyKey": "zone"}}]
 FREE_VFS = "free.intel.com.numaplace.io/sriov_vf"
+PASTED = {"matchExpressions": [{"key": FREE_VFS, "operator": "Gt", "values": ["0"]}]}
+CHOICE, ADDED = "numaplace.io/affinity", "numaplace.io/affinity-added"
 
 
 @pytest.fixture(scope="module")
@@ -148,28 +160,83 @@ def _burstable(name: str, *, cpus: int, node: str) -> dict:
     return pod
 
 
-def test_the_spreading_policy_only_asks_for_room(gated_session: GatedCluster) -> None:
-    with policies(gated_session, "spread"):
-        for case in CASES:
-            assert admitted(gated_session, manifest(case)).get("affinity") == expected(case, "spread"), case[
-                "id"
-            ]
+@pytest.mark.parametrize(("goal", "seeds"), [("spread", 50), ("pack", 300)])
+def test_the_policy_gives_the_commands_affinity(gated_session: GatedCluster, goal: str, seeds: int) -> None:
+    with policies(gated_session, goal):
+        for pod in (*map(manifest, CASES), *map(generated, range(seeds))):
+            stored, printed = gated_session.api.create(f"{PODS}?dryRun=All", pod), printed_affinity(pod, goal)
+            assert stored["spec"].get("affinity") == printed, pod
+            added = printed and ("pack" if "leftover.pack" in str(printed) else "avoid")
+            assert stored["metadata"].get("labels", {}).get(ADDED) == added, pod
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case["id"])
-def test_the_packing_policy_gives_the_commands_affinity(packing: GatedCluster, case: dict) -> None:
-    assert admitted(packing, manifest(case)).get("affinity") == expected(case, "pack")
+@pytest.mark.parametrize(
+    ("namespace", "of_namespace", "of_pod", "added"),
+    [
+        ("kube-system", None, None, None),
+        ("kube-system", None, "avoid", "avoid"),
+        ("usual", None, None, "avoid"),
+        ("out", "none", None, None),
+        ("misspelt", "off", None, None),
+        ("dense", "pack", None, "pack"),
+        ("overruled", "pack", "none", None),
+    ],
+)
+def test_a_namespace_or_a_replica_chooses(
+    packing: GatedCluster, namespace, of_namespace, of_pod, added
+) -> None:
+    path = f"/api/v1/namespaces/{namespace}"
+    if namespace != "kube-system":
+        labels = {CHOICE: of_namespace} if of_namespace else {}
+        packing.api.create("/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
+        packing.wait(lambda: packing.api.items(f"{path}/serviceaccounts"), "the default service account")
+    pod = _gpu_pod()
+    pod["metadata"]["labels"] = {CHOICE: of_pod} if of_pod else {}
+    pod["metadata"]["ownerReferences"] = [
+        {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r", "uid": "r"}
+    ]
+    stored = packing.api.create(f"{path}/pods?dryRun=All", pod)
+    assert stored["metadata"].get("labels", {}).get(ADDED) == added
+    assert ("affinity" in stored["spec"]) == bool(added)
 
 
-def test_the_terms_of_an_earlier_invocation_are_replaced(packing: GatedCluster) -> None:
-    pod = _gpu_pod(affinity=expected(CASES[4], "pack"))
-    assert admitted(packing, pod)["affinity"] == expected(CASES[0], "pack")
+def test_webhooks_come_first(packing: GatedCluster) -> None:
+    def after_adding(path: str, value: dict, pod: dict) -> dict:
+        patch = json.dumps([{"op": "add", "path": path, "value": value}])
+        pod["metadata"].setdefault("annotations", {})[PATCH] = patch
+        return packing.api.create(f"{PODS}?dryRun=All", pod)
+
+    terms = printed_affinity(_gpu_pod(), "pack")["nodeAffinity"]
+    with mutating_webhook(packing):
+        required = {REQUIRED: {"nodeSelectorTerms": [ZONE]}}
+        stored = after_adding("/spec/affinity", {"nodeAffinity": required}, _gpu_pod())
+        assert stored["spec"]["affinity"] == {"nodeAffinity": required | terms}
+
+        preferred = {"nodeAffinity": {PREFERRED: [{"weight": 1, "preference": ZONE}]}}
+        stored = after_adding("/spec/affinity", preferred, _gpu_pod())
+        assert (stored["spec"]["affinity"], stored["metadata"].get("labels")) == (preferred, None)
+
+        bare, with_vf = (manifest({"id": "p", "containers": [limits]}) for limits in ({}, {VF: 1}))
+        bare["metadata"]["annotations"] = {"k8s.v1.cni.cncf.io/networks": "dpdk"}
+        stored = after_adding("/spec/containers/0/resources", {"limits": {VF: "1"}}, bare)
+        assert stored["spec"]["affinity"] == printed_affinity(with_vf, "pack")
+
+
+def test_a_marker_that_is_added_after_the_first_invocation_counts(packing: GatedCluster) -> None:
+    limits = {"cpu": 4, "memory": "1Gi"}
+    pod, marked = (
+        manifest({"id": "p", "containers": [one]}) for one in (limits, limits | {"numaplace.io/numa": 1})
+    )
+    patch = [{"op": "replace", "path": "/spec/containers", "value": marked["spec"]["containers"]}]
+    pod["metadata"]["annotations"] = {PATCH: json.dumps(patch)}
+    with mutating_webhook(packing):
+        assert admitted(packing, pod)["affinity"] == printed_affinity(marked, "pack")
 
 
 def test_requirements_stay(packing: GatedCluster) -> None:
     required, apart = {REQUIRED: {"nodeSelectorTerms": [ZONE]}}, {REQUIRED: [{"topologyKey": "zone"}]}
     affinity = admitted(packing, _gpu_pod(affinity={"nodeAffinity": required, "podAntiAffinity": apart}))
-    added = expected(CASES[0], "pack")["nodeAffinity"]
+    added = printed_affinity(_gpu_pod(), "pack")["nodeAffinity"]
     assert affinity["affinity"] == {"nodeAffinity": required | added, "podAntiAffinity": apart}
 
 
@@ -177,6 +244,12 @@ def test_requirements_stay(packing: GatedCluster) -> None:
     "spec",
     [
         {"nodeName": "n1"},
+        {
+            "topologySpreadConstraints": [
+                {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "ScheduleAnyway"}
+            ]
+        },
+        {"affinity": {"nodeAffinity": {PREFERRED: [{"weight": 1, "preference": PASTED}]}}},
         {"affinity": {"nodeAffinity": {PREFERRED: [{"weight": 1, "preference": ZONE}]}}},
         {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [ZONE, ZONE]}}}},
         {"affinity": {"podAffinity": {PREFERRED: NEIGHBOURS}}},
@@ -197,8 +270,8 @@ def test_a_daemon_set_is_left_alone(packing: GatedCluster) -> None:
 
 def test_a_pod_with_many_containers_is_within_the_cost_limit(packing: GatedCluster) -> None:
     limits = {NVIDIA: 1, VF: 1, "a.io/x": 1, "b.io/x": 1, "cpu": 1, "memory": "1Gi"}
-    affinity = admitted(packing, manifest({"id": "many", "containers": [limits] * 32}))["affinity"]
-    assert len(affinity["nodeAffinity"][PREFERRED]) == 20
+    pod = manifest({"id": "many", "containers": [limits] * 64})
+    assert admitted(packing, pod)["affinity"] == printed_affinity(pod, "pack")
 
 
 def test_a_daemon_may_change_only_the_fit_labels_of_its_node(packing: GatedCluster) -> None:
@@ -226,6 +299,6 @@ def test_a_daemon_may_change_only_the_fit_labels_of_its_node(packing: GatedClust
         {"spec": {"unschedulable": True}},
     ):
         assert "only the fit labels" in patch(daemon, "n1", body), body
-    for changes in ({FREE_VFS: "many"}, {f"{FREE_VFS}{number}": "1" for number in range(66)}):
-        assert "at most 65 fit labels" in patch(daemon, "n1", labels(changes))
+    for changes in ({FREE_VFS: "many"}, {f"{FREE_VFS}{number}": "1" for number in range(158)}):
+        assert "at most 157 fit labels" in patch(daemon, "n1", labels(changes))
     assert patch(packing.api, "n1", {"spec": {"unschedulable": True}}) == ""

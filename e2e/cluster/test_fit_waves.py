@@ -10,10 +10,11 @@ import random
 import time
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import pytest
-from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, emulated_nodes
+from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, Kind, emulated_nodes
+from cluster.emulated_slices import gpus_without_nic
 from cluster.fit_chart import apply_roles, fit_labels, policies
 from cluster.gated import PODS, GatedCluster
 from harness.hardware import NVIDIA, VF
@@ -25,8 +26,10 @@ NODES = int(os.environ.get("NUMAPLACE_E2E_FIT_NODES", "32"))
 WAVES = int(os.environ.get("NUMAPLACE_E2E_FIT_WAVES", "40"))
 PAIRS = int(os.environ.get("NUMAPLACE_E2E_FIT_PAIRS", "1"))
 """Runs without and with labels alternate, because a machine's speed drifts by more than the labels cost."""
+SEED = int(os.environ.get("NUMAPLACE_E2E_FIT_SEED", "1"))
 LOAD = 0.9
 GPU_PODS = [{NVIDIA: 1}] * 5 + [{NVIDIA: 2}] * 3 + [{NVIDIA: 4}] * 2
+CLAIMING_PODS = GPU_PODS + [{**one, VF: one[NVIDIA]} for one in GPU_PODS]
 VF_PODS = [{VF: vfs, "cpu": cpus} for vfs in (1, 2) for cpus in (4, 6, 8)]
 
 pytestmark = pytest.mark.timeout(1200)
@@ -42,6 +45,7 @@ class Result:
     denied: int = 0
     rejected: int = 0
     failed_open: int = 0
+    far_nics: Counter[str] = field(default_factory=Counter)
     seconds: float = 0.0
 
     @property
@@ -54,11 +58,11 @@ class Waves:
 
     def __init__(self, cluster: GatedCluster, nodes: EmulatedNodes, mix: Sequence[Request]) -> None:
         self._cluster, self._nodes, self._mix = cluster, nodes, mix
-        self._requests, self._victims = random.Random(1), random.Random(2)
+        self._requests, self._victims = random.Random(SEED), random.Random(SEED + 1)
         self._scarce = "cpu" if "cpu" in mix[0] else NVIDIA
         self._next = self._requests.choice(mix)
-        # Pods with CPUs are more, and so need fewer waves.
-        self._waves = -(-WAVES // 4) if self._scarce == "cpu" else WAVES
+        # Pods with CPUs are more, and first fit splits more, so they need fewer waves.
+        self._waves = WAVES if mix is GPU_PODS else -(-WAVES // 4)
         self.created = 0
 
     def play(self, result: Result, *, labels: bool, at_once: bool) -> None:
@@ -68,7 +72,7 @@ class Waves:
             running = sorted(nodes.running)
             nodes.delete(self._victims.sample(running, len(running) // 4))
             if labels:
-                self.wait_for_labels()
+                nodes.wait_for_labels()
             pods, seconds = (self.at_once if at_once or not wave else self.in_a_row)(self.refill())
             assert nodes.running, "no pod runs"
             nodes.delete([pod for pod in pods if pod not in nodes.running])
@@ -77,6 +81,8 @@ class Waves:
                 result.split += sum(pod in nodes.placed and nodes.placed[pod].split for pod in pods)
                 result.denied += len(nodes.denied.intersection(pods))
                 result.rejected += len(nodes.rejected.intersection(pods))
+                for pod in nodes.placed.keys() & pods:
+                    result.far_nics += gpus_without_nic(nodes.placed[pod].claimed)
                 result.seconds += seconds
             else:
                 filled = self._cluster.metric("bindings_total")
@@ -140,37 +146,20 @@ class Waves:
         self._cluster.api.create(PODS, pod)
         return name
 
-    def wait_for_labels(self) -> None:
-        """Wait until each Node's labels say what its kubelet has free."""
-        nodes = self._nodes
-        domain, _, name = nodes.resource.partition("/")
-
-        def wrong() -> list[str]:
-            used = {node: Counter() for node in nodes.kubelets}
-            for one in list(nodes.running.values()):
-                used[one.node].update(one.held)
-            found = []
-            for node in nodes.nodes():
-                held, labels = used[node["metadata"]["name"]], fit_labels(node)
-                free = [EACH[nodes.resource] - held[numa, nodes.resource] for numa in (0, 1)]
-                true = {
-                    f"free.{domain}.numaplace.io/{name}": max(free),
-                    f"leftover.{domain}.numaplace.io/{name}": max(n % EACH[nodes.resource] for n in free),
-                }
-                if self._scarce == "cpu":
-                    true["free.numaplace.io/cpu"] = EACH["cpu"] - min(held[0, "cpu"], held[1, "cpu"])
-                if any(labels.get(key) != str(value) for key, value in true.items()):
-                    found.append(f"{node['metadata']['name']}: {labels}, not {true}")
-            return found
-
-        until(lambda: not wrong(), "true labels", every_seconds=0.25, detail=wrong)
-
 
 def _compared(
-    cluster: GatedCluster, mix: Sequence[Request], policy: PolicyName, goal: str, *, at_once: bool = True
+    cluster: GatedCluster,
+    mix: Sequence[Request],
+    policy: PolicyName,
+    goal: str,
+    *,
+    at_once: bool = True,
+    kind: Kind = Kind.SERVED,
 ) -> tuple[Result, Result]:
     """Return the results with the labels and without."""
-    with emulated_nodes(cluster, NODES, resource=next(iter(mix[0])), policy=policy, goal=goal) as nodes:
+    with emulated_nodes(
+        cluster, NODES, resource=next(iter(mix[0])), policy=policy, goal=goal, kinds=[kind]
+    ) as nodes:
         on, off, writes = Result(), Result(), 0
         labelled, unlabelled = Waves(cluster, nodes, mix), Waves(cluster, nodes, mix)
         for _ in range(PAIRS):
@@ -180,7 +169,7 @@ def _compared(
                 nodes.set_labels(on=True)
                 before = nodes.writes()
                 labelled.play(on, labels=True, at_once=at_once)
-                labelled.wait_for_labels()
+                nodes.wait_for_labels()
                 writes += nodes.writes() - before
                 if PAIRS > 1:
                     nodes.set_labels(on=False)
@@ -207,6 +196,13 @@ def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster, at_once:
     assert on.denied + on.rejected <= share * (off.denied + off.rejected) > 0
 
 
+def test_first_fit_splits_fewer_pods_with_claimed_gpus(gated: GatedCluster) -> None:
+    """Half of the pods claim a NIC for each GPU. The labels know their NUMA nodes, but not their switches."""
+    on, off = _compared(gated, CLAIMING_PODS, PolicyName.NONE, "pack", kind=Kind.DRA)
+    assert 3 * on.split <= off.split > 0
+    assert on.far_nics["NUMA node"] <= off.far_nics["NUMA node"]
+
+
 def test_wrong_or_missing_labels_keep_no_pod_from_a_node(gated: GatedCluster) -> None:
     """Without numaplace, pods of one size take all GPUs."""
     with (
@@ -216,7 +212,7 @@ def test_wrong_or_missing_labels_keep_no_pod_from_a_node(gated: GatedCluster) ->
         waves, all_gpus = Waves(gated, nodes, GPU_PODS), [{NVIDIA: 4}] * 2 * NODES
         nodes.set_labels(on=True)
         waves.at_once(all_gpus[:NODES] + [{NVIDIA: 3}] * (NODES // 2))
-        waves.wait_for_labels()
+        nodes.wait_for_labels()
         frozen = list(map(fit_labels, nodes.nodes()))
         apply_roles(gated, gated.chart)
         account = "--as=system:serviceaccount:numaplace:numaplace"

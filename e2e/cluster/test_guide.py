@@ -53,7 +53,10 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     assert float(alone) >= float(packed) == 0
 
     (fresh.checkout / "values.yaml").write_text(printed_values(assessment))
-    assert printed_values(assessment) == "goal: pack\n"
+    assert yaml.safe_load(printed_values(assessment)) == {
+        "goal": "pack",
+        "config": {"cluster": {"legacyFitLabels": False}},
+    }
     readme.run()
     wait_until_attached(fresh, GPU_OPERATOR)
     assert node.held()[small] == before[0]

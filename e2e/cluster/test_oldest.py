@@ -6,8 +6,10 @@ import subprocess
 from contextlib import contextmanager
 
 import yaml
+from affinity_cases import generated
 from cluster.builds import built
 from cluster.controlplane import control_plane
+from cluster.fit_chart import printed_affinity
 from cluster.helm import CHART, Helm
 from harness.pods import Container, Pod
 from harness.waiters import until
@@ -24,7 +26,7 @@ VALUES = {
     "relay": {"vendors": ["nvidia", "amd", "intel", "sriov"]},
     "gate": {"nomination": True},
 }
-GOALS = ("pack", "spread")
+GOALS = ("spread", "pack")
 GPU = {"nvidia.com/gpu": 1}
 
 
@@ -81,6 +83,13 @@ def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():
         pod = Pod("p", apps, (Container("init", GPU), Container("sidecar", GPU, sidecar=True)))
         assert until(lambda: marked(pod), "the policy to be in force") == {"gpu", "sidecar"}
         assert marked(pod, nodeSelector={"kubernetes.io/os": "windows"}) == set()
+
+        def affinity(manifest):
+            return api.create("/api/v1/namespaces/np/pods?dryRun=All", manifest)["spec"].get("affinity")
+
+        until(lambda: "leftover.pack" in str(stored(pod)), "the upgraded policy")
+        for manifest in map(generated, range(50)):
+            assert affinity(manifest) == printed_affinity(manifest, "pack"), manifest
 
         paths = ("/var/lib/kubelet/device-plugins", "/sys")
         volumes = [

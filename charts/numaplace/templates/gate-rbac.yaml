@@ -78,6 +78,7 @@ spec:
         apiVersions: [v1]
         operations: [UPDATE]
         resources: [pods/status]
+        scope: "*"
   matchConditions:
     - name: from-the-gate
       expression: {{ printf "request.userInfo.username == 'system:serviceaccount:%s:%s'" .Release.Namespace $name | quote }}
