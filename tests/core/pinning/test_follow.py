@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.pinning.follow import Host, LeftAlone, Need, Pinned, follow, follow_cpus, nodes_beside
 
 GI = 1 << 30
@@ -81,3 +84,24 @@ def test_what_pinned_containers_request_is_there(asked: list[tuple[int, Need]]) 
     for mask in range(1, 0b1111):
         inside = sum(one.need.milli_cpus for one in pinned if one.mask & ~mask == 0)
         assert inside <= 1000 * len(HOST.cpus_of(mask))
+
+
+@given(st.lists(st.tuples(st.integers(1, 0b111), st.integers(1, 12), st.booleans()), max_size=30))
+def test_bound_containers_get_their_hugepages_in_any_history(history: list[tuple[int, int, bool]]) -> None:
+    """The kernel gives out pages of a container's own NUMA nodes first, and others only if it is unbound."""
+    host = replace(HOST, hugepages={node: {"hugepages-1Gi": 8 * GI} for node in NODES})
+    free = [node for node in NODES for _ in range(8)]
+    living: list[tuple[Pinned, list[int]]] = []
+    for mask, pages, oldest_exits in history:
+        if oldest_exits and living:
+            free += living.pop(0)[1]
+        found = follow(host, [mask], Need(0, GI, {"hugepages-1Gi": pages * GI}), [one for one, _ in living])
+        assert isinstance(found, Pinned)
+        local = [node for node in free if node in nodes_of(mask)]
+        if found.in_memory:
+            assert pages <= len(local)
+        else:
+            assert living or pages > len(local)
+        ordered = local + [node for node in free if node not in local]
+        living.append((found, ordered[:pages]))
+        free = ordered[pages:]

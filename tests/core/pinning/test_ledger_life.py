@@ -8,7 +8,7 @@ from functools import reduce
 from operator import or_
 
 import pytest
-from allocation_node import allocator, container, gpus, pod
+from allocation_node import GPU, allocator, container, gpus, pod
 from effort import part
 from numaplace.core.pinning.annotation import from_annotation, to_annotation
 from numaplace.core.pinning.ledger import EMPTY, Holding, shared_bits
@@ -118,6 +118,38 @@ def test_cpus_grow_and_shrink_around_what_is_held():
     shrunk = resize(node, grown.ledger, pod("a", smaller), smaller)
     assert len(shrunk.ledger.of("a", "main").cpus) == 1
     assert shrunk.ledger.of("a", "main").cpus < grown.ledger.of("a", "main").cpus
+
+
+@pytest.mark.parametrize("whole_cores", [False, True])
+@pytest.mark.parametrize("seed", range(part(60)))
+def test_any_history_of_resizes_keeps_the_first_cpus_and_each_gpus_share(seed, whole_cores):
+    """The share is what an admission with that many CPUs would give the GPU, beside the same neighbour."""
+    rng, node = random.Random(seed), allocator(4, cpu_options={"full-pcpus-only": str(whole_cores).lower()})
+    homes = rng.choices(range(4), k=rng.randint(1, 4))
+    held = {"main": {GPU: frozenset(f"gpu-{home}-{number}" for number, home in enumerate(homes))}}
+    others = plan(node, EMPTY, pod("neighbour", cpu=rng.choice((2, 4)))).ledger
+    sizes = range(2, 19, 2) if whole_cores else range(2 * len(set(homes)), 19)
+
+    def admitted(size):
+        return plan(node, others, pod("a", cpu=size, gpu=len(homes)), devices=gpus(nodes=4), held=held).ledger
+
+    def shares(ledger):
+        return [len(ledger.of("a", "main").cpus & node.topology.cpus[home]) for home in homes]
+
+    ledger, masks = admitted(rng.choice(sizes)), [1 << home for home in homes]
+    first = ledger.of("a", "main")
+    for size in rng.choices(sizes, k=12):
+        before, spec = ledger.of("a", "main").cpus, container(cpu=size)
+        ledger = resize(
+            node, ledger, pod("a", spec), spec, first_bits=first.cpu_bits, device_masks=masks
+        ).ledger
+        now = ledger.of("a", "main").cpus
+        assert len(now) == size
+        assert now <= before or now >= before
+        assert now <= first.cpus or now >= first.cpus
+        assert now.isdisjoint(others.of("neighbour", "main").cpus)
+        assert shares(ledger) == shares(admitted(size))
+        assert not whole_cores or now == {cpu ^ 1 for cpu in now}
 
 
 def test_refused_growth_changes_nothing():

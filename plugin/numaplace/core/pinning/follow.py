@@ -15,6 +15,7 @@ from functools import reduce
 from operator import and_
 
 from numaplace.core.model.mask import mask_of, nodes_of, union_of
+from numaplace.core.model.names import Amounts
 from numaplace.core.model.ranges import ranges
 from numaplace.core.pinning.pinning import Pinning
 
@@ -43,12 +44,14 @@ class Host:
     """What containers may use, by NUMA node. Without ``memory_bytes`` their memory is not pinned.
 
     Containers that share CPUs stay off the ``isolated`` ones. Pinned memory includes ``gpu_memory_nodes``.
+    ``memory_bytes`` is ordinary memory, without the ``hugepages``, which are bytes by resource name.
     """
 
     cpus: Mapping[int, frozenset[int]]
     memory_bytes: Mapping[int, int] = field(default_factory=dict)
     isolated: frozenset[int] = frozenset()
     gpu_memory_nodes: tuple[int, ...] = ()
+    hugepages: Mapping[int, Amounts] = field(default_factory=dict)
 
     @property
     def all_cpus(self) -> frozenset[int]:
@@ -66,10 +69,11 @@ class Host:
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """A container's CPU request in thousandths, and its memory limit; 0 for none."""
+    """A container's CPU request in thousandths, its memory limit (0 for none), and its hugepages in bytes."""
 
     milli_cpus: int = 0
     memory_bytes: int = 0
+    hugepages: Amounts = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +119,7 @@ def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinn
     )
     if load + need.milli_cpus / (1000 * len(cpus)) > 1:
         return LeftAlone.NO_ROOM
-    in_memory = _has_memory(host, mask, need, others)
+    in_memory = has_memory(host, mask, need=need, others=others)
     return Pinned(mask, cpus, need, in_memory=in_memory, gpu_memory_nodes=host.gpu_memory_nodes)
 
 
@@ -129,17 +133,34 @@ def follow_cpus(
     """
     mask = host.mask_of(cpus)
     is_alone = need.milli_cpus == 1000 * len(cpus)
-    if not is_alone or host.cpus_of(mask) == host.all_cpus or not _has_memory(host, mask, need, others):
+    is_everywhere = host.cpus_of(mask) == host.all_cpus
+    if not is_alone or is_everywhere or not has_memory(host, mask, need=need, others=others):
         return LeftAlone.OTHERS
     return Pinned(mask, cpus, need, in_memory=True, given=True, gpu_memory_nodes=host.gpu_memory_nodes)
 
 
-def _has_memory(host: Host, mask: int, need: Need, others: Iterable[Pinned]) -> bool:
+def has_memory(host: Host, mask: int, *, need: Need, others: Collection[Pinned]) -> bool:
     """Return whether the limits of all whose memory is pinned there fit; without a limit, none does."""
     if not need.memory_bytes or not all(host.memory_bytes.get(node) for node in nodes_of(mask)):
         return False
+    if not _has_hugepages(host, mask, need=need, others=others):
+        return False
     pinned = ((one.mask, one.need.memory_bytes, host.memory_of(one.mask)) for one in others if one.in_memory)
     return largest_load(mask, pinned) + need.memory_bytes / host.memory_of(mask) <= 1
+
+
+def _has_hugepages(host: Host, mask: int, *, need: Need, others: Collection[Pinned]) -> bool:
+    """Return whether the pages of each size are there, wherever the other containers have taken theirs.
+
+    Applications take their hugepages at the start, and the kernel cannot reclaim them. So unbound containers
+    count too: of 16 + 16 pages, one with 24 empties its own NUMA node, and takes 8 of the other.
+    """
+    rivals = [one.need for one in others if not one.in_memory or one.mask & mask]
+    for name, wanted in need.hugepages.items():
+        capacity = sum(host.hugepages.get(node, {}).get(name, 0) for node in nodes_of(mask))
+        if wanted + sum(rival.hugepages.get(name, 0) for rival in rivals) > capacity:
+            return False
+    return True
 
 
 def largest_load(mask: int, loads: Iterable[tuple[int, int, int]]) -> float:

@@ -28,7 +28,7 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
     """Count by NUMA node the CPUs that a pod under admission can get; empty unless they follow devices."""
     if not allocator.settings.cpus_follow:
         return {}
-    free = _usable(allocator, cpu_state(allocator, ledger.released(pod.uid)).default_bits)
+    free = usable_cpus(allocator, cpu_state(allocator, ledger.released(pod.uid)).default_bits)
     return {node: (free & bits).bit_count() for node, bits in allocator.cpu.topology.numa.items()}
 
 
@@ -42,7 +42,7 @@ class NearCpus(StatefulProvider[CpuState]):
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         state, cpu, key = self.state, self._allocator.cpu, (pod.uid, container.name)
         wanted, reusable = exclusive_cpus(pod, container), state.reusable(pod.uid)
-        available = _usable(self._allocator, cpu.available_bits(state) | reusable)
+        available = usable_cpus(self._allocator, cpu.available_bits(state) | reusable)
         is_open = 0 < wanted <= available.bit_count() and key not in state.assigned_bits
         if not is_open or not (leaders := self._devices.leaders(container)):
             super().allocate(pod, container, affinity)
@@ -50,37 +50,61 @@ class NearCpus(StatefulProvider[CpuState]):
         cpu.check_smt_alignment(state, wanted)
         free = {node: available & bits for node, bits in cpu.topology.numa.items()}
         bits = 0
-        for node, count in self._shares(wanted, leaders, free).items():
+        shares = divide_cpus(
+            self._allocator, wanted, leaders=leaders, free_bits=available, contested=self._devices.contested
+        )
+        for node, count in shares.items():
             there = replace(state, default_bits=free[node])
             bits |= cpu.choose(there, count, 1 << node, reusable=reusable & free[node])
         leave = container.kind is ContainerKind.INIT
         self.state = state.with_assigned(key, bits).with_reuse(pod.uid, bits, leave=leave)
 
-    def _shares(self, wanted: int, leaders: Mapping[int, int], free: Mapping[int, int]) -> Counter[int]:
-        """Divide the CPUs among NUMA nodes, core by core. ``free`` are sets of CPUs."""
-        cpu, distance = self._allocator.cpu, self._allocator.topology.distance
-        core = cpu.topology.cpus_per_core
-        step = core if cpu.options.full_pcpus_only or wanted >= core * len(leaders) else 1
-        left = {node: bits.bit_count() for node, bits in free.items() if bits}
-        taken: Counter[int] = Counter()
 
-        def remoteness(node: int) -> tuple[int, ...]:
-            # Few NUMA nodes, and first those whose CPUs no device of a later pod needs.
-            nearest = min(distance(one, node) for one in leaders)
-            return nearest, self._devices.contested >> node & 1, -taken[node], -left[node]
+def divide_cpus(
+    allocator: Allocator,
+    wanted: int,
+    *,
+    leaders: Mapping[int, int],
+    free_bits: int,
+    held_bits: int = 0,
+    contested: int = 0,
+) -> Counter[int]:
+    """Return how many of ``wanted`` further CPUs each NUMA node gives. ``free_bits`` must have that many.
 
-        while wanted:
-            if local := leaders.keys() & left.keys():
-                node = min(local, key=lambda node: (taken[node] / leaders[node], -leaders[node], node))
-            else:
-                node = min(left, key=remoteness)
-            count = min(step, wanted, left[node])
-            taken[node] += count
-            left[node] -= count
-            wanted -= count
-            if not left[node]:
-                del left[node]
-        return taken
+    ``leaders`` counts the leading devices by NUMA node. Each core goes to the NUMA node with the fewest CPUs
+    per device, ``held_bits`` included: with a GPU on each of two NUMA nodes and 4 + 2 CPUs held, 6 more are
+    divided 2 + 4. ``contested`` is the mask of the NUMA nodes that have such devices for later pods.
+    """
+    cpu, distance = allocator.cpu, allocator.topology.distance
+    numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
+    has_core_for_each = wanted + held_bits.bit_count() >= core * len(leaders)
+    step = core if cpu.options.full_pcpus_only or has_core_for_each else 1
+    left = {node: (free_bits & bits).bit_count() for node, bits in numa.items() if free_bits & bits}
+    held = Counter({node: (held_bits & bits).bit_count() for node, bits in numa.items()})
+    taken = held.copy()
+
+    def supply(node: int) -> tuple[float, ...]:
+        # A part of a core does not count, so a resize completes it before another NUMA node has its turn.
+        return taken[node] // step / leaders[node], -leaders[node], node
+
+    def remoteness(node: int) -> tuple[int, ...]:
+        # Few NUMA nodes, and first those whose CPUs no device of a later pod needs.
+        nearest = min(distance(one, node) for one in leaders)
+        return nearest, contested >> node & 1, -taken[node], -left[node]
+
+    while wanted:
+        if local := leaders.keys() & left.keys():
+            node = min(local, key=supply)
+        else:
+            node = min(left, key=remoteness)
+        rest_of_core = step - taken[node] % step
+        count = min(rest_of_core, wanted, left[node])
+        taken[node] += count
+        left[node] -= count
+        wanted -= count
+        if not left[node]:
+            del left[node]
+    return taken - held
 
 
 class NearMemory(StatefulProvider[MemoryState]):
@@ -104,7 +128,7 @@ class NearMemory(StatefulProvider[MemoryState]):
         super().allocate(pod, container, affinity)
 
 
-def _usable(allocator: Allocator, bits: int) -> int:
+def usable_cpus(allocator: Allocator, bits: int) -> int:
     """Return the CPUs that can be assigned: under ``full-pcpus-only``, those of whole cores."""
     topology = allocator.cpu.topology
     if allocator.cpu.options.full_pcpus_only:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import container_requests, is_placed
-from numaplace.core.model.mask import mask_of
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.core.pinning.near import divide_cpus, usable_cpus
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.errors import AllocationError
 
@@ -24,20 +27,34 @@ class Resized:
     refused: str = ""
 
 
-def resize(allocator: Allocator, ledger: Ledger, pod: Pod, container: Container) -> Resized:
-    """Give a container what its new spec asks for. ``pod`` is the pod with its new spec.
+def resize(
+    allocator: Allocator,
+    ledger: Ledger,
+    pod: Pod,
+    container: Container,
+    *,
+    first_bits: int = 0,
+    device_masks: Collection[int] = (),
+) -> Resized:
+    """Give a container what its new spec requests. ``pod`` is the pod with its new spec.
 
-    CPUs are added from the NUMA nodes of those that it has, and taken away in whole cores first. If they
-    cannot be added, it keeps what it has. Memory that has become too much for its NUMA nodes may come from
-    more of them: the kubelet has granted it already. Without a change the ledger is the same one.
+    ``first_bits`` are the CPUs that the container started with. It may have bound threads to them, so they
+    are the last to go and the first to return. ``device_masks`` has the NUMA nodes of each leading device,
+    among which CPUs are divided as at the admission. For example, with a GPU on each of two NUMA nodes,
+    ``2-5,10-13`` shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those are still free.
+
+    If CPUs cannot be added, it keeps what it has. Memory that has become too much for its NUMA nodes may come
+    from more of them: the kubelet has granted it already. Without a change the ledger is the same one.
     """
     holding = ledger.of(pod.uid, container.name)
     if holding is None or holding.foreign:
         return Resized(ledger)
     refused = ""
     cpu_bits = holding.cpu_bits
+    followed = device_masks if allocator.settings.cpus_follow else ()
+    choice = _CpuChoice(allocator, first_bits, Counter(nodes_of(mask)[0] for mask in followed if mask))
     try:
-        cpu_bits = _cpus(allocator, ledger, pod, container, holding)
+        cpu_bits = choice.resized(ledger, held=cpu_bits, wanted=exclusive_cpus(pod, container))
     except AllocationError as error:
         refused = str(error)
     memory = _memory(allocator, ledger, pod, container, holding)
@@ -47,26 +64,67 @@ def resize(allocator: Allocator, ledger: Ledger, pod: Pod, container: Container)
     return Resized(ledger.with_holding((pod.uid, container.name), changed), refused)
 
 
-def _cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: Container, holding: Holding) -> int:
-    held, wanted = holding.cpu_bits, exclusive_cpus(pod, container)
-    if not held:
-        # Its first CPUs need a plan (``lifecycle.assign``).
-        return 0
-    policy, missing = allocator.cpu, wanted - holding.cpu_bits.bit_count()
-    if missing < 0 and wanted:
+@dataclass(frozen=True, slots=True)
+class _CpuChoice:
+    """Chooses one container's CPUs; sets of CPUs are bits. ``leaders`` counts its devices by NUMA node."""
+
+    allocator: Allocator
+    first_bits: int
+    leaders: Mapping[int, int]
+
+    def resized(self, ledger: Ledger, *, held: int, wanted: int) -> int:
+        """Return ``wanted`` CPUs: a part of those ``held``, or all and more. Raises ``AllocationError``."""
+        if not held or not wanted:
+            # A container's first CPUs need a plan (``lifecycle.assign``).
+            return 0
+        missing = wanted - held.bit_count()
+        if missing > 0:
+            return self._grown(ledger, held=held, missing=missing)
+        return self._shrunk(held, wanted) if missing else held
+
+    def _shrunk(self, held: int, wanted: int) -> int:
+        policy, first = self.allocator.cpu, held & self.first_bits
         policy.check_smt_alignment(policy.initial_state(), wanted)
-    if missing <= 0:
-        return policy.choose(CpuState(), wanted, None, reusable=held) if wanted else 0
-    state = cpu_state(allocator, ledger)
-    if missing > (free := policy.available_bits(state).bit_count()):
-        raise AllocationError(f"{missing} more CPUs are needed, {free} are available", reason="cpu")
-    policy.check_smt_alignment(state, missing)
-    siblings = policy.topology.bits_of_cores_of(held) & policy.available_bits(state)
-    added = policy.choose(CpuState(), min(missing, siblings.bit_count()), None, reusable=siblings)
-    state = replace(state, default_bits=state.default_bits & ~added)
-    home = allocator.topology.node_of_cpu()
-    near = mask_of({home[cpu] for cpu in holding.cpus if cpu in home})
-    return held | added | policy.choose(state, missing - added.bit_count(), near or None, reusable=0)
+        if wanted < first.bit_count():
+            return self._extended(0, pool=first, count=wanted)
+        return self._extended(first, pool=held & ~first, count=wanted - first.bit_count())
+
+    def _grown(self, ledger: Ledger, *, held: int, missing: int) -> int:
+        policy, state = self.allocator.cpu, cpu_state(self.allocator, ledger)
+        free = policy.available_bits(state)
+        if missing > free.bit_count():
+            raise AllocationError(
+                f"{missing} more CPUs are needed, {free.bit_count()} are available", reason="cpu"
+            )
+        policy.check_smt_alignment(state, missing)
+        usable = usable_cpus(self.allocator, free | held) & free
+        return self._extended(held, pool=usable if missing <= usable.bit_count() else free, count=missing)
+
+    def _extended(self, kept: int, *, pool: int, count: int) -> int:
+        """Return ``kept`` and ``count`` CPUs of the pool, with each device's share on its NUMA node."""
+        if not self.leaders:
+            return self._with_closest(kept, pool=pool, count=count)
+        shares = divide_cpus(self.allocator, count, leaders=self.leaders, free_bits=pool, held_bits=kept)
+        for node, share in shares.items():
+            kept = self._with_closest(kept, pool=pool & self.allocator.cpu.topology.numa[node], count=share)
+        return kept
+
+    def _with_closest(self, kept: int, *, pool: int, count: int) -> int:
+        """Add CPUs of the pool: the container's first ones, then the rest of its cores, then any."""
+        total = kept.bit_count() + count
+        kept = self._filled(kept, pool=pool & self.first_bits, total=total)
+        kept = self._filled(kept, pool=pool & self.allocator.cpu.topology.bits_of_cores_of(kept), total=total)
+        return self._filled(kept, pool=pool, total=total)
+
+    def _filled(self, kept: int, *, pool: int, total: int) -> int:
+        """Add CPUs until there are ``total`` or the pool is empty, from the NUMA nodes in use first."""
+        policy, pool = self.allocator.cpu, pool & ~kept
+        count = min(total - kept.bit_count(), pool.bit_count())
+        if not count:
+            return kept
+        near = mask_of(node for node, bits in policy.topology.numa.items() if bits & kept and bits & pool)
+        # A running container may hold CPUs that later settings reserve.
+        return kept | policy.choose(CpuState(pool), count, near or None, reusable=pool & policy.reserved_bits)
 
 
 def _memory(

@@ -61,6 +61,31 @@ async def test_cpus_and_devices_are_on_one_numa_node(node: Node) -> None:
     assert not served.log.troubles
 
 
+async def resized(node: Node, container: Container, cores: int) -> frozenset[int]:
+    limits = Resources(cpu_shares=cores * 1024, cpu_quota=cores * 100_000, cpu_period=100_000)
+    await node.runtime.update_container(container.id, limits)
+    return cpus(node, container)
+
+
+async def test_a_reversed_resize_returns_to_the_first_cpus_after_a_restart(node: Node) -> None:
+    async with node.serving("exclusive", strategy="most-allocated"):
+        neighbour, poller = [await whole(node, name, 3, {VF: 1}) for name in ("neighbour", "poller")]
+        assert cpus(node, poller) == {4, 5, 6}
+        await resized(node, neighbour, 1)
+        assert await resized(node, poller, 8) == {2, 3, 4, 5, 6, 7, 9, 10}
+    async with node.serving("exclusive", strategy="most-allocated"):
+        assert await resized(node, poller, 6) == {2, 3, 4, 5, 6, 7}
+        assert await resized(node, poller, 3) == {4, 5, 6}
+
+
+async def test_a_resize_keeps_the_share_of_each_gpu(node: Node) -> None:
+    async with node.serving("exclusive"):
+        trainer = await whole(node, "trainer", 8, {GPU: 8})
+        assert cpus(node, trainer) == {1, 2, 3, 4, 9, 10, 11, 12}
+        assert await resized(node, trainer, 4) == {1, 2, 9, 10}
+        assert await resized(node, trainer, 10) == {1, 2, 3, 4, 5, 9, 10, 11, 12, 13}
+
+
 @pytest.mark.parametrize("pods_api", [False, True])
 async def test_init_containers_and_sidecars(node: Node, pods_api: bool) -> None:
     """One that ends leaves its CPUs to the pod's next ones; a sidecar keeps its own."""

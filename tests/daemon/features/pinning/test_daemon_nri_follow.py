@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from cluster_site import env_of
-from daemon_site import GPU, VF, Served, Site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, http_anywhere, pod, until
 from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node, page
@@ -119,6 +121,63 @@ async def test_memory_is_pinned_where_the_limits_fit(node: Node) -> None:
         unlimited = await node.run("unlimited", {VF: 1})
     assert [one.resources.mems for one in (fits, full, unlimited)] == ["0", "", ""]
     assert {one.resources.cpus for one in (fits, full, unlimited)} == {"0-7"}
+
+
+def give_hugepages(node: Node) -> None:
+    """Make 16 of each NUMA node's 32 GiB pages of 1 GiB."""
+    for numa in CPUS:
+        pages = f"sys/devices/system/node/node{numa}/hugepages/hugepages-1048576kB"
+        node.site.host.tree.file(f"{pages}/nr_hugepages", "16")
+
+
+@pytest.mark.parametrize(
+    ("pods", "mems"),
+    [
+        pytest.param([(16, {"1GB": 16})], ["0"], id="both fit exactly"),
+        pytest.param([(1, {"1GB": 24})], [""], id="too few pages"),
+        pytest.param([(1, {"2MB": 1})], [""], id="no pages of that size"),
+        pytest.param([(20, {})], [""], id="hugepages are not ordinary memory"),
+        pytest.param([(1, {"1GB": 10}), (1, {"1GB": 10})], ["0", ""], id="a bound pod has the pages"),
+        pytest.param(
+            [(1, {"1GB": 24}), (1, {"1GB": 4}), (1, {})], ["", "", "0"], id="an unbound pod has them"
+        ),
+    ],
+)
+async def test_memory_is_pinned_only_where_the_hugepages_fit(node: Node, pods, mems: list[str]) -> None:
+    """Each pod has GiB of memory, and GiB by page size."""
+    give_hugepages(node)
+    async with node.serving(strategy="most-allocated", nri={"memory": True}):
+        for number, (memory, pages) in enumerate(pods):
+            hugepages = {size: amount << 30 for size, amount in pages.items()}
+            made = await node.run(f"p{number}", {VF: 1}, memory_limit_bytes=memory << 30, hugepages=hugepages)
+            assert (made.resources.cpus, made.resources.mems) == ("0-7", mems[number])
+
+
+@pytest.mark.parametrize(("pages", "mems"), [(16, "0"), (24, "")])
+async def test_hugepages_count_where_only_the_spec_has_them(root: Path, pages: int, mems: str) -> None:
+    node = Node(
+        build_site(root, machine=replace(MACHINE, static_memory=False)), FakeRuntime(root / "nri.sock")
+    )
+    give_hugepages(node)
+    node.site.pods_api = True
+    main = ContainerSpec("main", {VF: 1}, hugepages_bytes={"hugepages-1Gi": pages << 30})
+    async with (
+        node.site.kubelet,
+        node.runtime.running(),
+        node.serving(strategy="most-allocated", nri={"memory": True}),
+    ):
+        [made] = await node.run_pod(pod("du", containers=(main,)), memory_limit_bytes=1 << 30)
+    assert made.resources.mems == mems
+
+
+@pytest.mark.parametrize("cpus", ["", "1-2"], ids=["beside its devices", "beside the kubelet's CPUs"])
+async def test_memory_that_outgrows_its_numa_node_is_unbound(node: Node, cpus: str) -> None:
+    give_hugepages(node)
+    async with node.serving(strategy="most-allocated", nri={"memory": True}):
+        made = await node.run("grows", {VF: 1}, cores=2, cpus=cpus, memory_limit_bytes=1 << 30)
+        for size, mems in ((16, "0"), (17, "0-1")):
+            await node.runtime.update_container(made.id, Resources(memory_limit_bytes=size << 30))
+            assert (node.now(made).cpus, node.now(made).mems) == (made.resources.cpus, mems)
 
 
 async def test_memory_is_pinned_beside_cpus_that_the_kubelet_gives(node: Node) -> None:

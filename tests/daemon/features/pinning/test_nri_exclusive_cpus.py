@@ -22,6 +22,7 @@ from numaplace.core.model import pod as requested
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.pinning.allocator import HostLimits, allocator_for
+from numaplace.core.pinning.annotation import ANNOTATION, from_annotation
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.attribution import NO_SPECS, Specs
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
@@ -124,12 +125,16 @@ class Containerd:
             self.apply(await self.plugin.stop_container(pod, container))
 
     async def resize(self, container: Container, cpus: int) -> None:
+        """Resize a container, and check that the CPUs of its creation are the last that it loses."""
+        first = from_annotation(container.annotations[ANNOTATION]).cpus & self.cpus(container)
         wanted = Resources(cpu_shares=cpus * 1024, cpu_quota=cpus * 100_000, cpu_period=100_000)
         now = self.containers[container.id]
         updates = await self.plugin.update_container(self.pods[now.pod_id], now, wanted)
         resources = replace(now.resources, cpu_shares=wanted.cpu_shares, cpu_quota=wanted.cpu_quota)
         self.containers[container.id] = replace(now, resources=resources)
         self.apply(updates)
+        if container.id in self._alone:
+            assert len(first & self.cpus(container)) == min(cpus, len(first))
 
     async def restart_plugin(self) -> list[Update]:
         return await self.synchronize(Runtime("containerd", "v2.4.2", "v0.12.3"), self.containers)
@@ -228,6 +233,18 @@ async def test_a_start_that_is_cut_off_costs_nobody_exclusive_cpus(cpus: float, 
     assert runtime.cpus(second).isdisjoint(runtime.cpus(other))
     await runtime.end(second)
     assert runtime.cpus(plain) == CPUS - runtime.cpus(other)
+
+
+async def test_a_container_of_the_static_cpu_manager_keeps_its_cpus_through_resizes() -> None:
+    runtime = Containerd()
+    made = await runtime.create(2)
+    runtime.containers[made.id] = replace(made, resources=replace(made.resources, cpus="6-7"), annotations={})
+    await runtime.restart_plugin()
+    await runtime.resize(made, 6)
+    reconnected = Runtime("containerd", "v2.4.2")
+    await runtime.plugin.synchronize(reconnected, [*runtime.pods.values()], [*runtime.containers.values()])
+    await runtime.resize(made, 2)
+    assert runtime.cpus(made) == {6, 7}
 
 
 async def test_an_update_that_reached_only_the_runtime_is_made_at_the_next_connection() -> None:

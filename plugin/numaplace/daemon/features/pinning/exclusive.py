@@ -160,7 +160,8 @@ class ExclusiveCpus(Plugin):
         for pod, container in found:
             holdings.lives.runs_in(pod)
             running, known = self._running.add(pod, container), before.by_id.get(container.id)
-            running.degraded = known.degraded if known else {}
+            if known:
+                running.degraded, running.first_bits = known.degraded, known.first_bits
         found = [(pod, container) for pod, container in found if container.id in self._running.by_id]
         if self._others_pin():
             # Were they taken for ours, a kubelet that seems to pin none for a moment would lose its cpusets.

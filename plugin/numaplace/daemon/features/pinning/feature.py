@@ -170,6 +170,7 @@ class PinningFeature(Feature):
                     self._report,
                     sysfs=sysfs,
                     kubelet_pins=self._kubelet_pins_cpus,
+                    specs=lambda: services.pods.specs,
                 )
             return True
         try:

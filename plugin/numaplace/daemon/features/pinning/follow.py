@@ -12,12 +12,19 @@ from numaplace.adapters.nri.values import Adjustment, Container, Created, Pod, R
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.ranges import ranges
 from numaplace.core.pinning.annotation import ANNOTATION, to_annotation
-from numaplace.core.pinning.follow import Host, LeftAlone, Need, Pinned, follow, follow_cpus
+from numaplace.core.pinning.follow import Host, LeftAlone, Need, Pinned, follow, follow_cpus, has_memory
 from numaplace.core.pinning.ledger import Holding
+from numaplace.core.state.attribution import Specs
 from numaplace.daemon.features.pinning.crio import as_they_run, is_partitioned
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.report import CpuUse, NriReport, PinnedContainer
-from numaplace.daemon.features.pinning.specs import SHARES_PER_CPU, annotated, limit_quota
+from numaplace.daemon.features.pinning.specs import (
+    SHARES_PER_CPU,
+    after_update,
+    annotated,
+    hugepages_of,
+    limit_quota,
+)
 from numaplace.daemon.features.pinning.starts import FailedStarts, Key, with_their_pods
 
 WHY = "beside its devices"
@@ -55,7 +62,9 @@ class FollowDevices(Plugin):
         *,
         sysfs: Path,
         kubelet_pins: Callable[[], bool],
+        specs: Callable[[], Specs],
     ) -> None:
+        self._specs = specs
         self._kubelet_pins = kubelet_pins
         self._devices = devices
         self._host = host
@@ -84,7 +93,8 @@ class FollowDevices(Plugin):
         found = self._with_ownership(found)
         self._followers = {}
         updates: list[Update] = []
-        for pod, container in sorted(found, key=lambda one: not one[1].resources.cpus):
+        found.sort(key=lambda one: (not one[1].resources.cpus, not one[1].resources.mems))
+        for pod, container in found:
             is_foreign = container.resources.cpus and ANNOTATION not in container.annotations
             if not is_foreign and self._devices.has_unlocated_claims(pod):
                 updates += await self._keep(pod, container)
@@ -177,29 +187,30 @@ class FollowDevices(Plugin):
         before = self._followers.get(container.id)
         if before is None:
             return ()
-        host, was = self._host, container.resources
+        host = self._host
+        need = self._need(pod, replace(container, resources=after_update(container.resources, requested)))
+        others = [one.pinned for id_, one in self._followers.items() if id_ != container.id]
         if before.pinned.given and host.mask_of(parse_cpulist(requested.cpus)) in (0, before.pinned.mask):
-            return ()
+            return self._resize(container.id, need, others=others)
         if requested.cpus:
             del self._followers[container.id]
             self._report.left_alone(pod, container.name, LeftAlone.OTHERS)
             return (Update(container.id, mems=ranges(host.memory_bytes)),) if before.pinned.in_memory else ()
-        need = _need(
-            replace(
-                was,
-                cpu_shares=requested.cpu_shares or was.cpu_shares,
-                memory_limit_bytes=requested.memory_limit_bytes or was.memory_limit_bytes,
-            )
-        )
-        others = [one.pinned for id_, one in self._followers.items() if id_ != container.id]
-        if (now := follow(host, [before.pinned.mask], need, others)) is not LeftAlone.NO_ROOM:
-            unbinds = before.pinned.in_memory and isinstance(now, Pinned) and not now.in_memory
-            pinned = replace(before.pinned, need=need, in_memory=before.pinned.in_memory and not unbinds)
-            self._followers[container.id] = replace(before, pinned=pinned)
-            return (Update(container.id, mems=ranges(host.memory_bytes)),) if unbinds else ()
+        if follow(host, [before.pinned.mask], need, others) is not LeftAlone.NO_ROOM:
+            return self._resize(container.id, need, others=others)
         del self._followers[container.id]
         self._report.left_alone(pod, container.name, LeftAlone.NO_ROOM)
         return (Update(container.id, ranges(host.all_cpus), ranges(host.memory_bytes)),)
+
+    def _resize(self, id_: str, need: Need, *, others: Sequence[Pinned]) -> Sequence[Update]:
+        """Note the need of a container that keeps its CPUs, and unbind memory that no longer fits."""
+        host, follower = self._host, self._followers[id_]
+        was = follower.pinned
+        has_grown = need.memory_bytes > was.need.memory_bytes
+        unbinds = was.in_memory and has_grown and not has_memory(host, was.mask, need=need, others=others)
+        now = replace(was, need=need, in_memory=was.in_memory and not unbinds)
+        self._followers[id_] = replace(follower, pinned=now)
+        return (Update(id_, mems=ranges(host.memory_bytes)),) if unbinds else ()
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
         del pod
@@ -220,24 +231,32 @@ class FollowDevices(Plugin):
             return LeftAlone.REFUSED
         if container.resources.cpus:
             return await self._beside_cpus(pod, container)
-        return self._place(self._host, container, masks)
+        return self._place(pod, container, masks)
 
-    def _place(self, host: Host, container: Container, masks: Sequence[int]) -> Pinned | LeftAlone:
+    def _place(self, pod: Pod, container: Container, masks: Sequence[int]) -> Pinned | LeftAlone:
         others = [one.pinned for one in self._followers.values()]
-        return follow(host, masks, _need(container.resources), others)
+        return follow(self._host, masks, self._need(pod, container), others)
+
+    def _need(self, pod: Pod, container: Container) -> Need:
+        resources = container.resources
+        return Need(
+            resources.cpu_shares * 1000 // SHARES_PER_CPU,
+            resources.memory_limit_bytes,
+            hugepages_of(pod, container, specs=self._specs()),
+        )
 
     async def _beside_cpus(self, pod: Pod, container: Container) -> Pinned | LeftAlone:
         """Return where the memory comes from if somebody else has set the CPUs, but not that."""
         host, has = self._host, container.resources
         others = [one.pinned for one in self._followers.values()]
-        found = follow_cpus(host, parse_cpulist(has.cpus), _need(has), others)
+        found = follow_cpus(host, parse_cpulist(has.cpus), self._need(pod, container), others)
         if isinstance(found, Pinned) and has.mems in ("", found.pinning.mems):
             return found
         return LeftAlone.OTHERS
 
     async def _take_over(self, pod: Pod, container: Container, masks: Sequence[int]) -> Sequence[Update]:
         """Note a container that is there already, or pin it."""
-        found = self._place(self._host, container, masks)
+        found = self._place(pod, container, masks)
         has = container.resources
         is_there = isinstance(found, Pinned) and has.cpus == found.pinning.cpus
         if has.cpus and not is_there and ANNOTATION not in container.annotations:
@@ -273,7 +292,3 @@ class FollowDevices(Plugin):
 def _mems(found: Pinned, container: Container) -> str:
     """Return what to set for the memory: nothing where somebody has set it."""
     return "" if container.resources.mems else found.pinning.mems
-
-
-def _need(resources: Resources) -> Need:
-    return Need(resources.cpu_shares * 1000 // SHARES_PER_CPU, resources.memory_limit_bytes)

@@ -187,9 +187,8 @@ class Holdings:
             self.ledger = before.without([running.key] if holding else [])
             self._set_degraded(running, {})
             return
-        refused = (
-            self._resize(spec, name) if holding is not None and spec.uid not in before.planned_at else ""
-        )
+        is_assigned = holding is not None and spec.uid not in before.planned_at
+        refused = self._resize(running, spec, device_masks=masks) if is_assigned else ""
         lacking = self._assign(running.pod, spec, name, until_seconds=until_seconds)
         holding = self.ledger.holdings[running.key]
         faults = dict(placement_faults(self.allocator, self.ledger, holding, device_mask=union_of(masks)))
@@ -206,6 +205,7 @@ class Holdings:
         if may_fail and (clause := faults.get(Degraded.SHARED) or faults.get(Degraded.NOT_RESIZED)):
             self.ledger = before
             raise PodRefusedError(f"container {name} {clause} (nri.requireExclusiveCPUs is true)")
+        running.first_bits = running.first_bits or holding.cpu_bits
         if self.allocator.settings.pin_memory and not holding.memory:
             faults[Degraded.MEMORY] = "takes memory from any NUMA node"
         if lacking:
@@ -306,8 +306,15 @@ class Holdings:
             return ()
         return plans[name].lacking if name in plans else ()
 
-    def _resize(self, spec: requested.Pod, name: str) -> str:
+    def _resize(self, running: Running, spec: requested.Pod, *, device_masks: Collection[int]) -> str:
         """Fit a holding to the spec; return why it keeps its number of CPUs, if it does."""
-        resized = resize(self.allocator, self.ledger, spec, named(spec, name))
+        resized = resize(
+            self.allocator,
+            self.ledger,
+            spec,
+            named(spec, running.name),
+            first_bits=running.first_bits,
+            device_masks=device_masks,
+        )
         self.ledger = resized.ledger
         return resized.refused

@@ -15,6 +15,7 @@ from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import MEMORY
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.follow import Host
+from numaplace.daemon.features.pinning.specs import hugepages_in
 from numaplace.util.threads import in_thread
 
 
@@ -55,9 +56,14 @@ def host_of(machine: Machine) -> Host:
     """Return the CPUs and memory that mode ``follow`` can use."""
     limits = machine.limits
     cpus = {node: online - limits.excluded for node, online in machine.topology.cpus.items()}
+    hugepages = {node: hugepages_in(amounts) for node, amounts in machine.memory.items()}
     return Host(
         {node: usable for node, usable in cpus.items() if usable},
-        {node: amounts[MEMORY] for node, amounts in machine.memory.items()},
+        {
+            node: max(amounts[MEMORY] - sum(hugepages[node].values()), 0)
+            for node, amounts in machine.memory.items()
+        },
         limits.isolated,
         limits.gpu_memory_nodes,
+        hugepages,
     )

@@ -15,7 +15,7 @@ from numaplace.core.pinning.degraded import Degraded
 from numaplace.core.pinning.ledger import Holding, Ledger, shared_bits
 from numaplace.core.pinning.pinning import pinning_of
 from numaplace.core.pinning.shared import Follower, shared_beside
-from numaplace.daemon.features.pinning.specs import limit_quota
+from numaplace.daemon.features.pinning.specs import annotated, limit_quota
 
 UNKNOWN = "?"
 """Stands for an unknown cpuset, which is always set again."""
@@ -27,6 +27,7 @@ class Running:
 
     So is ``cpu_quota``; ``container`` has the kubelet's limits. A ``frozen`` container gets no updates.
     ``degraded`` has a clause for each thing that it lacks. ``follows`` is set if it has devices.
+    ``first_bits`` are the exclusive CPUs that it was created with, or else the first that it was seen with.
     """
 
     id: str
@@ -40,6 +41,7 @@ class Running:
     frozen: bool = False
     degraded: dict[Degraded, str] = field(default_factory=dict)
     follows: Follower | None = None
+    first_bits: int = 0
 
     @property
     def name(self) -> str:
@@ -82,6 +84,7 @@ class RunningContainers:
             resources.mems,
             resources.cpu_quota,
             container,
+            first_bits=(annotated(pod, container) or Holding()).cpu_bits,
         )
         self.by_id[container.id] = self._by_pod.setdefault(uid, {})[container.name] = running
         if container.state in (ContainerState.RUNNING, ContainerState.PAUSED):

@@ -80,6 +80,18 @@ def amounts_of(resources: Resources) -> Amounts:
     return amounts
 
 
+def hugepages_in(amounts: Amounts) -> Amounts:
+    return {name: size for name, size in amounts.items() if size and name.startswith(HUGEPAGES_PREFIX)}
+
+
+def hugepages_of(pod: Pod, container: Container, *, specs: Specs) -> Amounts:
+    """Return a container's hugepages in bytes. Only the spec has them if the runtime sets no such limits."""
+    known = known_spec(pod, specs)
+    containers = known.in_order if known else ()
+    limits: Amounts = next((one.limits for one in containers if one.name == container.name), {})
+    return hugepages_in({**limits, **amounts_of(container.resources)})
+
+
 def _limit_of(resources: Resources) -> int:
     """Return the CPU limit in thousandths; 0 where there is none, or where the kubelet sets no quota."""
     return limit_quota(resources) * 1000 // (resources.cpu_period or 1)
