@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.machine import Machine, Request
-from bench.parts import Child, Daemon, PodResources, channel, cpu_seconds, rss_mib
+from bench.parts import Child, Daemon, PodResources, channel, cpu_seconds, rss_mib, watchdog_pss_mib
 from bench.stats import Row, middle_round
 from tests.doubles.host import FakeHost
 
@@ -23,7 +23,7 @@ IDLE_AFTER_SECONDS = 15.0
 """By then a daemon has scanned twice, and has seen each pod of the List in several orders."""
 LISTINGS = 8
 
-MAX_RSS_MIB = 60.0
+MAX_RSS_MIB, MAX_WATCHDOG_MIB = 60.0, 6.0
 MAX_START_RATIO, MAX_IDLE_RATIO = 4.5, 1.5
 
 
@@ -48,9 +48,11 @@ def measure_size(folder: Path) -> list[Row]:
             time.sleep(IDLE_AFTER_SECONDS)
             idle, bare_idle = _idle(daemon.pid, lister.pid)
             rss, bare_rss = rss_mib(daemon.pid), rss_mib(bare.pid)
+            watchdog = watchdog_pss_mib(daemon.pid)
     start = middle_round(starts, bare_starts, 50, rounds=STARTS)
     return [
         Row("resident memory after start, beside a bare server", "MiB", rss, bare_rss, max_value=MAX_RSS_MIB),
+        Row("memory that the watchdog adds (PSS)", "MiB", watchdog, 0, max_value=MAX_WATCHDOG_MIB),
         Row("start to registered, beside a bare server", "s", *start, max_ratio=MAX_START_RATIO),
         Row("idle CPU, beside a bare List each second", "%", idle, bare_idle, max_ratio=MAX_IDLE_RATIO),
     ]

@@ -210,6 +210,7 @@ def test_circuit_breaker(site: EquippedNode, steered: Steered, tmp_path: Path) -
         fill(site)
         site.wait_withheld(daemon, {VF: frozenset((0, 1, 2))})
         # A poll between the two pods would prevent the rejection. Neither pod needs a call to the daemon.
+        daemon.kill_watchdog()
         daemon.process.signal(signal.SIGSTOP)
         try:
             compute, refused = land(site, pods_of("burst", cpu_only(13), FOUR))

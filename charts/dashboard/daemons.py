@@ -313,7 +313,8 @@ KUBELET = Row(
             "Registrations, task restarts and reloads",
             "Per 5 minutes: registrations by result (each kubelet restart causes one), restarted daemon "
             "tasks and configuration reloads. Also daemons that are not serving normally, by handover "
-            "state, and nodes without inotify. All should be rare.",
+            "state, nodes without inotify, and nodes whose watchdog has killed a daemon within an hour. "
+            "All should be rare.",
             {
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_registrations_total{{{OURS}}}[5m]))",
@@ -322,6 +323,8 @@ KUBELET = Row(
                 "reloads {{result}}": f"sum by (result) (increase(numaplace_reloads_total{{{HERE}}}[5m]))",
                 "daemons {{state}}": f'sum by (state) (numaplace_handover_state{{{HERE},state!="serving"}})',
                 "nodes without inotify": without(by_node("numaplace_inotify_available")),
+                "nodes with a watchdog kill": "count(time() - "
+                f"({by_node('numaplace_watchdog_last_kill_timestamp_seconds')} > 0) < 3600)",
             },
         ),
         Panel(

@@ -45,6 +45,7 @@ class Daemon:
         host: str = "127.0.0.1",
     ) -> None:
         self.config_file = folder / "numaplace.yaml"
+        self.command = [str(COMMAND)]
         self.env = dict(env or {})
         self._host = host
         self._port = free_ports(1)[0]
@@ -65,7 +66,7 @@ class Daemon:
         # Our own variables, and those of whoever runs the tests, would be taken as settings.
         env = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
         env |= self.env
-        self._process = Process([str(COMMAND), "run", "--config", str(self.config_file)], self.log, env=env)
+        self._process = Process([*self.command, "run", "--config", str(self.config_file)], self.log, env=env)
 
     def kill(self) -> None:
         """SIGKILL: no chance to say goodbye."""
@@ -79,6 +80,11 @@ class Daemon:
         code = self._process.stop()
         self._process = None
         return code
+
+    def kill_watchdog(self) -> None:
+        """Allow a test to stop the daemon for as long as a busy machine needs."""
+        [watchdog] = Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()
+        os.kill(int(watchdog), signal.SIGKILL)
 
     def reload(self) -> None:
         """SIGHUP."""

@@ -162,6 +162,7 @@ def trouble(metrics: Metrics) -> None:
     metrics.set_cluster_watch(connected=False)
     metrics.set_inotify(available=False)
     metrics.set_handover(HandoverState.UNLOCKED)
+    metrics.follow_watchdog(lambda: 60.0)
 
 
 @dataclass(frozen=True, slots=True)

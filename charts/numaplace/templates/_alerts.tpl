@@ -129,6 +129,12 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: A task of numaplace on {{ "{{ $labels.node }}" }} keeps exiting ({{ "{{ $labels.task }}" }})
     description: The task is restarted each time. The log of the numaplace pod says why it exits.
+- alert: NumaplaceFrozen
+  expr: time() - max by (node) (numaplace_watchdog_last_kill_timestamp_seconds > 0) < 3600
+  labels: {severity: warning}
+  annotations:
+    summary: numaplace on {{ "{{ $labels.node }}" }} froze, and its watchdog killed it
+    description: Pods under admission may have failed. The previous log of the numaplace container has the stacks.
 - alert: NumaplaceReloadRefused
   expr: sum by (node) (increase(numaplace_reloads_total{result="refused"}[15m])) > 0
   labels: {severity: warning}

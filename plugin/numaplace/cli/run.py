@@ -57,12 +57,16 @@ def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], 
 def main(argv: Sequence[str], console: Console) -> int:
     loader = config_loader(parser().parse_args(argv), console.env)
     # Imported after the arguments are checked: a usage error is reported at once.
-    with importing():
-        from numaplace.daemon.app import serve
-    keep_freed()
+    from numaplace.daemon.watchdog.link import running_watchdog
 
-    async def run() -> int:
-        asyncio.get_running_loop().call_later(STARTED_SECONDS, give_back)
-        return await serve(loader)
+    # The watchdog may need a fork, which is only safe before gRPC is loaded.
+    with running_watchdog() as watchdog:
+        with importing():
+            from numaplace.daemon.app import serve
+        keep_freed()
 
-    return asyncio.run(run())
+        async def run() -> int:
+            asyncio.get_running_loop().call_later(STARTED_SECONDS, give_back)
+            return await serve(loader, watchdog)
+
+        return asyncio.run(run())

@@ -20,10 +20,12 @@ from functools import partial
 from typing import Any, TypeVar
 
 from numaplace import __version__
+from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.config.load import Loaded
 from numaplace.daemon.feature_table import import_features
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.node import Node
+from numaplace.daemon.watchdog.link import RECORD, Watchdog, last_kill_seconds
 from numaplace.metrics.labels import ReloadResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import InputError
@@ -62,7 +64,7 @@ class Signals:
             future.cancel()
 
 
-async def serve(load: Load, *, env: Mapping[str, str] | None = None) -> int:
+async def serve(load: Load, watchdog: Watchdog, *, env: Mapping[str, str] | None = None) -> int:
     """Run the daemon until a signal ends it; return the exit code.
 
     ``load`` reads the configuration; its ``InputError`` at the start, and that of an address or directory
@@ -75,9 +77,8 @@ async def serve(load: Load, *, env: Mapping[str, str] | None = None) -> int:
     with logging_to() as log, _signals() as signals:
         log.info("starting", version=__version__)
         metrics = Metrics(version=__version__, clock=time.monotonic)
-        await _Daemon(load, signals, log=log, metrics=metrics, env=os.environ if env is None else env).run(
-            loaded
-        )
+        env = os.environ if env is None else env
+        await _Daemon(load, signals, watchdog=watchdog, log=log, metrics=metrics, env=env).run(loaded)
         log.info("stopped")
     return 0
 
@@ -118,6 +119,7 @@ class _Serving:
 class _Daemon:
     load: Load
     signals: Signals
+    watchdog: Watchdog
     log: EventLog
     metrics: Metrics
     env: Mapping[str, str]
@@ -157,6 +159,9 @@ class _Daemon:
         )
         context = AsyncExitStack()
         await context.enter_async_context(node.running())
+        record = loaded.config.kubelet.device_plugin_directory / OWN_FOLDER / RECORD
+        self.watchdog.watch(record, self.log)
+        self.metrics.follow_watchdog(partial(last_kill_seconds, record))
         return _Serving(node, loaded, context)
 
     async def _retire(self, former: _Serving) -> None:

@@ -163,6 +163,11 @@ class Metrics:
         self._handover = families.gauge(
             "handover_state", "1 for the daemon's state among the daemons of its node.", "state"
         )
+        self._watchdog_kill = Gauge(
+            f"{PREFIX}_watchdog_last_kill_timestamp_seconds",
+            "Unix time at which the watchdog last killed a daemon on this node; 0 if it never has.",
+            registry=self._registry,
+        )
         self._inotify = Gauge(
             f"{PREFIX}_inotify_available",
             "0 when sockets are watched by polling only.",
@@ -309,6 +314,10 @@ class Metrics:
     def set_handover(self, state: HandoverState) -> None:
         for one in HandoverState:
             self._handover.at(one).set(int(one is state))
+
+    def follow_watchdog(self, last_kill_seconds: Callable[[], float]) -> None:
+        """Call the function in each ``render``: in a handover, the other daemon may be killed later."""
+        self._watchdog_kill.set_function(last_kill_seconds)
 
     def set_inotify(self, *, available: bool) -> None:
         self._inotify.set(int(available))

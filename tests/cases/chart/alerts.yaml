@@ -133,6 +133,14 @@
   fires: 43m
   labels: {node: n1, task: poller, severity: warning}
   summary: A task of numaplace on n1 keeps exiting (poller)
+- alert: NumaplaceFrozen
+  series:
+    'numaplace_watchdog_last_kill_timestamp_seconds{node="n1"}': "0x10 630x70"
+    'numaplace_watchdog_last_kill_timestamp_seconds{node="n2"}': "0x80"
+  quiet: 72m
+  fires: 12m
+  labels: {node: n1, severity: warning}
+  summary: numaplace on n1 froze, and its watchdog killed it
 - alert: NumaplaceReloadRefused
   series:
     'numaplace_reloads_total{node="n1",result="refused"}': "0x10 1x20"

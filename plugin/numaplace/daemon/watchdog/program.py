@@ -1,0 +1,231 @@
+"""The watchdog: ``python program.py PID BEATS STACKS LIMIT_SECONDS``.
+
+``BEATS`` is the descriptor of a socket on which the daemon's event loop sends heartbeats. Each holds the path
+of the *record*, an empty file whose modification time tells the next daemon of a kill. ``STACKS`` is the
+descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
+
+This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
+little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
+"""
+
+from __future__ import annotations
+
+import _thread
+import ctypes
+import os
+import select
+import signal
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+BEATS_PER_LIMIT = 8
+"""How many heartbeats are due within the limit. The watchdog probes a silent daemon as often."""
+
+DAEMON_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+"""The signals that the daemon handles. The watchdog starts with them blocked."""
+
+STACKS_SIGNAL = signal.SIGRTMIN
+KILLED = "the event loop has stopped; the watchdog kills the daemon"
+
+_REPORT_SECONDS = 3.0
+"""The longest delay of a kill by its log line and its record."""
+_STACKS_SECONDS = 1.0
+"""The stacks have no end marker: they count as complete after a pause of this length."""
+_STACKS_BYTES = 10_000
+"""Container runtimes split log lines above 16 KiB."""
+_PATH_BYTES = 4096
+_CONTINUE_SECONDS = 2
+
+_STATE, _MAJOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 0, 9, 11, 12
+"""The fields of ``/proc/PID/stat``, counted from the first one after the command's name."""
+
+
+class Activity:
+    """What the kernel shows of a process now. A process that cannot be read counts as sleeping."""
+
+    def __init__(self, directory: str) -> None:
+        self.cpu_seconds, self.major_faults = 0.0, 0
+        self.stopped = self.runnable = False
+        with suppress(OSError):
+            fields = _stat(directory)
+            ticks = int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])
+            self.cpu_seconds = ticks / os.sysconf("SC_CLK_TCK")
+            self.major_faults = int(fields[_MAJOR_FAULTS])
+            self.stopped = fields[_STATE] in (b"T", b"t")
+            for thread in os.listdir(f"{directory}/task"):
+                with suppress(OSError):  # The thread has exited.
+                    self.runnable |= _stat(f"{directory}/task/{thread}")[_STATE] == b"R"
+
+
+def _stat(directory: str) -> list[bytes]:
+    with open(f"{directory}/stat", "rb") as file:
+        return file.read().rpartition(b")")[2].split()
+
+
+def stalled_seconds(before: Activity, after: Activity, *, interval_seconds: float) -> float:
+    """Return how much of an interval without a heartbeat counts towards the limit.
+
+    A daemon that waits for a CPU, or reads its evicted pages back, is only slow, and a restart would make it
+    slower. Then only the CPU time that it got counts: at 2 % of a core, 0.02 s of each second. An endless
+    loop still reaches the limit that way. Any thread's wait counts, because that thread may hold the GIL.
+    """
+    is_working = after.runnable or after.major_faults > before.major_faults
+    if after.stopped or not is_working:
+        return interval_seconds
+    return min(after.cpu_seconds - before.cpu_seconds, interval_seconds)
+
+
+class _ContinueTimer:
+    """A kernel timer that sends SIGCONT to the watchdog unless it is postponed.
+
+    Whatever stops the daemon may stop its whole process group or container, the watchdog included.
+    """
+
+    def __init__(self) -> None:
+        libc = ctypes.CDLL(None)
+        # Before glibc 2.34, timers have their own library.
+        self._library = libc if hasattr(libc, "timer_create") else ctypes.CDLL("librt.so.1")
+        self._id = ctypes.c_void_p()
+        # ``struct sigevent`` has 64 bytes: a pointer, the signal, and then zeros for SIGEV_SIGNAL.
+        event = (ctypes.c_int * 16)()
+        event[ctypes.sizeof(ctypes.c_void_p) // ctypes.sizeof(ctypes.c_int)] = signal.SIGCONT
+        self._exists = self._library.timer_create(time.CLOCK_MONOTONIC, event, ctypes.byref(self._id)) == 0
+
+    def postpone(self) -> None:
+        if self._exists:
+            # ``struct itimerspec``: the period and the first expiry, each in seconds and nanoseconds.
+            once = (ctypes.c_long * 4)(0, 0, _CONTINUE_SECONDS, 0)
+            self._library.timer_settime(self._id, 0, once, None)
+
+
+def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> bytes | None:
+    """Return the record's path once the event loop has stopped; ``None`` when the daemon exits.
+
+    Intervals are counted instead of reading a clock, so the time in which both processes were suspended, as
+    in a frozen cgroup or a paused virtual machine, is one interval at most.
+    """
+    interval_seconds, timer = limit_seconds / BEATS_PER_LIMIT, _ContinueTimer()
+    record, stalled = b"", 0.0
+    before: Activity | None = None
+    while stalled < limit_seconds:
+        timer.postpone()
+        # A punctual heartbeat comes just after one interval, and should not cause a probe.
+        if _is_readable(beats, timeout_seconds=interval_seconds * (1.25 if before is None else 1)):
+            record, stalled, before = os.read(beats, _PATH_BYTES), 0.0, None
+            if not record:
+                return None
+        elif record:  # Until its first heartbeat, the daemon is starting.
+            now = Activity(f"/proc/{pid}")
+            stalled += stalled_seconds(before or now, now, interval_seconds=interval_seconds)
+            before = now
+    return record
+
+
+def _is_readable(descriptor: int, *, timeout_seconds: float) -> bool:
+    poll = select.poll()
+    poll.register(descriptor, select.POLLIN)
+    return bool(poll.poll(timeout_seconds * 1000))
+
+
+def _report(pid: int, *, stacks: int, record: bytes) -> None:
+    """Write the record and the log line, in threads that are left behind if the disk or the log blocks.
+
+    This precedes the kill, because a container or a systemd unit ends with its daemon.
+    """
+    until = time.monotonic() + _REPORT_SECONDS
+    for running in (_in_thread(lambda: _touch(record)), _in_thread(lambda: _log(pid, stacks))):
+        running.acquire(timeout=max(until - time.monotonic(), 0))
+
+
+def _in_thread(function: Callable[[], None]) -> _thread.LockType:
+    """Start the function, and return a lock that is held until it returns."""
+
+    def run() -> None:
+        function()
+        running.release()
+
+    running = _thread.allocate_lock()
+    running.acquire()
+    _thread.start_new_thread(run, ())
+    return running
+
+
+def _touch(path: bytes) -> None:
+    with suppress(OSError):
+        with suppress(FileExistsError):
+            os.mkdir(os.path.dirname(path), 0o700)
+        with suppress(FileExistsError):
+            os.close(os.open(path, os.O_CREAT | os.O_EXCL, 0o600))
+        os.utime(path, follow_symlinks=False)
+
+
+def _log(pid: int, stacks: int) -> None:
+    """Write one line in the format of ``util.logs``. A stopped process cannot write its stacks."""
+    stopped = Activity(f"/proc/{pid}").stopped
+    text = "" if stopped else _read_stacks(pid, stacks)
+    # ``faulthandler`` writes only printable ASCII and line breaks.
+    escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+    now = time.strftime("%Y-%m-%dT%H:%M:%S.000+00:00", time.gmtime())
+    line = (
+        f'{{"time":"{now}","level":"error","event":"{KILLED}",'
+        f'"stopped":{str(stopped).lower()},"stacks":"{escaped}"}}\n'
+    )
+    with suppress(OSError):
+        os.write(sys.stderr.fileno(), line.encode())
+
+
+def _read_stacks(pid: int, stacks: int) -> str:
+    """Return the end of the stacks: the event loop's thread is the last."""
+    _send(pid, STACKS_SIGNAL)
+    text = b""
+    while _is_readable(stacks, timeout_seconds=_STACKS_SECONDS) and (more := os.read(stacks, _STACKS_BYTES)):
+        text += more
+    return text[-_STACKS_BYTES:].decode(errors="replace")
+
+
+def _send(pid: int, number: int) -> None:
+    """Signal the daemon. If it was our parent and has exited, its id may belong to another process."""
+    if os.getpid() == 1 or os.getppid() == pid:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+def _act_as_init(pid: int) -> None:
+    """Do the work of PID 1 from now on: forward signals, reap orphans, and exit as the daemon does."""
+
+    def reap(*_: object) -> None:
+        while (exited := os.waitpid(-1, os.WNOHANG))[0]:
+            if exited[0] == pid:
+                code = os.waitstatus_to_exitcode(exited[1])
+                # Container runtimes report a fatal signal in the same way.
+                os._exit(code if code >= 0 else 128 - code)
+
+    for forwarded in DAEMON_SIGNALS:
+        signal.signal(forwarded, lambda number, _: _send(pid, number))
+    signal.signal(signal.SIGCHLD, reap)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, DAEMON_SIGNALS)
+    reap()
+
+
+def _main() -> None:
+    pid, beats, stacks = map(int, sys.argv[1:4])
+    is_init = os.getpid() == 1
+    if is_init:
+        _act_as_init(pid)
+    with suppress(AttributeError):
+        # Return the memory that compiling took. Only glibc has this function.
+        ctypes.CDLL(None).malloc_trim(0)
+    if record := _wait_for_stall(pid, beats, limit_seconds=float(sys.argv[4])):
+        try:
+            _report(pid, stacks=stacks, record=record)
+        finally:
+            _send(pid, signal.SIGKILL)
+    while is_init:
+        # SIGCHLD ends the process. ``signal.pause`` would miss one that arrives just before the call.
+        time.sleep(1)
+
+
+if __name__ == "__main__":
+    _main()
