@@ -47,7 +47,7 @@ class Front:
             yield
         finally:
             self.in_use = False
-            self.end("the registration with the kubelet has ended")
+            self.changed.notify()
 
     def listed(self, unasked: int) -> None:
         """Take ``NodeState.unasked``. The first List has the pods from before the registration."""

@@ -222,6 +222,8 @@ class RunningResource:
                 if registering.done():
                     registering.result()
             finally:
+                # First, so that an open call stops waiting for the plugin's preference.
+                front.end("the registration with the kubelet has ended")
                 await _end(registering)
                 self._service.in_front = False
 

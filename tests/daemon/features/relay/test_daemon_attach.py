@@ -13,6 +13,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import RegistrationStub
 from numaplace.adapters.kubelet.channel import open_channel
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.plugin.registration import RegistrationTimes
 from numaplace.core.model.device import Device
 from numaplace.core.model.podresources import Allocatable, DeviceBlock
 from numaplace.daemon.features.relay.attach import attacher
@@ -292,8 +293,32 @@ async def test_numaplace_waits_for_a_call_in_flight_before_it_leaves(node):
         await node.attached(GPU)
         admission = asyncio.create_task(node.site.admit("p", {GPU: 1}))
         await called.wait()
-        asyncio.get_running_loop().call_later(0.3, go.set)
+        asyncio.get_running_loop().call_later(RegistrationTimes().stop_grace_seconds + 2, go.set)
     await admission
+
+
+async def test_numaplace_leaves_in_spite_of_an_allocate_that_never_returns(node, monkeypatch):
+    monkeypatch.setattr("numaplace.adapters.kubelet.plugin.service.LAST_CALL_SECONDS", 0.1)
+    plugin = await node.vendor(NVIDIA)
+    plugin.service.allocate_hook = lambda _: asyncio.Event().wait()
+    async with node.serving():
+        await node.attached(GPU)
+        admission = asyncio.create_task(node.kubelet.admit(pod("p", {GPU: 1})))
+        await until(lambda: plugin.asked("Allocate"))
+    assert not (await admission).admitted
+
+
+async def test_numaplace_chooses_without_a_slow_plugin_when_it_leaves(node):
+    plugin = await node.vendor(NVIDIA)
+    async with node.serving() as served:
+        await node.attached(GPU)
+        assert await homes(node, GPU, 1) == [0]
+        plugin.service.choosing.clear()
+        before = len(plugin.asked("GetPreferredAllocation"))
+        admission = asyncio.create_task(node.site.nodes("slow", {GPU: 1}))
+        await until(lambda: len(plugin.asked("GetPreferredAllocation")) > before)
+    assert await admission == {1}
+    assert served.count("numaplace_fallbacks_total", reason="error") == 0
 
 
 async def test_the_gate_holds_no_pod_for_an_attached_resource_while_the_daemon_is_away(node):

@@ -89,7 +89,8 @@ class PluginServer:
     async def stop(self, grace_seconds: float) -> None:
         """Let calls in flight finish, end the streams without a message, remove the socket.
 
-        A cancellation takes effect afterwards, so at most ``grace_seconds`` later.
+        A cancellation takes effect afterwards, so at most ``grace_seconds`` later. A silent server waits
+        longer for an open call (``drain_between_calls``).
         """
         try:
             await to_the_end(self._end(grace_seconds))

@@ -60,6 +60,8 @@ QUIET_SECONDS = 0.1
 """A server is idle when no call has ended for so long: others may have arrived with that one."""
 NO_PODS_SECONDS = 1.0
 """After so long without a call, no burst of pods is under way."""
+LAST_CALL_SECONDS = 12.0
+"""How long a server that leaves waits for a slow call. The chart's pod has 15 s to terminate."""
 
 _SERVICE = pb.DESCRIPTOR.services_by_name["DevicePlugin"].full_name
 _LOG = logging.getLogger(__name__)
@@ -148,12 +150,16 @@ class DevicePluginService:
 
         While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A pause
         like the recent pauses is no sign, because the next pod ends it.
+
+        ``timeout_seconds`` limits the search for such a moment. A call that is open then would fail its pod,
+        so it has until ``LAST_CALL_SECONDS``, as has the Allocate that follows a preference.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
-        self._leaving, end = True, clock() + timeout_seconds
+        self._leaving, began = True, clock()
         no_pods_seconds = max([NO_PODS_SECONDS, *(2 * one for one in calls.pauses if one < timeout_seconds)])
-        while not self._draining and (now := clock()) < end:
-            if not calls.number and now - calls.last_ended_at > no_pods_seconds:
+        while not self._draining and (now := clock()) < began + LAST_CALL_SECONDS:
+            pause_seconds = no_pods_seconds if now < began + timeout_seconds else NO_PODS_SECONDS
+            if not calls.number and now - calls.last_ended_at > pause_seconds:
                 break
             await asyncio.sleep(QUIET_SECONDS / 4)
         self.drain()

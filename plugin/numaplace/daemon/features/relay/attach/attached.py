@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
@@ -14,6 +15,9 @@ from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.features.relay.vendor import Call, Vendor
 from numaplace.daemon.resources.front import Front
+
+LAST_CHOICE_SECONDS = 2.0
+"""How long the plugin's preference is still awaited once numaplace leaves."""
 
 _T = TypeVar("_T")
 
@@ -38,6 +42,8 @@ class AttachedPlugin:
         self.called_at = -math.inf
         self._report = report
         self._clock = clock
+        self._open_choices: set[asyncio.Timeout] = set()
+        self._choices_end_at: float | None = None
 
     @property
     def devices(self) -> tuple[Device, ...]:
@@ -72,6 +78,23 @@ class AttachedPlugin:
         """Return the plugin's choice, as ``RelayedResource.preferred`` does."""
         if self.vendor.trouble or not self.options.get_preferred_allocation_available:
             return None
-        return await self._report.choice(
-            self.name, self.vendor, self.vendor.preferred(available, must_include, size)
-        )
+        limit = asyncio.timeout_at(self._choices_end_at)
+        self._open_choices.add(limit)
+        try:
+            async with limit:
+                return await self._report.choice(
+                    self.name, self.vendor, self.vendor.preferred(available, must_include, size)
+                )
+        except TimeoutError:
+            return None
+        finally:
+            self._open_choices.remove(limit)
+
+    def limit_choices(self) -> None:
+        """Prepare to leave: soon, numaplace chooses without the plugin, also in calls that are open.
+
+        A plugin may need 30 s for its preference, which is longer than the daemon has to exit.
+        """
+        self._choices_end_at = asyncio.get_running_loop().time() + LAST_CHOICE_SECONDS
+        for limit in self._open_choices:
+            limit.reschedule(self._choices_end_at)

@@ -267,6 +267,7 @@ class Attacher:
             await front.changed.until(lambda: front.ended or None)
         finally:
             front.end("numaplace stops")
+            plugin.limit_choices()
             await front.changed.until(lambda: not front.in_use or None)
             resource.attach(None)
             self._report.detached(plugin.name, front.ended)
