@@ -16,14 +16,23 @@ from cluster.manual import wait_until_attached
 from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, SOURCES, VF
+from harness.pods import Pod
 from harness.waiters import until
 from numaplace import __version__
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.pinning.annotation import ANNOTATION
 
 SAME_FILE, REUSED = "--values values.yaml", "--reuse-values"
-_REPORTED_VERSIONS = {"7a669cb": "0.1.0", "a8285d8": "0.1.0", "aa6d7bc4": "0.2.0", "551b3428": "0.3.0"}
+_REPORTED_VERSIONS = {
+    "7a669cb": "0.1.0",
+    "a8285d8": "0.1.0",
+    "aa6d7bc4": "0.2.0",
+    "551b3428": "0.3.0",
+    "13a86839": "0.4.0",
+}
 FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
+PACK_GPUS = "leftover.pack.nvidia.com.numaplace.io/gpu"
+PODS = "/api/v1/namespaces/default/pods"
 _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 
 pytestmark = pytest.mark.timeout(900)
@@ -184,3 +193,40 @@ def test_0_3_0_with_a_goal_and_a_redirected_plugin(fresh: Fresh, flags: str) -> 
     fresh.wait_for_devices(VF, NVIDIA)
     follows_the_goal()
     assert plugins() == before
+
+
+@pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
+def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> None:
+    api, node = fresh.site.api, fresh.site.nodes[0]
+
+    def affinity(**spec: object) -> object:
+        pod = Pod.of("probe", {NVIDIA: 1}).manifest()
+        return api.create(f"{PODS}?dryRun=All", pod | {"spec": pod["spec"] | spec})["spec"].get("affinity")
+
+    def labels() -> dict[str, str]:
+        return fresh.fit_labels()[0]
+
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    resources = [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]
+    install(fresh, "13a86839", {"resources": resources}, goal="pack")
+    fresh.wait_for_devices(VF, NVIDIA)
+    pasted = until(affinity, "the old policy")
+    running = fresh.run(node, {NVIDIA: 1, "cpu": 4})
+    until(lambda: labels().get("leftover.nvidia.com.numaplace.io/gpu") == "3", "the pod to count")
+    released = labels()
+
+    upgrade(fresh, flags, running)
+
+    until(lambda: PACK_GPUS in labels() and labels().items() > released.items(), "both sets", detail=labels)
+    assert PACK_GPUS in str(affinity())
+    assert affinity(affinity=pasted) == pasted
+    pod = Pod.of("pasted", {NVIDIA: 1, "cpu": 1}).manifest()
+    api.create(PODS, pod | {"spec": pod["spec"] | {"affinity": pasted}})
+    # The scheduler alone would take the idle node.
+    assert until(lambda: api.get(f"{PODS}/pasted")["spec"].get("nodeName"), "the binding") == node.name
+    fresh.shell("kubectl delete pod pasted --grace-period=1")
+
+    fresh.shell("helm rollback numaplace -n numaplace")
+    wait_for_daemons(fresh, "0.4.0")
+    until(lambda: labels() == released, "the old labels alone", detail=labels)
+    assert affinity() == pasted
