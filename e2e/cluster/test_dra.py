@@ -254,9 +254,12 @@ def test_the_documented_claim_keeps_gpus_together(cluster: DraCluster) -> None:
     page = (CHART.parents[1] / "docs/dra.md").read_text()
     [text] = re.findall(r"```yaml\n(apiVersion.*?)```", page, re.DOTALL)
 
-    def job(name: str, count: int) -> list[str]:
+    def submit(name: str, count: int) -> None:
         cluster.template(name, yaml.safe_load(text.replace("count: 4", f"count: {count}"))["spec"]["spec"])
         cluster.submit(Pod.of(name, {}), name)
+
+    def job(name: str, count: int) -> list[str]:
+        submit(name, count)
         cluster.wait(lambda: cluster.pods()[name]["spec"].get("nodeName"), f"{name} to be scheduled")
         [claim] = [claim for claim in cluster.api.items(CLAIMS) if claim["metadata"]["name"].startswith(name)]
         return sorted(result["device"] for result in claim["status"]["allocation"]["devices"]["results"])
@@ -264,4 +267,5 @@ def test_the_documented_claim_keeps_gpus_together(cluster: DraCluster) -> None:
     assert job("first", 3) == ["gpu-4", "gpu-5", "gpu-6"]
     # First fit would begin with gpu-7.
     assert job("second", 3) == ["gpu-0", "gpu-1", "gpu-2"]
-    assert job("third", 2) == ["gpu-3", "gpu-7"]
+    submit("third", 2)
+    cluster.wait(lambda: "cannot allocate all claims" in str(cluster.pods()["third"]["status"]), "it to wait")

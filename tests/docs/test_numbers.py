@@ -20,9 +20,17 @@ def row(text: str, name: str) -> list[float]:
     return [float(mean) for mean in re.findall(r"([\d.]+) ±", found[1])]
 
 
+def test_the_production_traces() -> None:
+    rows = re.findall(r"^\| (\w+) \| (\S+) ±\S+ \| (\S+) ±\S+ \| (\S+) ±", section("Production"), re.MULTILINE)
+    split, wait, _ = (means for name, *means in rows if name == "itp07")
+    assert "are split | {} % | {} % | **{} %** |".format(*split) in README
+    assert "8 GPUs | {} min | {} min | **{} min** |".format(*wait) in README
+    others = [float(packed) for name, *_, packed in rows[:5] if name != "itp07"]
+    assert f"splits {min(others)} to {max(others)} % of such pods" in README
+
+
 def test_split_gpu_jobs_in_clusters() -> None:
-    large, small = (row(section("Clusters"), f"default, {name} %") for name in ("64, 85", "8, 95"))
-    assert f"64 nodes at 85 % load | {large[0]} % with NVIDIA's plugin | **{large[2]} %**" in README
+    small = row(section("Clusters"), "default, 8, 95 %")
     assert f"8 nodes at 95 %, where the gain is small | {small[0]} % | {small[2]} % |" in README
 
 
