@@ -231,6 +231,22 @@ def test_a_topology_file_is_mounted_by_itself(tmp_path: Path) -> None:
     assert chart.mounts()[file]["readOnly"] is True
 
 
+@pytest.mark.parametrize(
+    ("mount", "from_host"),
+    [
+        ({"mountPath": "/etc/topology/"}, False),
+        ({"mountPath": "/etc/topology/topo.xml", "subPath": "topo.xml"}, False),
+        ({"mountPath": "/etc/topo"}, True),
+    ],
+)
+def test_a_topology_file_from_a_config_map_needs_none_on_the_host(mount, from_host, tmp_path: Path) -> None:
+    values = with_config({"host": {"topologyFile": "/etc/topology/topo.xml"}}) | {
+        "extraVolumes": [{"name": "topology", "configMap": {"name": "nccl-topology"}}],
+        "extraVolumeMounts": [{"name": "topology", **mount}],
+    }
+    assert ("topology-file" in render(values, tmp_path).host_paths()) == from_host
+
+
 def test_of_the_kubelets_configuration_only_the_file_is_mounted(tmp_path: Path) -> None:
     """Its folder has the kubelet's keys and the secrets of all pods."""
     chart = rendered("everything")

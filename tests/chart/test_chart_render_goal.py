@@ -80,8 +80,9 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     assert load(chart.one("ConfigMap"), tmp_path).config.relay.attach is attach
     assert not [name for name in chart.of(POLICY) if name.endswith("redirect")]
     paths = chart.host_paths()
-    assert ("relay" in paths, "proc-driver" in paths) == (False, attach)
-    assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is attach
+    sees_plugins = attach or values.get("goal") == "observe"
+    assert ("relay" in paths, "proc-driver" in paths) == (False, sees_plugins)
+    assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is sees_plugins
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
@@ -284,3 +285,9 @@ def test_the_manifests_carry_the_warnings_for_tools_that_show_no_notes(version, 
 def test_the_notes_name_the_command_where_no_policy_adds_the_affinity(version, advised, tmp_path):
     text = notes({"goal": "spread"}, tmp_path, f"--kube-version={version}")
     assert ("--goal spread -f FILE" in text) == advised
+
+
+def test_an_observing_daemon_sees_all_that_a_packing_one_sees(tmp_path):
+    observing, packing = (render(IMAGE | {"goal": goal}, tmp_path) for goal in ("observe", "pack"))
+    assert observing.host_paths() == packing.host_paths()
+    assert {"proc-driver", "plugins-registry"} <= observing.host_paths().keys()

@@ -131,12 +131,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- $value := index . 3 }}
 {{- $file := index . 2 | clean }}
 {{- $found := and (eq (dir $file) "/etc/numaplace") (hasKey (get $values $value | default dict) (base $file)) }}
-{{- range $values.extraVolumeMounts }}
-{{- if or (eq $file (clean .mountPath)) (hasPrefix (printf "%s/" (clean .mountPath)) $file) }}
-{{- $found = true }}
-{{- end }}
-{{- end }}
-{{- if not $found }}
+{{- if not (or $found (include "numaplace.inExtraVolume" (list $values $file))) }}
 - {{ index . 1 }}: {{ $file }} is in no volume. Put its content into {{ $value }} as {{ base $file }} and name it /etc/numaplace/{{ base $file }} here, or mount a directory with extraVolumes and extraVolumeMounts.
 {{- end }}
 {{- end -}}

@@ -146,12 +146,17 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 {{- end -}}
 
 {{/*
-CONFIG -> what is mounted from the node, as JSON: [{name, hostPath, mountPath, readOnly, create, file}]. Folders for
-sockets: a restarted kubelet makes new ones, and a mounted socket file would stay the old one. The kubelet's own
-configuration alone is mounted as a file: its folder is most often /var/lib/kubelet, with the secrets of all pods.
-Of the relay's folder its parent: the daemon's plugins_registry and relay.json are beside it.
+(list ROOT CONFIG) -> what is mounted from the node, as JSON: [{name, hostPath, mountPath, readOnly, create, file}].
+Folders for sockets: a restarted kubelet makes new ones, and a mounted socket file would stay the old one. The
+kubelet's own configuration alone is mounted as a file: its folder is most often /var/lib/kubelet, with the secrets of
+all pods. Of the relay's folder its parent: the daemon's plugins_registry and relay.json are beside it.
 */}}
 {{- define "numaplace.mounts" -}}
+{{- $values := (index . 0).Values -}}
+{{/* Sets the dot to the configuration. `with` would skip an empty one. */}}
+{{- range rest . -}}
+{{/* An observing daemon must see all that an attached one sees, or `assess` misses a part of the gain. */}}
+{{- $seesPlugins := or (include "numaplace.attach" .) (eq (toString $values.goal) "observe") -}}
 {{- $plugins := include "numaplace.pluginDirectory" . -}}
 {{- $pods := include "numaplace.podResourcesSocket" . | dir -}}
 {{- $mounts := list (dict "name" "device-plugins" "hostPath" $plugins "mountPath" $plugins "readOnly" false "create" false) -}}
@@ -165,7 +170,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $mounts = append $mounts (dict "name" "pods-api" "hostPath" $path "mountPath" $path "readOnly" true "create" true) -}}
 {{- end -}}
 {{/* The SR-IOV plugin has its sockets there. */}}
-{{- if include "numaplace.attach" . -}}
+{{- if $seesPlugins -}}
 {{- $path := printf "%s/plugins_registry" (dir $plugins) | clean -}}
 {{- $mounts = append $mounts (dict "name" "plugins-registry" "hostPath" $path "mountPath" $path "readOnly" true "create" true) -}}
 {{- end -}}
@@ -182,7 +187,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $mounts = append $mounts (dict "name" "kubelet-config" "hostPath" (clean $settings) "mountPath" (clean $settings) "readOnly" true "create" false "file" true) -}}
 {{- end -}}
 {{- $topology := include "numaplace.get" (list . "host" "topologyFile" "") -}}
-{{- if $topology -}}
+{{- if and $topology (not (include "numaplace.inExtraVolume" (list $values $topology))) -}}
 {{- $mounts = append $mounts (dict "name" "topology-file" "hostPath" (clean $topology) "mountPath" (clean $topology) "readOnly" true "create" false "file" true) -}}
 {{- end -}}
 {{- $mounts = append $mounts (dict "name" "sys" "hostPath" "/sys" "mountPath" (include "numaplace.sysfs" .) "readOnly" true "create" false) -}}
@@ -190,7 +195,7 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $nvidia := false -}}
 {{- $routes := false -}}
 {{/* Where NVIDIA's GPUs are follows from their UUIDs, whoever serves them. */}}
-{{- $uuids := or (contains "nvidia.com/" (toString .closeness)) (include "numaplace.attach" .) -}}
+{{- $uuids := or (contains "nvidia.com/" (toString .closeness)) $seesPlugins -}}
 {{- range include "numaplace.relayed" . | fromJsonArray -}}
 {{- if or (hasPrefix "nvidia.com/" .) (hasPrefix "*" .) -}}{{- $uuids = true -}}{{- end -}}
 {{- end -}}
@@ -235,6 +240,15 @@ Of the relay's folder its parent: the daemon's plugins_registry and relay.json a
 {{- $mounts = append $mounts (dict "name" "cdi-run" "hostPath" "/var/run/cdi" "mountPath" "/var/run/cdi" "readOnly" true "create" true) -}}
 {{- end -}}
 {{- $mounts | toJson -}}
+{{- end -}}
+{{- end -}}
+
+{{/* (list VALUES FILE) -> a text if one of extraVolumeMounts supplies the file, else nothing. */}}
+{{- define "numaplace.inExtraVolume" -}}
+{{- $file := index . 1 | clean -}}
+{{- range (index . 0).extraVolumeMounts -}}
+{{- if or (eq $file (clean .mountPath)) (hasPrefix (printf "%s/" (clean .mountPath)) $file) -}}true{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* (dict "root" $ "config" CONFIG) -> the files of the ConfigMap. */}}

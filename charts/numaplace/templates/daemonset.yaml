@@ -1,7 +1,7 @@
 {{- include "numaplace.check" . }}
 {{- range include "numaplace.daemonSets" . | fromJsonArray }}
 {{- $port := include "numaplace.port" .config }}
-{{- $mounts := include "numaplace.mounts" .config | fromJsonArray }}
+{{- $mounts := include "numaplace.mounts" (list $ .config) | fromJsonArray }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
