@@ -268,7 +268,7 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
     ]
     if now.gpus:
-        lines.append(gpus_text(now.gpus, now.far, now.sharing))
+        lines.append(gpus_text(group.now))
     if now.imbalance:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
     yield _prose("\n".join(lines))
@@ -317,6 +317,7 @@ def _gain(results: Mapping[Setting, Measures], advice: Setting) -> str:
         ("Rejected pods", alone.rejected, placed.rejected),
         ("Split containers", alone.split, placed.split),
         ("GPUs without a near NIC", alone.far, placed.far),
+        ("Far NICs", alone.far_nics, placed.far_nics),
         ("Unpinned containers", alone.unpinned, placed.unpinned),
         *((f"Imbalance of {name} in %", before, after) for name, before, after in gaps if after < before),
     ):

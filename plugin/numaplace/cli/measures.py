@@ -3,23 +3,30 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from numaplace.cli.table import NOTHING, render_table
+from numaplace.core.state.gpu_nics import GpuNics
 from numaplace.core.state.measures import Measures
 
 LEGEND = (
     "SPLIT: on more NUMA nodes than needed. UNPINNED: eligible for exclusive CPUs, but without them.\n"
     "IMBALANCE: the used share of the fullest NUMA node minus that of the emptiest."
 )
-GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT")
+GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT", "FAR\nNICS")
 _LABEL_COLUMNS, _CELL_COLUMNS = 28, 8
 """With six settings, a turned table then has at most 100 columns."""
 
 
-def gpus_text(gpus: float, far: float, sharing: float) -> str:
-    return f"GPUs with NICs: {gpus:.0f}. Without a near NIC: {far:.0f}. Sharing a port: {sharing:.0f}."
+def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
+    """Return the sums of the counts."""
+    return (
+        f"GPUs with NICs: {sum(one.gpus for one in counts):.0f}. "
+        f"Without a near NIC: {sum(one.far for one in counts):.0f}. "
+        f"Sharing a port: {sum(one.sharing for one in counts):.0f}. "
+        f"Far NICs: {sum(one.far_nics for one in counts):.0f}."
+    )
 
 
 def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool = False) -> str:
@@ -40,6 +47,7 @@ def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool =
             title,
             *(f"{round(count, 1):g}" for count in (one.rejected, one.split, one.unpinned, one.empty)),
             *(f"{round(count, 1):g} of {round(one.gpus, 1):g}" for count in (one.far, one.sharing) if paired),
+            *([f"{round(one.far_nics, 1):g}"] if paired else ()),
             *(f"{one.imbalance[name]:.0f} %" if name in one.imbalance else NOTHING for name in resources),
         )
         for title, one in rows.items()
@@ -58,12 +66,13 @@ def measures_document(measures: Measures) -> dict[str, Any]:
         "unpinnedContainers": round(measures.unpinned, 2),
         "emptyNumaNodes": round(measures.empty, 2),
         "imbalancePercent": {name: round(gap, 1) for name, gap in measures.imbalance.items()},
-    } | gpus_document(measures.gpus, measures.far, measures.sharing)
+    } | gpus_document(measures)
 
 
-def gpus_document(gpus: float, far: float, sharing: float) -> dict[str, Any]:
+def gpus_document(counts: Measures | GpuNics) -> dict[str, Any]:
     return {
-        "gpusWithNics": round(gpus, 2),
-        "gpusWithoutNearNic": round(far, 2),
-        "gpusSharingPort": round(sharing, 2),
+        "gpusWithNics": round(counts.gpus, 2),
+        "gpusWithoutNearNic": round(counts.far, 2),
+        "gpusSharingPort": round(counts.sharing, 2),
+        "farNics": round(counts.far_nics, 2),
     }

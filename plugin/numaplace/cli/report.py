@@ -44,7 +44,7 @@ def parser() -> ArgumentParser:
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
         "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
-        "Also shows the containers whose GPUs have no near NIC, or share a port.",
+        "Also shows the containers with far NICs, and those whose GPUs share a port.",
         epilog="example: numaplace report",
     )
     add_fleet_options(made)
@@ -63,7 +63,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         responded += node.state is not None
         if node.problem:
             failed.append(node)
-    faulty = [(name, one) for name, one in teams if one.far or one.sharing]
+    faulty = [(name, one) for name, one in teams if one.far or one.sharing or one.far_nics]
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in failed]
         gpus = [_gpu_document(*one) for one in faulty]
@@ -75,8 +75,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         summary = f"{containers} on more NUMA nodes than needed, on {nodes}."
         parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
         if teams:
-            counts = [(one.gpus, one.far, one.sharing) for _, one in teams]
-            parts.append(gpus_text(*map(sum, zip(*counts, strict=True))))
+            parts.append(gpus_text([one for _, one in teams]))
         console.say("\n\n".join(filter(None, (*parts, problems_text(failed)))))
     return 0
 
@@ -131,12 +130,19 @@ def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
 def _gpu_document(node: str, found: GpuNics) -> dict[str, Any]:
     names = [one.name for one in found.team]
     where = {"node": node, "namespace": found.pod.namespace, "pod": found.pod.name, "containers": names}
-    return where | gpus_document(found.gpus, found.far, found.sharing)
+    return where | gpus_document(found)
 
 
 def _gpu_table(teams: Sequence[tuple[str, GpuNics]], *, colour: bool) -> str:
     rows = [
-        (node, "/".join(one.pod.key), ",".join(c.name for c in one.team), str(one.far), str(one.sharing))
+        (
+            node,
+            "/".join(one.pod.key),
+            ",".join(c.name for c in one.team),
+            str(one.far),
+            str(one.sharing),
+            str(one.far_nics),
+        )
         for node, one in teams
     ]
     return render_table(("NODE", "POD", "CONTAINERS", *GPU_HEADINGS), rows, right=GPU_HEADINGS, colour=colour)

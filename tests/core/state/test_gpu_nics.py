@@ -98,6 +98,22 @@ def test_counts_with_a_resource_for_each_port(numa_nodes, pods, expected):
     assert counts(numa_nodes, pods, rails=RAILS) == expected
 
 
+@pytest.mark.parametrize(
+    ("numa_nodes", "pod", "rails", "far_nics"),
+    [
+        pytest.param(["(GNNNN) (GNNNN)"], "G0 N0.0 N4.0 N5.0 N6.0", (), 3, id="one near NIC hides none"),
+        pytest.param(["(GNNNN) (GNNNN)"], "G0 N0.0 N1.0 N2.0 N3.0", (), 0, id="all under the switch"),
+        pytest.param(XE9680, "G0 N0.0 N0.1 N1.0", (), 0, id="more than the near port has"),
+        pytest.param(XE9680, "G0 N0.0 N1.0", RAILS, 0, id="a requested rail"),
+        pytest.param(DGX, "G0 N0.0 S0.0", (), 0, id="the nearest storage card"),
+        pytest.param(DGX, "G0 N0.0 S1.0", (), 1, id="storage on the other socket"),
+    ],
+)
+def test_far_nics(numa_nodes, pod, rails, far_nics):
+    found = measured(numa_nodes, [pod], rails=rails)
+    assert (found.far, found.far_nics) == (0, far_nics)
+
+
 def test_devices_without_a_pci_path_are_not_counted():
     assert counts(XE9680, ["G0 N4.0"], paths=False) == (0, 0, 0)
 

@@ -1,18 +1,18 @@
-"""Counts the GPUs without a near NIC, and those that share a port. docs/gpudirect.md defines both terms.
+"""Counts GPUs without a near NIC, GPUs that share a port, and far NICs. docs/gpudirect.md defines the terms.
 
-Both counts are relative to the machine and the request, so that every machine can reach 0.
+The counts are relative to the machine and the request, so that every machine can reach 0.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
 
 from numaplace.core.model.located import LocatedResources, Port, kinds_of
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, level_between
 from numaplace.core.model.podresources import ContainerUse, PodUse, ids_by_resource
@@ -26,13 +26,17 @@ _PAIR = frozenset({DeviceKind.GPU, DeviceKind.NIC})
 
 @dataclass(frozen=True, slots=True)
 class GpuNics:
-    """A team's GPUs, at most one per NIC. ``far`` of them have no near NIC; ``sharing`` share a port."""
+    """A team's GPUs, at most one per NIC. ``far`` of them have no near NIC; ``sharing`` share a port.
+
+    ``far_nics`` counts the team's NICs instead, because one near NIC would hide any number of far ones.
+    """
 
     pod: PodUse
     team: Team
     gpus: int
     far: int
     sharing: int
+    far_nics: int
 
 
 def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
@@ -69,12 +73,12 @@ def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
         if count := min(len(near), max([rails, *(len(held[name]) for name in nics)])):
             choices = {gpu: ports & own for gpu, ports in near.items() if ports & own}
             used.update(*choices.values())
-            found.append(
-                (pod, team, count, [(port, near[gpu]) for gpu, port in _spread(choices, count, users)])
-            )
+            links = [(port, near[gpu]) for gpu, port in _spread(choices, count, users)]
+            far_nics = sum(machine.far_nics(name, held[name], gpus=near.keys()) for name in nics)
+            found.append((pod, team, count, links, far_nics))
     return [
-        GpuNics(pod, team, count, far=count - len(links), sharing=sharing)
-        for pod, team, count, links in found
+        GpuNics(pod, team, count, far=count - len(links), sharing=sharing, far_nics=far_nics)
+        for pod, team, count, links, far_nics in found
         for sharing in [sum(len(users[port]) > 1 and not others <= used for port, others in links)]
     ]
 
@@ -96,6 +100,7 @@ class _Machine:
     def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:
         ports = {name: {p for p in there.ports if p.site[Level.CARD]} for name, there in located.items()}
         self._topology, self._nearest = topology, cache(self._find_nearest)
+        self._located = located
         self.gpus = {port for name in ports if located[name].kind is DeviceKind.GPU for port in ports[name]}
         self.nics = {name: at for name, at in ports.items() if at and located[name].kind is DeviceKind.NIC}
         cards = frozenset(name for name, at in self.nics.items() if len({port.site for port in at}) == 1)
@@ -105,6 +110,17 @@ class _Machine:
         """Return the near ports of the resources. A rail is compared with all rails."""
         nearest = self._nearest(gpu, resources | self.rails if resources & self.rails else resources)
         return {port for name in resources for port in self.nics[name] & nearest}
+
+    def far_nics(self, resource: ResourceName, held: set[DeviceId], *, gpus: Collection[Port]) -> int:
+        """Return how many of the held NICs are near none of the GPUs, although the machine has near ones.
+
+        For example, a GPU has four NICs under its switch. With one of them and three others, three are far.
+        With all four and three others, none counts.
+        """
+        located = self._located[resource]
+        ports = {port for gpu in gpus for port in self.near(gpu, frozenset({resource}))}
+        near = {id_ for port in ports for id_ in located.ports[port]}
+        return min(len(held & located.sites.keys()), len(near)) - len(held & near)
 
     def _find_nearest(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:
         far = {

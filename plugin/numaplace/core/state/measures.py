@@ -22,7 +22,7 @@ class Measures:
     ``split`` containers use more NUMA nodes than they need. ``unpinned`` containers are eligible for
     exclusive CPUs and have none. ``empty`` NUMA nodes have no device or exclusive CPU in use. ``imbalance``
     is the used percentage of the fullest NUMA node minus that of the emptiest, by resource, except memory.
-    ``gpus``, ``far`` and ``sharing`` are the sums of ``GpuNics``.
+    ``gpus``, ``far``, ``sharing`` and ``far_nics`` are the sums of ``GpuNics``.
     """
 
     rejected: float = 0
@@ -33,6 +33,7 @@ class Measures:
     gpus: float = 0
     far: float = 0
     sharing: float = 0
+    far_nics: float = 0
 
 
 def measure(
@@ -63,6 +64,7 @@ def measure(
         gpus=sum(one.gpus for one in teams),
         far=sum(one.far for one in teams),
         sharing=sum(one.sharing for one in teams),
+        far_nics=sum(one.far_nics for one in teams),
     )
 
 
@@ -97,4 +99,5 @@ def combined(measures: Sequence[Measures], *, runs: int = 1) -> Measures:
         gpus=sum(one.gpus for one in measures) / runs,
         far=sum(one.far for one in measures) / runs,
         sharing=sum(one.sharing for one in measures) / runs,
+        far_nics=sum(one.far_nics for one in measures) / runs,
     )
