@@ -74,6 +74,7 @@ def install(root: Path, topology: SimulatedTopology, *, vfs_per_port: int = VFS_
         for vendor, resource, number in (("nvidia", NVIDIA, NVIDIA_PER_NODE), ("amd", AMD, AMD_PER_NODE)):
             for _ in range(number):
                 bus += 1
+                host.put_below_root_port(f"0000:{bus:02x}:00.0")
                 gpu = host.gpu(vendor, f"0000:{bus:02x}:00.0", numa=node)
                 devices[resource][gpu] = node
     return Hardware(root, devices, port_of)

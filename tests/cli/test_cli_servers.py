@@ -116,6 +116,8 @@ def test_an_older_daemon_has_no_positions(tmp_path):
     new, old = (on_node(tmp_path, one, "report", "-o", "json") for one in (state, older(state)))
     assert new["gpus"]
     assert new["containers"]
+    assert new.pop("unknown") == []
+    assert [one["code"] for one in old.pop("unknown")] == ["pci-path-unknown"]
     assert old == new | {"gpus": []}
     text = on_node(tmp_path, older(state), "assess")
     assert "Estimate" in text

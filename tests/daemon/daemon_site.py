@@ -395,15 +395,20 @@ MACHINE = EmulatedNode(
 )
 
 
-def build_site(root: Path, *, machine: EmulatedNode = MACHINE, **emulator: Any) -> Site:
-    model, truth = usual_host()
+def build_site(
+    root: Path, *, machine: EmulatedNode = MACHINE, root_ports: bool = False, **emulator: Any
+) -> Site:
+    model, truth = usual_host(root_ports=root_ports)
     host = model.linked_at(root / "host")
     return Site(root, host, KubeletEmulator(root, machine, seed=5, **emulator), dict(truth))
 
 
 @cache
-def usual_host() -> tuple[HostModel, Mapping[str, int]]:
-    """The host of a site, and the NUMA node of each device id."""
+def usual_host(*, root_ports: bool = False) -> tuple[HostModel, Mapping[str, int]]:
+    """The host of a site, and the NUMA node of each device id.
+
+    Without ``root_ports`` its PCI bus is flat, as in the records of releases, and ``doctor`` warns of that.
+    """
     with short_folder() as root:
         host = FakeHost(root)
         truth = {}
@@ -415,7 +420,10 @@ def usual_host() -> tuple[HostModel, Mapping[str, int]]:
             vfs = host.pf(address, f"ens{node}", numa=node, vfs=VFS_PER_NODE, vf_offset=0x80)
             truth |= dict.fromkeys(vfs, node)
             for slot in range(GPUS_PER_NODE):
-                truth[host.gpu("nvidia", f"0000:{node + 5}{slot}:00.0", numa=node)] = node
+                gpu = f"0000:{node + 5}{slot}:00.0"
+                if root_ports:
+                    host.put_below_root_port(gpu)
+                truth[host.gpu("nvidia", gpu, numa=node)] = node
         return HostModel.of(host), truth
 
 

@@ -110,7 +110,7 @@ class Patient:
 
 def build_patient(root: Path) -> Patient:
     """Two NUMA nodes with 8 VFs and 4 GPUs each; the kubelet without static policies."""
-    site = build_site(root)
+    site = build_site(root, root_ports=True)
     plain = EmulatedNode(TOPOLOGY, static_cpus=False, static_memory=False)
     site.kubelet = KubeletEmulator(root, plain, seed=5)
     site.host.tree.file("proc/sys/fs/inotify/max_user_instances", "128")

@@ -155,7 +155,8 @@ class State(Endpoint, frozen=True):
     ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
     ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
     resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
-    ``gated`` is true if the daemon takes turns from a binding gate.
+    ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
+    hides which GPUs and NICs share a switch.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -181,6 +182,7 @@ class State(Endpoint, frozen=True):
     strategy: Strategy = Strategy.NONE
     served: tuple[ResourceName, ...] = ()
     gated: bool = False
+    flat_bus: bool = False
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

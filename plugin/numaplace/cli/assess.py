@@ -19,6 +19,7 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
 from numaplace.cli.table import BOLD, filled, paint
+from numaplace.cli.unknowns import Unknowns, gaps_of
 from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
@@ -75,6 +76,7 @@ class Group:
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
     attaches: bool = True
+    unknowns: Unknowns = field(default_factory=Unknowns)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,13 +155,14 @@ def main(argv: Sequence[str], console: Console) -> int:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
             )
-        elif len(node.view.topology.nodes) < 2 and not gpu_nics(node.view.snapshot, node.view.located):
+        elif not _has_choice(node.state, node.view):
             skipped.append(FleetNode(node.name, problem="one NUMA node: there is nothing to choose"))
         else:
             kind, claims = NodeKind.of(node.view, claimed=node.state.claimed), bool(node.state.claimed)
             group = groups.setdefault(kind, Group(kind))
             _add(group, node.name, _observed(node.state, node.view), sampled=not claims and bool(kind.policy))
             _add_active(group, node.state)
+            group.unknowns.add(node.name, state=node.state, view=node.view)
             if claims:
                 skipped.append(
                     FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
@@ -179,6 +182,15 @@ def main(argv: Sequence[str], console: Console) -> int:
             parts += [LEGEND, _prose(ESTIMATE)]
         console.say("\n\n".join(filter(None, (*parts, _prose(problems_text(skipped))))))
     return 0
+
+
+def _has_choice(state: State, view: NodeView) -> bool:
+    """Return whether placement can matter. On one NUMA node only pairs do, also those that are unknown."""
+    return (
+        len(view.topology.nodes) > 1
+        or bool(gpu_nics(view.snapshot, view.located))
+        or any(gaps_of(state, view))
+    )
 
 
 def _observed(state: State, view: NodeView) -> ObservedNode:
@@ -259,6 +271,7 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
     group, kind, names = assessed.group, assessed.group.kind, assessed.group.names
     title = f"{len(names)} nodes such as {names[0]}" if len(names) > 1 else f"Node {names[0]}"
     verdict, *advice = _advice(assessed)
+    advice += group.unknowns.lines()
     yield "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
     facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
     facts += ["static CPU manager"] if kind.static_cpus else []
@@ -284,10 +297,18 @@ def _advice(assessed: Assessed) -> Iterator[str]:
     group, kind, advice = assessed.group, assessed.group.kind, assessed.advice
     if advice is None:
         yield "no advice."
-        yield with_installed_paths(NO_SETTING) if kind.policy else POLICY_UNKNOWN.format(node=group.names[0])
+        if not kind.policy:
+            yield POLICY_UNKNOWN.format(node=group.names[0])
+        elif not kind.unlocated_gpus:
+            yield with_installed_paths(NO_SETTING)
         return
     settled = group.active[advice] == len(group.names) and not group.unserved
-    yield "change nothing." if settled else f'use "{_title(advice, kind)}". {_gain(assessed.results, advice)}'
+    if not settled:
+        yield f'use "{_title(advice, kind)}". {_gain(assessed, advice)}'
+    elif group.unknowns:
+        yield "the placement is partly unknown."
+    else:
+        yield "change nothing."
     for setting, nodes in group.active.items():
         where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
         but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved else ""
@@ -303,13 +324,14 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         yield f"Add these chart values:\n{values}{OVERRIDDEN if switches else step}"
         if not group.active:
             yield LEGACY_LABELS
-    if advice.enforcement is Enforcement.PREFERRED and any(one.unpinned for one in group.now):
+    unpinned = any(one.unpinned for one in group.now)
+    if advice.enforcement is Enforcement.PREFERRED and unpinned and not kind.unlocated_gpus:
         yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
 
 
-def _gain(results: Mapping[Setting, Measures], advice: Setting) -> str:
+def _gain(assessed: Assessed, advice: Setting) -> str:
     """Return the first count that differs from the replay's baseline, else an imbalance that falls."""
-    if not results:
+    if not (results := assessed.results):
         return NO_REPLAY
     alone, placed = next(found for one, found in results.items() if one.by_chance), results[advice]
     gaps = ((name, gap, placed.imbalance.get(name, 0)) for name, gap in alone.imbalance.items())
@@ -323,7 +345,9 @@ def _gain(results: Mapping[Setting, Measures], advice: Setting) -> str:
     ):
         if round(after, 1) != round(before, 1):
             return f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
-    return "It would not improve the pods that run now."
+    return (
+        "The gain is unknown." if assessed.group.unknowns else "It would not improve the pods that run now."
+    )
 
 
 def _title(setting: Setting, kind: NodeKind) -> str:
@@ -351,6 +375,7 @@ def _document(assessed: Assessed) -> dict[str, Any]:
         "resources": list(group.kind.resources),
         "containers": group.containers,
         "now": measures_document(combined(group.now)),
+        "unknown": group.unknowns.document(),
         "replayedNodes": list(assessed.replayed),
         "replayedNodesNow": measures_document(assessed.before),
         "estimates": [

@@ -14,7 +14,8 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fit import claim_caveats, pods_text
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import GPU_HEADINGS, gpus_document, gpus_text
-from numaplace.cli.table import NOTHING, render_table
+from numaplace.cli.table import NOTHING, filled, render_table
+from numaplace.cli.unknowns import Unknowns
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.located import kinds_of
@@ -56,9 +57,11 @@ def main(argv: Sequence[str], console: Console) -> int:
     cases: list[Case] = []
     teams: list[tuple[str, GpuNics]] = []
     failed, responded = [], 0
+    unknowns = Unknowns()
     for node in read_fleet(arguments, console):
         cases += _cases(node)
-        if node.view is not None:
+        if node.state is not None and node.view is not None:
+            unknowns.add(node.name, state=node.state, view=node.view)
             teams += [(node.name, one) for one in gpu_nics(node.view.snapshot, node.view.located)]
         responded += node.state is not None
         if node.problem:
@@ -67,7 +70,12 @@ def main(argv: Sequence[str], console: Console) -> int:
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in failed]
         gpus = [_gpu_document(*one) for one in faulty]
-        document = {"containers": list(map(_document, cases)), "gpus": gpus, "problems": problems}
+        document = {
+            "containers": list(map(_document, cases)),
+            "gpus": gpus,
+            "unknown": unknowns.document(),
+            "problems": problems,
+        }
         console.say_result(document, arguments.output)
     else:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
@@ -76,6 +84,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
         if teams:
             parts.append(gpus_text([one for _, one in teams]))
+        parts += map(filled, unknowns.lines())
         console.say("\n\n".join(filter(None, (*parts, problems_text(failed)))))
     return 0
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 import msgspec
 
 from numaplace import __version__
+from numaplace.adapters.host.flat_bus import is_flat
 from numaplace.adapters.host.memory import read_memory
 from numaplace.api.admission import Admission
 from numaplace.api.state import InactiveFeature, State, UnpinnedPod, numa_nodes_of
@@ -16,6 +17,7 @@ from numaplace.core.state.measures import unpinned_containers
 from numaplace.core.state.view import NodeView
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices
 from numaplace.daemon.handover import WAITING, Handover
+from numaplace.daemon.resources.sources import roots_of
 from numaplace.daemon.server.http import HttpServer, Pages, Post
 from numaplace.util.listener import listen_on
 
@@ -107,9 +109,13 @@ class NodeEndpoints:
                 UnpinnedPod(*key, created[key], cpus)
                 for key, cpus in unpinned_containers(view.snapshot, running).items()
             )
-            return msgspec.structs.replace(state, admission=admission, unpinned=unpinned).with_view(
-                replace(view, machine_memory=memory), created_seconds=created
+            complete = msgspec.structs.replace(
+                state,
+                admission=admission,
+                unpinned=unpinned,
+                flat_bus=is_flat(roots_of(config.host), view.located),
             )
+            return complete.with_view(replace(view, machine_memory=memory), created_seconds=created)
 
         return render
 

@@ -52,6 +52,7 @@ from numaplace.doctor.facts import (
     ScanFact,
     SocketFact,
 )
+from numaplace.doctor.positions import read_positions
 from numaplace.doctor.running_config import read_configz
 from numaplace.doctor.sockets import kind_of, look_at_folder, look_at_socket
 from numaplace.metrics.parse import parse_samples
@@ -105,6 +106,8 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         else set()
     )
     kubelet, differing = await _kubelet(options, env)
+    places = await in_thread(partial(find_places, roots, ids), name="PCI paths")
+    positions = partial(read_positions, roots, pod_resources.capacity, places=places, topology=topology)
     return Facts(
         config=config,
         config_warnings=options.config_warnings,
@@ -134,7 +137,8 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         if config.nri.mode is not NriMode.OFF
         else None,
         nri_socket=kind_of(config.nri.socket),
-        places=await in_thread(partial(find_places, roots, ids), name="PCI paths"),
+        places=places,
+        positions=await in_thread(positions, name="device positions"),
         topology_file_problems=await in_thread(partial(topology_file_problems, roots), name="topology file"),
         device_info_error="" if device_info is None else why_not_writable(device_info),
     )

@@ -149,6 +149,17 @@ class LimitsFact:
 
 
 @dataclass(frozen=True, slots=True)
+class PositionsFact:
+    """What is unknown about the positions of the kubelet's allocatable GPUs and NICs.
+
+    ``without_numa_node`` has the value of ``numaFrom`` that would help each resource; empty if none would.
+    """
+
+    flat_bus: bool = False
+    without_numa_node: Mapping[ResourceName, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
 class Facts:
     """Everything that was seen. ``daemon`` is None when ``http.address`` is off, ``pods_api`` without one.
 
@@ -186,6 +197,7 @@ class Facts:
     """The CPUs and memory that pods can use; read only with ``nri.mode``."""
     places: Mapping[DeviceId, Place] = field(default_factory=dict)
     """The PCI paths of the kubelet's allocatable devices, as far as their ids lead to one."""
+    positions: PositionsFact = field(default_factory=PositionsFact)
     topology_file_problems: tuple[str, ...] = ()
     device_info_error: str = ""
     """Why this process cannot write to ``host.deviceInfoDirectory``."""

@@ -18,6 +18,7 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse
 from numaplace.core.state.measures import Measures, combined
+from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
@@ -38,12 +39,13 @@ class NodeKind:
     """Nodes of one kind allow the same settings.
 
     ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
-    device plugins with NUMA topology.
+    device plugins with NUMA topology. ``unlocated_gpus`` is true if there are GPUs without it.
     """
 
     policy: str
     static_cpus: bool
     resources: tuple[ResourceName, ...]
+    unlocated_gpus: bool
 
     @classmethod
     def of(cls, view: NodeView, *, claimed: Collection[ResourceName]) -> NodeKind:
@@ -53,9 +55,14 @@ class NodeKind:
             for name in sorted(snapshot.device_states)
             if name not in claimed and any(device.mask for device in snapshot.devices(name).values())
         )
-        if view.nri:
-            return cls(str(PolicyName.NONE), static_cpus=False, resources=resources)
-        return cls(str(view.policy.name) if view.policy else "", bool(view.allocatable.cpus), resources)
+        policy = str(view.policy.name) if view.policy else ""
+        unlocated = without_numa_node(view.located, view.topology)
+        return cls(
+            policy=str(PolicyName.NONE) if view.nri else policy,
+            static_cpus=bool(view.allocatable.cpus) and not view.nri,
+            resources=resources,
+            unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
+        )
 
     @property
     def aligns(self) -> bool:
@@ -73,7 +80,8 @@ class NodeKind:
             ways = [Enforcement.GATE] if self.resources or self.static_cpus else []
         else:
             ways = [Enforcement.PREFERRED] if self.resources else []
-            ways += [] if self.static_cpus else [Enforcement.NRI]
+            # NRI would pin containers to CPUs that may be far from their unlocated GPUs.
+            ways += [] if self.static_cpus or self.unlocated_gpus else [Enforcement.NRI]
         return Setting(Enforcement.OFF), *(Setting(way, strategy) for way in ways for strategy in STRATEGIES)
 
 
@@ -162,7 +170,7 @@ def recommended(
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:
         return None
-    packs = any(usual_kind(name) is DeviceKind.GPU for name in kind.resources)
+    packs = kind.unlocated_gpus or any(usual_kind(name) is DeviceKind.GPU for name in kind.resources)
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 

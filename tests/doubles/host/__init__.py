@@ -74,6 +74,11 @@ class FakeHost:
         """Say below which host bridge and bridges a function will be added; a PF's VFs are beside it."""
         self.tree.put_below(address, bridges)
 
+    def put_below_root_port(self, address: str) -> None:
+        """Give a card a host bridge and a root port of its own. Without one, it is on a flat bus."""
+        bus = address.rpartition(":")[0]
+        self.put_below(address, f"pci{bus}", f"{bus}:1f.0")
+
     def pf(
         self,
         address: str,

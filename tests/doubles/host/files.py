@@ -26,6 +26,11 @@ class FakeTree:
         return "/".join(("sys/devices", *self.bridges(address), address))
 
     def bridges(self, address: str) -> tuple[str, ...]:
+        link = self.path(f"sys/bus/pci/devices/{address}")
+        if address not in self._bridges and link.is_symlink():
+            # The tree is a copy, or another process has made it.
+            parts = link.readlink().parts
+            return parts[parts.index("devices") + 1 : -1]
         return self._bridges.get(address, (f"pci{address.rsplit(':', 1)[0]}",))
 
     def directory(self, name: str) -> str:

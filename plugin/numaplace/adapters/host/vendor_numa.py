@@ -62,6 +62,11 @@ def make_numa_lookup(spec: NumaFromSpec, roots: HostRoots) -> NumaLookup:
     )
 
 
+def rule_for(roots: HostRoots, ids: Collection[DeviceId]) -> str:
+    """Return the name of a rule that finds NUMA nodes for these ids; empty if none does."""
+    return next((name for name, rule in HOST_RULES.items() if _HostLookup(rule, roots).nodes_of(ids)), "")
+
+
 def topology_file_lookup(roots: HostRoots) -> NumaLookup:
     """Return the lookup without a rule: the topology file's NUMA nodes, where sysfs has none."""
     return _HostLookup(by_any_rule, roots, from_sysfs=False)

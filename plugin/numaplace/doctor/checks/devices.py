@@ -10,7 +10,7 @@ from numaplace.adapters.host.sriov.selectors import NOT_REQUESTED
 from numaplace.config.accept import may_relay
 from numaplace.core.model.device import natural_key
 from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.pairs import usual_kind
+from numaplace.core.model.pairs import CLOSENESS_OFF, usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.text import counted, listed
@@ -80,6 +80,7 @@ def devices(facts: Facts) -> Iterator[Finding]:
         yield from _left_out(resource, fact)
         yield from _unhealthy(facts, resource, fact)
     yield from _shared(facts)
+    yield from _flat_bus(facts)
     for problem in facts.topology_file_problems:
         yield Finding.warning(
             "topology-file-invalid",
@@ -212,6 +213,17 @@ def _device_info(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def _flat_bus(facts: Facts) -> Iterator[Finding]:
+    if facts.positions.flat_bus and facts.config.closeness != CLOSENESS_OFF:
+        yield Finding.warning(
+            "pci-bus-flat",
+            "the PCI bus is flat, so GPUs may get NICs of another PCIe switch",
+            "no GPU shares a switch with a NIC, or has a physical root port: a hypervisor hides the PCI tree",
+            "set host.topologyFile to your provider's NCCL topology file (docs/gpudirect.md, Virtual "
+            "machines). If pairs are not needed, set closeness to off",
+        )
+
+
 def _unpairable(facts: Facts) -> Iterator[Finding]:
     """Find devices that are to be paired, but have no PCI path."""
     config, resources = facts.config, _places_by_resource(facts)
@@ -228,7 +240,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         count = f"{resource}: {len(ids)} of {counted(len(places), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
-        if partners and served & {resource, *partners}:
+        # A daemon that serves nothing observes, and its estimates would lack these pairs.
+        if partners and (not served or served & {resource, *partners}):
             yield Finding.warning(
                 "pci-path-unknown",
                 f"{count}, so closeness does not pair them with {listed(sorted(partners))}",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.config.accept import accepted
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.text import counted, listed, numbers
@@ -21,6 +22,7 @@ def numa(facts: Facts) -> Iterator[Finding]:
         yield from _without_node(facts, resource, devices)
         if len(facts.topology.nodes) > 1 and any(device.nodes for device in devices):
             yield _spread(facts, resource, devices)
+    yield from _unpublished(facts)
 
 
 def _nodes(facts: Facts) -> Finding:
@@ -123,6 +125,41 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
             f"{resource}: {len(ids)} of {len(devices)} devices have no NUMA node: they follow no strategy",
             f"{detail}: {listed(ids)}",
             advice,
+        )
+
+
+def _unpublished(facts: Facts) -> Iterator[Finding]:
+    """Find the GPUs and NICs that a vendor's plugin lists without NUMA nodes, as HAMi's does by default."""
+    configured = {resource.name: resource for resource in facts.config.resources}
+    # The daemon may know more than the kubelet: from a file, or because steering withholds topology.
+    samples = facts.daemon.values("numaplace_allocatable") if facts.daemon else ()
+    known = {
+        sample.labels.get("resource")
+        for sample in samples
+        if sample.value and sample.labels.get("numa_node", "").isdecimal()
+    }
+    for name, rule in facts.positions.without_numa_node.items():
+        if name in known or accepted(facts.config.relay.exclude, name):
+            continue
+        own = configured.get(name)
+        if own and (own.relay is None or own.exclude_topology or own.relay.numa_from == rule):
+            continue
+        if rule:
+            advice = (
+                f"set resources: [{{name: {name}, relay: {{numaFrom: {rule}}}}}], and relay the plugin "
+                "(docs/relay.md)"
+            )
+        else:
+            advice = (
+                "in a virtual machine, set host.topologyFile; otherwise list the NUMA nodes for numaFrom: "
+                "file (docs/configuration.md)"
+            )
+        yield Finding.warning(
+            "devices-without-numa-node",
+            f"{name}: its plugin publishes no NUMA nodes: the devices follow no strategy, and no CPUs follow "
+            "them",
+            "the ids lead to NUMA nodes of this host" if rule else "the ids lead to no NUMA node",
+            f"{advice}. To leave the resource alone, add it to relay.exclude",
         )
 
 

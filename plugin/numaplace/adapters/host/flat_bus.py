@@ -1,0 +1,42 @@
+"""Detects a virtual machine that hides the PCIe switches between its GPUs and NICs.
+
+On such a *flat* bus, all NICs of a NUMA node seem equally near to a GPU, so wrong pairs look perfect. Real
+machines without switches, such as Grace, have the same levels. The root ports tell the two apart: a real GPU
+card is below a real root port, while a hypervisor shows none (Hyper-V, EC2) or an emulated one.
+"""
+
+from __future__ import annotations
+
+from numaplace.adapters.host.files import read_text
+from numaplace.adapters.host.pci import PCI_DEVICES
+from numaplace.adapters.host.places import topology_file_problems
+from numaplace.adapters.host.roots import HostRoots
+from numaplace.core.model.located import LocatedResources
+from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, Site
+
+_EMULATED_PORT_VENDORS = ("0x1b36", "0x15ad")
+"""QEMU and VMware."""
+
+
+def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
+    """Return whether the pairs of these devices are unknown for lack of a topology file. Reads files."""
+    gpus, nics = _sites(located, DeviceKind.GPU), _sites(located, DeviceKind.NIC)
+    # With one card of a kind there are no pairs to mix up. An integrated GPU has no root port either.
+    if len(gpus) < 2 or len(nics) < 2:
+        return False
+    if {gpu[GPUDIRECT] for gpu in gpus} & {nic[GPUDIRECT] for nic in nics}:
+        return False
+    if any(_has_real_root_port(roots, gpu) for gpu in gpus):
+        return False
+    return roots.topology_file is None or bool(topology_file_problems(roots))
+
+
+def _sites(located: LocatedResources, kind: DeviceKind) -> set[Site]:
+    return {site for there in located.values() if there.kind is kind for site in there.sites.values()}
+
+
+def _has_real_root_port(roots: HostRoots, site: Site) -> bool:
+    if site[Level.PXB] == site[Level.CARD]:
+        return False
+    address = site[Level.PXB].rpartition("/")[2]
+    return read_text(f"{roots.sysfs}/{PCI_DEVICES}/{address}/vendor") not in _EMULATED_PORT_VENDORS

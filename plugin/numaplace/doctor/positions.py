@@ -1,0 +1,39 @@
+"""Reads what is unknown about the devices' positions, by the same rules as ``assess`` and ``report``."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+
+from numaplace.adapters.host.flat_bus import is_flat
+from numaplace.adapters.host.places import Place
+from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.host.vendor_numa import rule_for
+from numaplace.core.model.device import Device
+from numaplace.core.model.located import locate
+from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.podresources import Allocatable
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.unlocated import without_numa_node
+from numaplace.doctor.facts import PositionsFact
+
+
+def read_positions(
+    roots: HostRoots,
+    capacity: Allocatable | None,
+    *,
+    places: Mapping[DeviceId, Place],
+    topology: NumaTopology,
+) -> PositionsFact:
+    devices: dict[ResourceName, list[Device]] = defaultdict(list)
+    for block in capacity.devices if capacity else ():
+        nodes = tuple(node for node in topology.nodes if node in block.nodes)
+        for id_ in block.ids:
+            place = places.get(id_, Place())
+            devices[block.resource].append(Device(id_, nodes, pci_path=place.path, kind=place.kind))
+    located = {name: locate(name, found) for name, found in devices.items()}
+    rules = {
+        name: rule_for(roots, [device.id for device in devices[name] if not device.nodes])
+        for name in without_numa_node(located, topology)
+    }
+    return PositionsFact(is_flat(roots, located), rules)
