@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 import yaml
 from chart_tools import CASES, CHART, ROOT, VALUES, Rendered, helm, load, render, template
-from numaplace.cli.assess import VENDORS
+from numaplace.adapters.kubelet.plugin_names import KNOWN_PLUGINS
+from numaplace.config.values import VENDORS
 
 IMAGE = {"image": {"repository": "example.com/numaplace"}}
 OPENSHIFT = ("--api-versions", "security.openshift.io/v1")
@@ -98,10 +99,16 @@ def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
         assert selectors == selected_pods(render(IMAGE | {"relay": {"vendors": [vendor]}}, tmp_path))
 
 
-@pytest.mark.parametrize(("domain", "vendor"), VENDORS.items())
-def test_the_vendor_that_assess_names_relays_the_resource(domain, vendor, tmp_path):
-    chart = render(IMAGE | {"goal": "pack", "relay": {"vendors": [vendor]}}, tmp_path)
-    assert f"{domain}/*" in load(chart.one("ConfigMap"), tmp_path).config.relay.accept
+@pytest.mark.parametrize("redirect", [True, False])
+@pytest.mark.parametrize("vendor", [plugin.vendor for plugin in KNOWN_PLUGINS if plugin.vendor])
+def test_the_vendor_that_assess_names_relays_its_resources(vendor, redirect, tmp_path):
+    chart = render(IMAGE | {"goal": "pack", "relay": {"vendors": [vendor], "redirect": redirect}}, tmp_path)
+    relay = load(chart.one("ConfigMap"), tmp_path).config.relay
+    assert (relay.accept, relay.attach) == (VENDORS[vendor], True)
+    assert any(name.endswith("-redirect") for name in chart.of(POLICY)) == redirect
+    assert (
+        f"numaplace.io/relay-{vendor}:" in (ROOT / "docs/examples/redirect-vendor-plugins.yaml").read_text()
+    )
 
 
 @pytest.fixture(scope="module")

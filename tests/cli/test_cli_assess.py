@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 import yaml
-from numaplace.api.state import InactiveFeature, State, UnpinnedPod, numa_nodes_of
+from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, numa_nodes_of
 from numaplace.cli.assess import NO_REPLAY, PROGRESS_SECONDS, Pace
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
@@ -99,10 +99,42 @@ def test_packing_would_keep_the_large_job_on_one_numa_node(assess):
     }
 
 
-@pytest.mark.parametrize(("minors", "keys"), [((37, 38), {"goal"}), ((37, 36), {"goal", "relay"})])
-def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess, minors, keys):
-    (group,) = assess({f"n{one}": state(SCATTERED, minor=one) for one in minors}, "-o", "json")["groups"]
-    assert group["recommended"]["values"].keys() == {*keys, "config"}
+def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess):
+    (group,) = assess({f"n{one}": state(SCATTERED, minor=one) for one in (37, 38)}, "-o", "json")["groups"]
+    assert group["recommended"]["values"].keys() == {"goal", "config"}
+
+
+def test_old_kubelets_are_listed_apart_and_the_others_stay_attached(assess):
+    states = {
+        "new": state(SCATTERED, plugins=Plugins(attachable=True, vendors={GPU: "nvidia"})),
+        "old": state(SCATTERED, plugins=Plugins(vendors={GPU: "nvidia"})),
+        "old-vfs": state([], resource="rdma/ib", plugins=Plugins(vendors={"rdma/ib": "sriov"})),
+    }
+    relay = {"vendors": ["nvidia", "sriov"], "redirect": False}
+    assert [
+        (group["nodes"], group["oldKubelet"], group["recommended"]["values"].get("relay"))
+        for group in assess(states, "-o", "json")["groups"]
+    ] == [(["new"], False, None), (["old"], True, relay), (["old-vfs"], True, relay)]
+    text = assess(states)
+    assert re.findall(r"numaplace.io/relay-(\w+)=true", text) == ["nvidia", "sriov"]
+    assert "nodeConfigs" in text
+
+
+def test_a_new_goal_does_not_end_a_working_redirection(assess):
+    spreading = {**PACKING, "strategy": Strategy.LEAST_ALLOCATED}
+    states = {f"n{minor}": state(SCATTERED, minor=minor, **spreading) for minor in (36, 37)}
+    groups = assess(states, "-o", "json")["groups"]
+    assert [group["recommended"]["values"] for group in groups] == [{"goal": "pack"}] * 2
+
+
+def test_a_resource_of_numaplace_itself_needs_no_redirection(assess):
+    (group,) = assess({"n": state(SCATTERED, served=(GPU,), plugins=Plugins())}, "-o", "json")["groups"]
+    assert (group["foreignResources"], group["recommended"]["values"]) == ([], {"goal": "pack"})
+
+
+@pytest.mark.parametrize(("running", "advised"), [(SCATTERED, True), (SCATTERED[:2], False)])
+def test_pods_that_are_still_split_lead_to_the_report(assess, running, advised):
+    assert ("kubectl numaplace report" in assess({"n": state(running, **PACKING)})) == advised
 
 
 def test_the_gate_would_spread_pods_under_an_aligning_policy(assess):
@@ -152,14 +184,18 @@ def test_nodes_are_grouped_by_kind_and_only_a_sample_is_replayed(assess):
     assert [problem["node"] for problem in found["problems"]] == ["down", "small"]
 
 
-def test_the_values_accept_a_resource_of_another_vendor_by_name(assess):
-    node = state([pod("a", ["0a"], resource="x.io/fpga")], resource="x.io/fpga")
-    text = assess({"n": node}, "--strategy", "most-allocated")
-    block = re.search(r"chart values:\n((?:  .*\n)+)", text)[1]
-    assert yaml.safe_load(block) == {
-        "goal": "pack",
-        "config": {"relay": {"accept": ["x.io/fpga"]}, **FEW_LABELS},
-    }
+@pytest.mark.parametrize(
+    "plugins",
+    [Plugins(attachable=True), Plugins(vendors={"x.io/fpga": ""}), None],
+    ids=["unknown socket", "no redirection", "older daemon"],
+)
+def test_no_gain_is_promised_for_a_plugin_that_the_values_do_not_relay(assess, plugins):
+    running = [pod("a", ["0a", "0b", "1a", "1b"], resource="x.io/fpga")]
+    states = {"n": state(running, resource="x.io/fpga", plugins=plugins)}
+    (group,) = assess(states, "-o", "json")["groups"]
+    assert group["foreignResources"] == ["x.io/fpga"]
+    assert set(estimates(group, "splitContainers").values()) == {1}
+    assert "does not choose x.io/fpga" in assess(states)
 
 
 def test_a_static_cpu_manager_without_devices_or_alignment_allows_no_setting(assess):

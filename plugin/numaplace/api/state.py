@@ -148,6 +148,17 @@ class UnpinnedPod(Record, frozen=True):
     cpus: dict[str, _Count] = {}  # noqa: RUF012 - msgspec copies it
 
 
+class Plugins(Record, frozen=True):
+    """The vendors' plugins that the relay could take. ``attachable`` is true if the kubelet allows attaching.
+
+    ``vendors`` has the resources whose socket is known, without those of ``relay.exclude``. A value is the
+    plugin's name in the chart's ``relay.vendors``; it is empty if the chart cannot redirect the plugin.
+    """
+
+    attachable: bool = False
+    vendors: dict[ResourceName, str] = {}  # noqa: RUF012 - msgspec copies it
+
+
 class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
@@ -156,7 +167,7 @@ class State(Endpoint, frozen=True):
     ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
     resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
     ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
-    hides which GPUs and NICs share a switch.
+    hides which GPUs and NICs share a switch. Older daemons omit ``plugins``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -183,6 +194,7 @@ class State(Endpoint, frozen=True):
     served: tuple[ResourceName, ...] = ()
     gated: bool = False
     flat_bus: bool = False
+    plugins: Plugins | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

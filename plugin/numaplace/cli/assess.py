@@ -23,11 +23,19 @@ from numaplace.cli.unknowns import Unknowns, gaps_of
 from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
-from numaplace.core.model.text import counted
+from numaplace.core.model.text import counted, listed
 from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.measures import Measures, combined, measure
 from numaplace.core.state.view import NodeView
-from numaplace.simulate.assessment import STRATEGIES, NodeKind, ObservedNode, recommended, replay, totals
+from numaplace.simulate.assessment import (
+    STRATEGIES,
+    NodeKind,
+    ObservedNode,
+    plugins_of,
+    recommended,
+    replay,
+    totals,
+)
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
 from numaplace.simulate.vendor_choice import NVIDIA_GPU
@@ -48,13 +56,22 @@ POLICY_UNKNOWN = (
 NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
 GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
-VENDORS = {one.removesuffix("/*"): name for name, patterns in chart.VENDORS.items() for one in patterns}
-"""The chart's ``relay.vendors``, by the domain of their resources."""
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 LEGACY_LABELS = "Leave out legacyFitLabels if your manifests have an affinity that numaplace 0.4.0 printed."
+OLD_KUBELET = f"The kubelet is older than 1.{ATTACH_FROM_MINOR}, or its version is unknown."
+REDIRECT_ALL = "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md."
+REDIRECT_SOME = (
+    "The chart then redirects no plugin, so that newer kubelets stay attached. Redirect each old node by its "
+    'labels (docs/relay.md, "On one node or pool"). These nodes need:\n  {labels}'
+)
+REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
+FOREIGN = "numaplace does not choose {resources}, also in the estimate. {reason} (docs/relay.md)."
+DIFFERENT_ADVICE = (
+    "The advice differs between nodes, but goal applies to all. Use nodeConfigs for the exceptions "
+    "(docs/install.md), or see one strategy's figures with --strategy."
+)
 NEXT_STEP = {
-    Enforcement.PREFERRED: "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md.",
     Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed: docs/gate.md.",
     Enforcement.NRI: "The container runtime must have NRI enabled: docs/nri.md.",
 }
@@ -64,8 +81,8 @@ NEXT_STEP = {
 class Group:
     """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable.
 
-    ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks.
-    ``attaches``: all their kubelets are known to allow the attached relay.
+    ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks,
+    and could take. ``vendors`` are the plugins that have to be redirected, or are so already.
     """
 
     kind: NodeKind
@@ -75,8 +92,20 @@ class Group:
     sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
-    attaches: bool = True
+    vendors: set[str] = field(default_factory=set)
     unknowns: Unknowns = field(default_factory=Unknowns)
+
+
+@dataclass(frozen=True, slots=True)
+class Redirection:
+    """The chart's ``relay`` values. They apply to the whole cluster, so all groups print the same.
+
+    The chart redirects plugins on every node with a daemon. So if the cluster is ``mixed``, which means that
+    some kubelets allow attaching, that is turned off, and the user labels the old nodes instead.
+    """
+
+    vendors: tuple[str, ...]
+    mixed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +117,7 @@ class Assessed:
     before: Measures
     results: Mapping[Setting, Measures]
     advice: Setting | None
+    redirection: Redirection
 
 
 class Pace:
@@ -150,7 +180,9 @@ def main(argv: Sequence[str], console: Console) -> int:
         raise InputError(f'invalid --timeout "{arguments.timeout:g}": must be more than 0 seconds')
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
+    mixed = False
     for node in read_fleet(arguments, console):
+        mixed |= node.state is not None and plugins_of(node.state).attachable
         if node.state is None or node.view is None:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
@@ -158,9 +190,10 @@ def main(argv: Sequence[str], console: Console) -> int:
         elif not _has_choice(node.state, node.view):
             skipped.append(FleetNode(node.name, problem="one NUMA node: there is nothing to choose"))
         else:
-            kind, claims = NodeKind.of(node.view, claimed=node.state.claimed), bool(node.state.claimed)
+            kind, claims = NodeKind.of(node.state, node.view), bool(node.state.claimed)
             group = groups.setdefault(kind, Group(kind))
             _add(group, node.name, _observed(node.state, node.view), sampled=not claims and bool(kind.policy))
+            _add_plugins(group, node.state)
             _add_active(group, node.state)
             group.unknowns.add(node.name, state=node.state, view=node.view)
             if claims:
@@ -169,15 +202,19 @@ def main(argv: Sequence[str], console: Console) -> int:
                 )
             del group.sample[arguments.sample :]
     strategies = (Strategy(arguments.strategy),) if arguments.strategy else STRATEGIES
+    vendors = {vendor for group in groups.values() for vendor in group.vendors}
+    redirection = Redirection(tuple(sorted(vendors)), mixed)
     pace, assessed = Pace(console), []
     for kind in sorted(groups):
         pace.allow(arguments.timeout / max(1, sum(bool(group.sample) for group in groups.values())))
-        assessed.append(_assess(groups[kind], strategies, skipped, pace=pace))
+        assessed.append(_assess(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in skipped]
         console.say_result({"groups": list(map(_document, assessed)), "problems": problems}, arguments.output)
     else:
         parts = [part for one in assessed for part in _text(one, colour=console.colour)]
+        if len({one.advice.strategy for one in assessed if one.advice}) > 1:
+            parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
         if any(one.results for one in assessed):
             parts += [LEGEND, _prose(ESTIMATE)]
         console.say("\n\n".join(filter(None, (*parts, _prose(problems_text(skipped))))))
@@ -206,11 +243,18 @@ def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
     }
     containers.update((key, container) for key, cpus in node.unpinned.items() for container in cpus)
     group.names.append(name)
-    group.attaches &= node.view.kubelet_minor >= ATTACH_FROM_MINOR
     group.now.append(now)
     group.containers += len(containers)
     if containers and sampled:
         insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
+
+
+def _add_plugins(group: Group, state: State) -> None:
+    kind = group.kind
+    if not kind.aligns:
+        group.unserved.update(set(kind.resources).difference(state.served, kind.foreign))
+    if kind.needs_redirection:
+        group.vendors.update(filter(None, map(plugins_of(state).vendors.get, kind.resources)))
 
 
 def _add_active(group: Group, state: State) -> None:
@@ -226,14 +270,18 @@ def _add_active(group: Group, state: State) -> None:
         strategies.discard(Strategy.NONE)
     elif not kind.aligns and served:
         enforcement = Enforcement.PREFERRED
-        group.unserved.update(set(kind.resources) - set(served))
     else:
         return
     group.active.update(Setting(enforcement, strategy) for strategy in Strategy if strategy in strategies)
 
 
 def _assess(
-    group: Group, strategies: Sequence[Strategy], skipped: list[FleetNode], *, pace: Pace
+    group: Group,
+    strategies: Sequence[Strategy],
+    skipped: list[FleetNode],
+    *,
+    pace: Pace,
+    redirection: Redirection,
 ) -> Assessed:
     replays, before = {}, []
     for number, (_, name, node, now) in enumerate(group.sample, start=1):
@@ -249,19 +297,19 @@ def _assess(
     results = totals(list(replays.values()))
     active = max(group.active, key=lambda setting: group.active[setting], default=None)
     advice = recommended(group.kind, results, strategies=strategies, active=active)
-    return Assessed(group, tuple(sorted(replays)), combined(before), results, advice)
+    return Assessed(group, tuple(sorted(replays)), combined(before), results, advice, redirection)
 
 
-def _values(group: Group, setting: Setting) -> dict[str, Any]:
+def _values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
+    group, redirection = assessed.group, assessed.redirection
     values: dict[str, Any] = {"goal": GOALS[setting.strategy]}
     if setting.enforcement is Enforcement.NRI:
         values["config"] = {"nri": {"mode": "exclusive"}}
-    elif setting.enforcement is Enforcement.PREFERRED and not group.attaches:
-        vendors = {str(name): VENDORS.get(name.partition("/")[0]) for name in group.kind.resources}
-        if known := sorted(set(filter(None, vendors.values()))):
-            values["relay"] = {"vendors": known}
-        if others := [name for name, vendor in vendors.items() if vendor is None]:
-            values["config"] = {"relay": {"accept": others}}
+    # In a mixed cluster, these values would end a redirection that already works.
+    if group.vendors and (group.unserved or not redirection.mixed):
+        values["relay"] = {"vendors": list(redirection.vendors)}
+        if redirection.mixed:
+            values["relay"]["redirect"] = False
     if not group.active:
         values.setdefault("config", {})["cluster"] = {"legacyFitLabels": False}
     return values
@@ -271,7 +319,7 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
     group, kind, names = assessed.group, assessed.group.kind, assessed.group.names
     title = f"{len(names)} nodes such as {names[0]}" if len(names) > 1 else f"Node {names[0]}"
     verdict, *advice = _advice(assessed)
-    advice += group.unknowns.lines()
+    advice += [*_limits(group), *group.unknowns.lines()]
     yield "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
     facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
     facts += ["static CPU manager"] if kind.static_cpus else []
@@ -299,7 +347,7 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         yield "no advice."
         if not kind.policy:
             yield POLICY_UNKNOWN.format(node=group.names[0])
-        elif not kind.unlocated_gpus:
+        elif not (kind.unlocated_gpus or kind.foreign):
             yield with_installed_paths(NO_SETTING)
         return
     settled = group.active[advice] == len(group.names) and not group.unserved
@@ -307,26 +355,58 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         yield f'use "{_title(advice, kind)}". {_gain(assessed, advice)}'
     elif group.unknowns:
         yield "the placement is partly unknown."
+    elif kind.foreign and not kind.aligns:
+        yield "numaplace chooses only some of the devices."
     else:
         yield "change nothing."
     for setting, nodes in group.active.items():
         where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
-        but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved else ""
+        but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved and not where else ""
         yield f'"{_title(setting, kind)}" is already active{where}{but}.'
     if not settled:
         switches = not group.unserved and any(
             one.enforcement is advice.enforcement and nodes == len(group.names)
             for one, nodes in group.active.items()
         )
-        attaches = group.attaches and advice.enforcement is Enforcement.PREFERRED
-        step = ATTACHES if attaches else with_installed_paths(NEXT_STEP[advice.enforcement])
-        values = textwrap.indent(yaml_text(_values(group, advice)), "  ")
+        step = with_installed_paths("\n".join(_next_steps(assessed, advice)))
+        values = textwrap.indent(yaml_text(_values(assessed, advice)), "  ")
         yield f"Add these chart values:\n{values}{OVERRIDDEN if switches else step}"
         if not group.active:
             yield LEGACY_LABELS
+    elif any(one.split or one.far or one.far_nics for one in group.now):
+        yield "Running pods are not moved. To see which to recreate, run: kubectl numaplace report"
     unpinned = any(one.unpinned for one in group.now)
     if advice.enforcement is Enforcement.PREFERRED and unpinned and not kind.unlocated_gpus:
         yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+
+
+def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:
+    group = assessed.group
+    if advice.enforcement in NEXT_STEP:
+        yield NEXT_STEP[advice.enforcement]
+    if group.vendors and group.unserved:
+        labels = " ".join(f"numaplace.io/relay-{vendor}=true" for vendor in sorted(group.vendors))
+        yield REDIRECT_SOME.format(labels=labels) if assessed.redirection.mixed else REDIRECT_ALL
+        yield REDIRECTION_PRICE
+    elif group.unserved:
+        yield ATTACHES
+
+
+def _limits(group: Group) -> Iterator[str]:
+    """Yield why numaplace cannot attach to plugins of these nodes."""
+    kind = group.kind
+    if not kind.policy:
+        return
+    if kind.old_kubelet:
+        yield f"{OLD_KUBELET} numaplace cannot attach on {listed(group.names)}."
+    if kind.foreign:
+        if not kind.old_kubelet:
+            reason = "Name the plugin's socket, unless the resource is in relay.exclude"
+        elif kind.aligns:
+            reason = "The kubelet aligns these devices, and pairs need a redirected plugin"
+        else:
+            reason = "The chart cannot redirect the plugin, or the resource is in relay.exclude"
+        yield with_installed_paths(FOREIGN.format(resources=listed(kind.foreign), reason=reason))
 
 
 def _gain(assessed: Assessed, advice: Setting) -> str:
@@ -373,6 +453,8 @@ def _document(assessed: Assessed) -> dict[str, Any]:
         "topologyManagerPolicy": group.kind.policy or None,
         "staticCpuManager": group.kind.static_cpus,
         "resources": list(group.kind.resources),
+        "oldKubelet": group.kind.old_kubelet,
+        "foreignResources": list(group.kind.foreign),
         "containers": group.containers,
         "now": measures_document(combined(group.now)),
         "unknown": group.unknowns.document(),
@@ -382,5 +464,5 @@ def _document(assessed: Assessed) -> dict[str, Any]:
             _setting_document(setting) | measures_document(found)
             for setting, found in assessed.results.items()
         ],
-        "recommended": advice and _setting_document(advice) | {"values": _values(group, advice)},
+        "recommended": advice and _setting_document(advice) | {"values": _values(assessed, advice)},
     }

@@ -11,8 +11,13 @@ import msgspec
 from numaplace import __version__
 from numaplace.adapters.host.flat_bus import is_flat
 from numaplace.adapters.host.memory import read_memory
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.adapters.kubelet.plugin_sockets import plugin_vendors
+from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.admission import Admission
-from numaplace.api.state import InactiveFeature, State, UnpinnedPod, numa_nodes_of
+from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, numa_nodes_of
+from numaplace.config.accept import accepted
+from numaplace.config.schema import Config
 from numaplace.core.state.measures import unpinned_containers
 from numaplace.core.state.view import NodeView
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices
@@ -96,6 +101,7 @@ class NodeEndpoints:
         )
 
         moment = self._services.explainer.capture()
+        kubelet_version = self._services.probe.latest.version
 
         def render() -> State:
             if view is None:
@@ -114,6 +120,7 @@ class NodeEndpoints:
                 admission=admission,
                 unpinned=unpinned,
                 flat_bus=is_flat(roots_of(config.host), view.located),
+                plugins=_plugins(config, view, kubelet_version=kubelet_version),
             )
             return complete.with_view(replace(view, machine_memory=memory), created_seconds=created)
 
@@ -184,3 +191,13 @@ class NodeEndpoints:
         if reasons:
             return False, "; ".join(reasons) + state
         return True, f"ready{state}"
+
+
+def _plugins(config: Config, view: NodeView, *, kubelet_version: str) -> Plugins:
+    """Read the plugins' directories: the kubelet's, and the relay's for those that are redirected."""
+    vendors = plugin_vendors(
+        [name for name in sorted(view.snapshot.device_states) if not accepted(config.relay.exclude, name)],
+        [config.kubelet.device_plugin_directory, *([config.relay.directory] if config.relays else ())],
+        named={one.name: one.relay.socket for one in config.resources if one.relay and one.relay.socket},
+    )
+    return Plugins(minor_number(kubelet_version) >= ATTACH_FROM_MINOR, vendors)

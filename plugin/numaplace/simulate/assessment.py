@@ -7,11 +7,15 @@ fragmentation. The node without numaplace is replayed too, as the baseline with 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
 from numaplace.adapters.host.places import Place
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.api.state import Plugins, State
+from numaplace.config.accept import accepted
+from numaplace.config.values import VENDORS
 from numaplace.core.model.names import CPU, PodKey, ResourceName, Strategy
 from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
@@ -30,7 +34,7 @@ from numaplace.simulate.simulator.run import simulate
 from numaplace.simulate.vendor_choice import NVIDIA_GPU, without_numaplace
 
 RUNS = 5
-"""Replays of each node without numaplace, where chance has a part."""
+"""Replays of each node under a setting in which chance has a part."""
 STRATEGIES = (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED)
 
 
@@ -40,29 +44,47 @@ class NodeKind:
 
     ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
     device plugins with NUMA topology. ``unlocated_gpus`` is true if there are GPUs without it.
+
+    ``old_kubelet`` is true if there are resources, and the kubelet is not known to allow the attached relay.
+    ``foreign`` are the resources whose devices numaplace would not choose with the recommended values.
     """
 
     policy: str
     static_cpus: bool
     resources: tuple[ResourceName, ...]
     unlocated_gpus: bool
+    old_kubelet: bool
+    foreign: tuple[ResourceName, ...] = ()
 
     @classmethod
-    def of(cls, view: NodeView, *, claimed: Collection[ResourceName]) -> NodeKind:
+    def of(cls, state: State, view: NodeView) -> NodeKind:
         snapshot = view.snapshot
         resources = tuple(
             name
             for name in sorted(snapshot.device_states)
-            if name not in claimed and any(device.mask for device in snapshot.devices(name).values())
+            if name not in state.claimed and any(device.mask for device in snapshot.devices(name).values())
         )
         policy = str(view.policy.name) if view.policy else ""
         unlocated = without_numa_node(view.located, view.topology)
-        return cls(
+        plugins = plugins_of(state)
+        kind = cls(
             policy=str(PolicyName.NONE) if view.nri else policy,
             static_cpus=bool(view.allocatable.cpus) and not view.nri,
             resources=resources,
             unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
+            old_kubelet=bool(resources) and not plugins.attachable,
         )
+        chosen = set(state.served)
+        if plugins.attachable:
+            chosen.update(plugins.vendors)
+        elif kind.needs_redirection:
+            chosen.update(name for name, vendor in plugins.vendors.items() if vendor)
+        return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
+
+    @property
+    def needs_redirection(self) -> bool:
+        """Whether plugins must register with numaplace. Under an aligning policy, the marker is enough."""
+        return self.old_kubelet and self.policy == PolicyName.NONE
 
     @property
     def aligns(self) -> bool:
@@ -79,10 +101,23 @@ class NodeKind:
         if self.aligns:
             ways = [Enforcement.GATE] if self.resources or self.static_cpus else []
         else:
-            ways = [Enforcement.PREFERRED] if self.resources else []
+            ways = [Enforcement.PREFERRED] if self.resources != self.foreign else []
             # NRI would pin containers to CPUs that may be far from their unlocated GPUs.
             ways += [] if self.static_cpus or self.unlocated_gpus else [Enforcement.NRI]
         return Setting(Enforcement.OFF), *(Setting(way, strategy) for way in ways for strategy in STRATEGIES)
+
+
+def plugins_of(state: State) -> Plugins:
+    """Return the node's plugins. An older daemon reports none, so their resources' names have to do."""
+    if state.plugins is not None:
+        return state.plugins
+    vendors = {
+        group.resource: vendor
+        for group in state.devices
+        for vendor, patterns in VENDORS.items()
+        if accepted(patterns, group.resource)
+    }
+    return Plugins(state.kubelet_minor >= ATTACH_FROM_MINOR, vendors)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +151,9 @@ def replay(
     """
     scenario = replayed(_scenario(node, kind))
     masks = {device.id: device.mask for device in scenario.machine.devices.get(NVIDIA_GPU, ())}
-    runs = [(one, seed) for one in kind.settings for seed in range(RUNS if one.by_chance else 1)]
+    runs = [
+        (one, seed) for one in kind.settings for seed in range(RUNS if one.by_chance or kind.foreign else 1)
+    ]
     done = count(1)
 
     def advance(_: int) -> None:
@@ -125,7 +162,7 @@ def replay(
     found: dict[Setting, list[Measures]] = defaultdict(list)
     for setting, seed in runs:
         answer = without_numaplace(seed, gpu_masks=masks)
-        run = simulate(with_setting(scenario, setting), answer=answer, progress=advance)
+        run = simulate(with_setting(scenario, setting), answer=answer, progress=advance, foreign=kind.foreign)
         found[setting].append(run.measures)
     return {setting: combined(measures, runs=len(measures)) for setting, measures in found.items()}
 
@@ -174,8 +211,11 @@ def recommended(
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 
+    # Devices that nothing aligns split containers at random, and chance must not choose the strategy.
+    by_chance = bool(kind.foreign) and not kind.aligns
+
     def rank(setting: Setting) -> tuple[float, float, bool]:
         measures = results.get(setting, Measures())
-        return measures.rejected, measures.split, setting != preferred
+        return measures.rejected, 0 if by_chance else measures.split, setting != preferred
 
     return min((one for one in settings if one.enforcement is preferred.enforcement), key=rank)

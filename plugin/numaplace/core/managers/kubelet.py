@@ -69,7 +69,11 @@ class StatefulProvider(Generic[S]):
 
 
 class DeviceProvider:
-    """The device manager as a ``HintProvider``; ``answer`` takes the plugins' place."""
+    """The device manager as a ``HintProvider``; ``answer`` takes the plugins' place.
+
+    The kubelet allocates a container's resources in random order. Here they go by name, and backwards while
+    ``backwards`` is set.
+    """
 
     def __init__(
         self,
@@ -81,6 +85,7 @@ class DeviceProvider:
     ) -> None:
         self.manager = manager
         self.active: set[PodUid] = set()
+        self.backwards = False
         self._numa_nodes = numa_nodes
         self._over_all_nodes = over_all_nodes
         self._answer = answer
@@ -102,11 +107,11 @@ class DeviceProvider:
         )
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
-        """Play the container's device allocation; resources in the order of their names (Go: any order)."""
+        """Play the container's device allocation."""
         request = ContainerRequest(
             pod=pod.uid,
             name=container.name,
-            resources=tuple(sorted(container.limits.items())),
+            resources=tuple(sorted(container.limits.items(), reverse=self.backwards)),
             kind=container.kind,
             affinity=affinity.mask,
         )

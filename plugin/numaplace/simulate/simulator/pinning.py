@@ -5,7 +5,7 @@ It makes the daemon's calls (``core.pinning.lifecycle``) at the same moments.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
@@ -26,8 +26,8 @@ from numaplace.util.errors import AllocationError
 class PinningPlugin(PreferredPlugin):
     """The plugin of a node whose CPUs and memory ``allocator`` gives."""
 
-    def __init__(self, allocator: Allocator, vendors: Vendors) -> None:
-        super().__init__(allocator.settings, vendors)
+    def __init__(self, allocator: Allocator, vendors: Vendors, *, foreign: Collection[ResourceName]) -> None:
+        super().__init__(allocator.settings, vendors, foreign=foreign)
         self._allocator = allocator
         self._ledger = Ledger()
 

@@ -6,7 +6,7 @@ from the managers and the scenario here, complete and in time.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
 from numaplace.core.managers.amounts import amounts_of
@@ -32,13 +32,16 @@ Vendors = Mapping[ResourceName, Callable[[PreferredCall], Sequence[DeviceId]]]
 
 
 class PreferredPlugin:
-    """Plugins for all resources of a node. ``step`` is their clock.
+    """Plugins for all resources of a node but the ``foreign`` ones. ``step`` is their clock.
 
     ``settings.follow_cpus`` is for Topology Manager policy ``none`` only.
     """
 
-    def __init__(self, settings: PlacementSettings, vendors: Vendors) -> None:
+    def __init__(
+        self, settings: PlacementSettings, vendors: Vendors, *, foreign: Collection[ResourceName]
+    ) -> None:
         self.step = 0
+        self.foreign = foreign
         self._settings = replace(settings, vendor_chooses=frozenset(vendors))
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
@@ -84,7 +87,7 @@ class PreferredPlugin:
             within=cpus if self._settings.strict else 0,
         )
         names = pod.effective_limits.keys() & node.devices.resources
-        resources = {name: self._resource(node, name) for name in names}
+        resources = {name: self._resource(node, name) for name in names if name not in self.foreign}
         snapshot = node.snapshot(pod, {call.resource: request.offered})
         facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
         steps = decide(request, facts, self._advance)

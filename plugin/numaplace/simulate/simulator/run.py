@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from numaplace.core.managers.admission import Decision, Outcome
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.kubelet import Answer
-from numaplace.core.model.names import DeviceId, PodKey
+from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.plan import PodPlan
 from numaplace.core.placement.pairs import Pair, pairs_of
@@ -52,7 +52,8 @@ class Simulator:
 
     ``observe`` is called with the node's use whenever the Topology Manager is about to decide. ``answer`` is
     GetPreferredAllocation of the plugins that do not place by the scenario's strategy; they have none if it
-    is not given. ``vendors`` are the plugins behind the relay.
+    is not given. ``vendors`` are the plugins behind the relay. numaplace does not choose the devices of
+    ``foreign`` resources, whatever the enforcement.
     """
 
     def __init__(
@@ -62,6 +63,7 @@ class Simulator:
         observe: Observer | None = None,
         answer: Answer | None = None,
         vendors: Vendors | None = None,
+        foreign: Collection[ResourceName] = (),
     ) -> None:
         """Make the node with its initial state; ``ScenarioError`` where a kubelet would not start."""
         managers = managers_for(scenario)
@@ -72,12 +74,12 @@ class Simulator:
         self._pinning: PinningPlugin | None = None
         self._plugin: PreferredPlugin | None = None
         if managers.allocator is not None:
-            self._plugin = self._pinning = PinningPlugin(managers.allocator, vendors or {})
+            self._plugin = self._pinning = PinningPlugin(managers.allocator, vendors or {}, foreign=foreign)
         elif scenario.enforcement.plugin_decides:
             follow_cpus = scenario.placement.follow_cpus and managers.merge is None
             # The kubelet assigns the CPUs, so numaplace's own policy does not apply.
             settings = replace(scenario.placement, follow_cpus=follow_cpus, policy=PolicyName.BEST_EFFORT)
-            self._plugin = PreferredPlugin(settings, vendors or {})
+            self._plugin = PreferredPlugin(settings, vendors or {}, foreign=foreign)
         self.node = SimulatedNode(
             managers,
             scenario.machine.devices,
@@ -174,7 +176,7 @@ class Simulator:
         return self._policy_merge(with_marker(hints, self.node.withheld, self.node.topology))
 
     def _answer(self, call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId] | None:
-        if self._plugin is None:
+        if self._plugin is None or call.resource in self._plugin.foreign:
             return self._other_answer(call, pod, container) if self._other_answer else None
         return self._plugin.answer(self.node, call, pod=pod, container=container)
 
@@ -257,14 +259,17 @@ def simulate(
     *,
     progress: Callable[[int], None] | None = None,
     answer: Answer | None = None,
+    foreign: Collection[ResourceName] = (),
 ) -> Run:
-    """Run a scenario; ``progress`` gets the number of finished steps, ``answer`` is as in ``Simulator``.
+    """Run a scenario; ``progress`` gets the number of finished steps.
 
-    Raises ``ScenarioError``.
+    ``answer`` and ``foreign`` are as in ``Simulator``. Raises ``ScenarioError``.
     """
-    simulator = Simulator(scenario, answer=answer)
+    simulator = Simulator(scenario, answer=answer, foreign=foreign)
     results = []
     for number, step in enumerate(scenario.steps):
+        # Devices can follow foreign ones only if the kubelet allocates those first: for half of the pods.
+        simulator.node.kubelet.devices.backwards = bool(foreign) and number % 2 == 1
         results.append(simulator.play(step, number=number))
         if progress is not None:
             progress(number + 1)

@@ -1,0 +1,59 @@
+"""Identifies the plugins of a node by their sockets, without calling them.
+
+A resource's name does not tell its plugin: ``nvidia.com/rdma-vf`` is usually served by the SR-IOV plugin.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from fnmatch import fnmatchcase
+from itertools import islice
+from pathlib import Path
+
+from numaplace.adapters.kubelet.plugin_names import plugin_at, socket_patterns
+from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
+from numaplace.core.model.names import ResourceName
+
+MAX_ENTRIES = 1024
+"""Of one directory."""
+
+
+def plugin_vendors(
+    resources: Collection[ResourceName], directories: Iterable[Path], *, named: Mapping[ResourceName, str]
+) -> dict[ResourceName, str]:
+    """Return ``KnownPlugin.vendor`` for each resource whose socket is certain, as attaching requires.
+
+    The ``plugins_registry`` beside each directory is read too. A pattern in ``named`` replaces the names of
+    the known plugins. Reads directories; never raises.
+    """
+    places = {place for one in directories for place in (one, one.parent / "plugins_registry")}
+    sockets = [path for place in places for path in _sockets_in(place)]
+    matches = {}
+    for resource in resources:
+        patterns = [named[resource]] if resource in named else socket_patterns(resource)
+        paths = [path for path in sockets if any(fnmatchcase(path.name, one) for one in patterns)]
+        # A plugin that was killed leaves its socket behind.
+        matches[resource] = list(filter(has_listener, paths)) if len(paths) > 1 else paths
+    uses = Counter(path for paths in matches.values() for path in paths)
+    return {
+        resource: _vendor_at(paths[0], resource)
+        for resource, paths in matches.items()
+        if len(paths) == 1 and uses[paths[0]] == 1
+    }
+
+
+def _vendor_at(socket: Path, resource: ResourceName) -> str:
+    plugin = plugin_at(socket.name, resource)
+    # The chart cannot redirect a plugin that is only built like a known one.
+    return plugin.vendor if plugin and fnmatchcase(resource, plugin.resources) else ""
+
+
+def _sockets_in(directory: Path) -> list[Path]:
+    try:
+        with os.scandir(directory) as entries:
+            paths = [Path(entry.path) for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]
+    except OSError:
+        return []
+    return [path for path in paths if socket_identity(path) and not path.name.startswith("numaplace-")]
