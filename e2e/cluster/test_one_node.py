@@ -44,17 +44,24 @@ def test_container_sees_what_the_kubelet_says(site: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    ("gpus", "reason", "kind"), [(2, "NUMAPlaced", "Normal"), (5, "NUMASplit", "Warning")]
+    ("sizes", "width", "reason", "kind"),
+    [
+        ((2,), 1, "NUMAPlaced", "Normal"),
+        ((5,), 2, "NUMAPlaced", "Normal"),
+        ((3, 3, 2), 2, "NUMASplit", "Warning"),
+    ],
 )
-def test_event_says_where_the_devices_are(site: Site, gpus: int, reason: str, kind: str) -> None:
-    pod = Pod.of(unique("event"), {NVIDIA: gpus})
-    run_one_by_one(site.node, [pod], limit_seconds=60)
+def test_event_says_where_the_devices_are(
+    site: Site, sizes: tuple[int, ...], width: int, reason: str, kind: str
+) -> None:
+    *earlier, pod = (Pod.of(unique("event"), {NVIDIA: gpus}) for gpus in sizes)
+    run_one_by_one(site.node, [*earlier, pod], limit_seconds=60)
     event = until(lambda: site.node.event(pod.name, reason), reason, detail=site.node.daemon_log)
     assert event["type"] == kind
     print(event["message"])
     (said,) = re.findall(r"\) on NUMA ([\d, and]+)", event["message"])
     nodes = site.node.placement().nodes(pod.name)
-    assert len(nodes) == (1 if reason == "NUMAPlaced" else 2)
+    assert len(nodes) == width
     assert {int(node) for node in re.findall(r"\d+", said)} == nodes
 
 

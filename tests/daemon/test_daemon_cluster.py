@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 from cluster_site import connected, created, env_of, known, settled
-from daemon_site import GPU, GPUS_PER_NODE, VF, Site, pod, until
+from daemon_site import GPU, GPUS_PER_NODE, VF, Site, http_anywhere, pod, until
 from doubles.apiserver import FakeApiServer
 from numaplace.demo.emulator import ContainerSpec
 
@@ -141,15 +141,29 @@ async def test_pods_get_events_that_say_where_and_why(site: Site, api: FakeApiSe
     assert found["p1"]["message"].endswith("without scores it would be NUMA 0")
 
 
-async def test_a_container_on_two_nodes_gets_a_warning(site: Site, api: FakeApiServer) -> None:
-    async with connected(site, api) as served:
-        created(api, "wide", {GPU: GPUS_PER_NODE + 1})
-        await known(served, "wide")
-        await site.admit("wide", {GPU: GPUS_PER_NODE + 1})
+@pytest.mark.parametrize(
+    ("requests", "split"),
+    [
+        ([{GPU: GPUS_PER_NODE + 1}], []),
+        ([{GPU: 8, VF: 8}], []),
+        ([{GPU: 3}, {GPU: 3}, {GPU: 2}], ["p2"]),
+    ],
+    ids=["wider than a NUMA node", "the whole machine", "fragmented"],
+)
+async def test_only_what_the_metric_counts_as_split_gets_a_warning(site, api, requests, split) -> None:
+    async with connected(site, api, http=http_anywhere()) as served:
+        for number, request in enumerate(requests):
+            created(api, f"p{number}", request)
+            await known(served, f"p{number}")
+            await site.admit(f"p{number}", request)
         await settled(served)
-        await until(lambda: api.events)
-    ((_, event),) = api.events.items()
-    assert (event["reason"], event["type"]) == ("NUMASplit", "Warning")
+        await until(lambda: len(api.events) == len(requests))
+        await served.shows(len(split), "numaplace_misaligned_containers")
+    for event in api.events.values():
+        warned = event["involvedObject"]["name"] in split
+        assert (event["reason"], event["type"]) == (
+            ("NUMASplit", "Warning") if warned else ("NUMAPlaced", "Normal")
+        )
 
 
 async def test_events_can_be_switched_off(site: Site, api: FakeApiServer) -> None:

@@ -1,5 +1,7 @@
 """Finds containers that use more NUMA nodes than their resources would need on an empty node.
 
+This is the one definition of a *split* container, for Events, the commands and the metrics.
+
 NICs follow GPUs wherever they are, so NICs that are as near to GPUs as their resource allows split nothing.
 """
 
@@ -36,17 +38,20 @@ class Misaligned:
 def misaligned_containers(snapshot: Snapshot, kinds: Kinds) -> Iterator[Misaligned]:
     """Yield the containers. The name tells the kind of a resource that is not in ``kinds``."""
     for pod in snapshot.pods:
-        for container in pod.containers:
-            if not (needed := _needed(snapshot, container)):
+        yield from misaligned_in(pod, snapshot, kinds=kinds)
+
+
+def misaligned_in(pod: PodUse, snapshot: Snapshot, *, kinds: Kinds) -> Iterator[Misaligned]:
+    """Yield the split containers of one pod."""
+    for container in pod.containers:
+        if not (needed := _needed(snapshot, container)):
+            continue
+        team = next((team for team in teams_of(pod, kinds) if container in team), None)
+        if team and _nics_follow(snapshot, team, container, kinds=kinds):
+            rest = (one for one in container.devices if kind_of(one.resource, kinds) is not DeviceKind.NIC)
+            if not _needed(snapshot, replace(container, devices=tuple(rest))):
                 continue
-            team = next((team for team in teams_of(pod, kinds) if container in team), None)
-            if team and _nics_follow(snapshot, team, container, kinds=kinds):
-                rest = (
-                    one for one in container.devices if kind_of(one.resource, kinds) is not DeviceKind.NIC
-                )
-                if not _needed(snapshot, replace(container, devices=tuple(rest))):
-                    continue
-            yield Misaligned(pod, container, _least_mask(snapshot, container), needed)
+        yield Misaligned(pod, container, _least_mask(snapshot, container), needed)
 
 
 def _needed(snapshot: Snapshot, container: ContainerUse) -> int:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodUid
@@ -9,6 +11,7 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.place import PlacementRequest, place
+from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.snapshot import build_snapshot
 from numaplace.core.steering.decision import WithoutSteering
 from numaplace.core.steering.text import steered_text
@@ -22,8 +25,10 @@ SPEC = Pod(PodUid("uid"), "ns", "p", ())
 BUSY = PodUse("ns", "busy", (ContainerUse("c", (DeviceBlock(VF, ("vf-0", "vf-1")),)),))
 
 
-def snapshot(*pods: PodUse):
-    foreign = Allocatable(devices=(DeviceBlock(NIC, ("nic-0",), (0,)), DeviceBlock(NIC, ("nic-1",), (1,))))
+def snapshot(*pods: PodUse, cpus=frozenset()):
+    foreign = Allocatable(
+        cpus=cpus, devices=(DeviceBlock(NIC, ("nic-0",), (0,)), DeviceBlock(NIC, ("nic-1",), (1,)))
+    )
     return build_snapshot(
         topology=TOPOLOGY, allocatable=foreign, pods=pods, devices={VF: DEVICES}, taken_at_seconds=0
     )
@@ -35,16 +40,18 @@ def use(*blocks: tuple[ResourceName, tuple[str, ...]]) -> PodUse:
     return PodUse("ns", "p", (ContainerUse("main", devices), ContainerUse("helper")))
 
 
-def told(pod: PodUse, answers: Answers):
+def told(pod: PodUse, answers: Answers, *others: PodUse):
+    state = snapshot(BUSY, pod, *others, cpus=frozenset({0, 1}))
     return list(
         notes_of(
             pod,
             SPEC,
             ours={VF},
-            snapshot=snapshot(BUSY, pod),
+            snapshot=state,
             answers=answers,
             steered=lambda *_: "",
             pairs_of=lambda _: (),
+            splits=misaligned_in(pod, state, kinds={}),
         )
     )
 
@@ -100,7 +107,24 @@ def test_an_answer_counts_once_and_not_for_ever() -> None:
 def test_devices_on_several_nodes_are_a_warning() -> None:
     (note,) = told(use((VF, ("vf-2", "vf-5"))), Answers(lambda: 0.0))
     assert (note.reason, note.warning) == ("NUMASplit", True)
-    assert "2 intel.com/vf (vf-2, vf-5) on NUMA 0,1 (devices of one container on several NUMA" in note.message
+    assert "2 intel.com/vf (vf-2, vf-5) on NUMA 0,1" in note.message
+    assert "Cause: there is room on NUMA 0, but it was not chosen" in note.message
+
+
+def test_a_fragmented_node_is_the_cause_with_its_free_devices() -> None:
+    other = replace(use((VF, ("vf-2", "vf-4", "vf-5", "vf-6"))), name="other")
+    (note,) = told(use((VF, ("vf-3", "vf-7"))), Answers(lambda: 0.0), other)
+    assert note.message.startswith(
+        "Container main: on 2 NUMA nodes, but needs only 1. Cause: no NUMA node has room for it (free "
+        "without it: intel.com/vf 1 on NUMA 0, 1 on NUMA 1). Remedy: "
+    )
+
+
+def test_exclusive_cpus_count_for_a_split() -> None:
+    container = ContainerUse("main", (DeviceBlock(VF, ("vf-5",)),), frozenset({0}))
+    (note,) = told(PodUse("ns", "p", (container,)), Answers(lambda: 0.0))
+    assert note.reason == "NUMASplit"
+    assert "the kubelet took CPUs" in note.message
 
 
 def test_devices_of_other_plugins_count_for_a_split() -> None:
@@ -141,6 +165,7 @@ def test_what_steering_changed_comes_before_what_was_left_to_choose() -> None:
         answers=answers,
         steered=steered,
         pairs_of=lambda _: (),
+        splits=(),
     )
     assert note.message.endswith(
         "intel.com/vf: steered: NUMA 1 instead of NUMA 0 (least-allocated: NUMA 1 scores 12, NUMA 0 37)"

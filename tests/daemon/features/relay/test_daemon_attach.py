@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 from attach_site import attach_site
+from cluster_site import created, known, settled
 from daemon_site import GPU, pod, until
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import RegistrationStub
@@ -338,3 +339,19 @@ def test_a_device_on_several_numa_nodes_is_one_device():
     ]
     found = healthy_devices(Allocatable(tuple(blocks)), known_nodes=SPREAD)
     assert found == {GPU: [Device("a", (0, 1)), Device("b", (0,)), Device("c", ())]}
+
+
+async def test_a_split_pod_gets_its_event_where_numaplace_cannot_attach(node):
+    node.set_version("v1.35.4")
+    node.site.poll_seconds = 0.3
+    await node.vendor(GKE)
+    for name, affinity in (("a", 0b01), ("b", 0b10)):
+        await node.site.admit(name, {GPU: 3}, affinity=affinity)
+    async with node.serving() as served:
+        await served.listed(1)
+        created(node.api, "split", {GPU: 2})
+        await known(served, "split")
+        await node.site.admit("split", {GPU: 2})
+        await settled(served)
+        await until(lambda: node.api.events)
+    assert [event["reason"] for event in node.api.events.values()] == ["NUMASplit"]

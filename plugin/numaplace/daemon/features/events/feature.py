@@ -6,9 +6,11 @@ from collections.abc import Collection
 from functools import partial
 from typing import Protocol
 
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.names import CPU, DeviceId, ResourceName
 from numaplace.core.placement.pairs import container_pairs
 from numaplace.core.placement.reasons import Placement
+from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.placed_pods import PlacedPodsLog
 from numaplace.daemon.apiserver.cluster import Cluster
@@ -44,20 +46,28 @@ class EventsFeature(Feature):
         self._placed, placed = self._placed.after_list(
             state.listed, complete=state.complete, known=specs, now_seconds=services.clock()
         )
-        snapshot = state.snapshot() if placed else None
-        if snapshot is None:
+        ours = set(services.resources.topologies)
+        observes = not (ours or config.has_relay)
+        view = services.view() if placed and not observes else None
+        if view is None:
             return
+        if view.nri:
+            ours.add(CPU)
+        # As in ``report``, the CPUs from NRI and the claimed devices count for a split.
+        snapshot, kinds = view.with_claims(state.claims).snapshot, kinds_of(view.located)
+        joined = {pod.key: pod for pod in snapshot.pods}
         for pod in placed:
             spec = specs[pod.key]
             notes = list(
                 notes_of(
                     pod,
                     spec,
-                    ours=services.resources.topologies.keys(),
+                    ours=ours,
                     snapshot=snapshot,
                     answers=self._answers,
                     steered=self._steering.effect_text,
                     pairs_of=partial(container_pairs, located=state.located, closeness=config.closeness),
+                    splits=misaligned_in(joined.get(pod.key, pod), snapshot, kinds=kinds),
                 )
             )
             if notes and (ignored := override_note(spec, config.placement.pod_overrides)):

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from numaplace.adapters.apiserver.events import Note
-from numaplace.core.model.mask import union_of
+from numaplace.core.explain.split import split_text
+from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import numa_text, pairs_text, why
+from numaplace.core.state.misaligned import Misaligned
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.options import PolicyOptions
@@ -61,28 +63,32 @@ def notes_of(
     answers: Answers,
     steered: Steered,
     pairs_of: PairsOf,
+    splits: Iterable[Misaligned],
 ) -> Iterator[Note]:
+    """Yield an Event for each container with devices of ``ours``, and for each split one with any devices."""
+    by_container = {split.container.name: split for split in splits}
     for container in use.containers:
-        blocks = _blocks(container)
-        if not any(block.resource in ours for block in blocks):
-            continue
-        masks = [mask for block in blocks for mask in _masks(block, snapshot)]
-        split = bool(masks) and not _common(masks)
+        blocks, split = _blocks(container), by_container.get(container.name)
         own = [block for block in blocks if block.resource in ours]
-        reasons = _reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered)
-        if split and (others := [block.resource for block in blocks if _foreign(block, ours, snapshot)]):
-            reasons.append(f"numaplace does not choose {', '.join(others)}: see kubectl numaplace doctor")
-        where = ", ".join(_where(block, snapshot) for block in blocks)
-        several = " (devices of one container on several NUMA nodes)" if split else ""
+        if not (own or (split and blocks)):
+            continue
+        sentences = [
+            ", ".join(_where(block, snapshot) for block in blocks),
+            *_reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered),
+        ]
+        if split:
+            # A long message is cut at its end, so the remedy goes before the devices' ids.
+            extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
+            sentences = [extent, split_text(split, snapshot, ours=ours), *sentences]
         yield Note(
             namespace=use.namespace,
             pod=use.name,
             uid=spec.uid,
             container=container.name,
             reason=SPLIT if split else PLACED,
-            message=f"Container {container.name}: {where}{several}. {'. '.join(reasons)}",
+            message=f"Container {container.name}: {'. '.join(sentences)}",
             identity=" ".join(sorted(f"{block.resource}/{one}" for block in blocks for one in block.ids)),
-            warning=split,
+            warning=split is not None,
         )
 
 
@@ -114,17 +120,6 @@ def _masks(block: DeviceBlock, snapshot: Snapshot) -> list[int]:
     """Return the NUMA masks of the devices that have one, by our own knowledge: List may lack it."""
     states = snapshot.devices(block.resource)
     return [state.mask for one in block.ids if (state := states.get(one)) is not None and state.mask]
-
-
-def _foreign(block: DeviceBlock, ours: Collection[ResourceName], snapshot: Snapshot) -> bool:
-    return block.resource not in ours and bool(_masks(block, snapshot))
-
-
-def _common(masks: Collection[int]) -> int:
-    common = -1
-    for mask in masks:
-        common &= mask
-    return common
 
 
 def _where(block: DeviceBlock, snapshot: Snapshot) -> str:

@@ -1,0 +1,82 @@
+"""Why a container is split, and what would align it.
+
+The cause is read from the state shortly after the admission, with the container's own share counted as free.
+For example, pods hold 3 of the 4 GPUs of each NUMA node, and the container has the other two. Without it,
+each NUMA node has one free GPU, so the node is fragmented. Pods that arrived just after it count as well, so
+the sentences are about the present.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from itertools import combinations
+
+from numaplace.core.model.mask import mask_of, union_of
+from numaplace.core.model.names import CPU, ResourceName, is_memory
+from numaplace.core.model.text import listed
+from numaplace.core.placement.text import numa_text
+from numaplace.core.state.misaligned import Misaligned, amounts_with_topology
+from numaplace.core.state.snapshot import Snapshot
+
+MAX_NODES_SHOWN = 8
+
+
+def split_text(split: Misaligned, snapshot: Snapshot, *, ours: Collection[ResourceName]) -> str:
+    """Return the cause and the remedy. ``ours`` are the resources that numaplace assigns, CPUs included."""
+    room = _Room(split, snapshot)
+    # ``misaligned_in`` has walked these sets too, so their number is within its limit.
+    masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
+    fitting = next((mask for mask in masks if all(room.fits(name, mask) for name in room.amounts)), None)
+    if fitting is None:
+        short = [name for name in sorted(room.amounts) if not all(room.fits(name, mask) for mask in masks)]
+        subject = "no NUMA node has" if split.needed == 1 else f"no {split.needed} NUMA nodes have"
+        return (
+            f"Cause: {subject} room for it (free without it: {'; '.join(map(room.text, short))}). "
+            "Remedy: recreate the pod on another node, or after other pods have left; kubectl numaplace "
+            "report lists the pods to evict"
+        )
+    cause = f"Cause: there is room on {numa_text(fitting)}, but"
+    devices = sorted(name for name in room.amounts if name != CPU and not is_memory(name))
+    if foreign := [name for name in devices if name not in ours]:
+        return (
+            f"{cause} numaplace does not choose {listed(foreign)}. "
+            "Remedy: follow the advice of kubectl numaplace doctor, and recreate the pod"
+        )
+    beside = union_of(mask for name, mask, _ in snapshot.held(split.container) if name in devices)
+    if split.mask & ~beside and CPU not in ours:
+        return (
+            f"{cause} the kubelet took CPUs or memory from other NUMA nodes than the devices'. "
+            "Remedy: use a stricter Topology Manager policy or nri.mode: exclusive, and recreate the pod"
+        )
+    return (
+        f"{cause} it was not chosen, for the reasons that follow. "
+        "Remedy: recreate the pod; if it is split again, run kubectl numaplace doctor"
+    )
+
+
+class _Room:
+    """The amounts that would be free without the container."""
+
+    def __init__(self, split: Misaligned, snapshot: Snapshot) -> None:
+        self.amounts = amounts_with_topology(snapshot, split.container)
+        self._snapshot = snapshot
+        self._own = Counter[tuple[ResourceName, int]]()
+        for name, mask, amount in snapshot.held(split.container):
+            self._own[name, mask] += amount
+
+    def fits(self, resource: ResourceName, mask: int) -> bool:
+        return self._free(resource, mask) >= self.amounts[resource]
+
+    def text(self, resource: ResourceName) -> str:
+        """Return such as ``nvidia.com/gpu 1 on NUMA 0, 1 on NUMA 1``."""
+        size, unit = (1 << 20, " MiB") if is_memory(resource) else (1, "")
+        nodes = (node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable)
+        amounts = (f"{self._free(resource, 1 << node) // size}{unit} on NUMA {node}" for node in nodes)
+        return f"{resource} {listed(amounts, most=MAX_NODES_SHOWN)}"
+
+    def _free(self, resource: ResourceName, mask: int) -> int:
+        usage = self._snapshot.usage(resource, mask)
+        own = sum(amount for (name, nodes), amount in self._own.items() if name == resource and nodes & mask)
+        # The kubelet does not report how a block of memory is divided among its NUMA nodes.
+        return min(usage.free + own, usage.allocatable)
