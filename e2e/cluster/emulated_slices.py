@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import random
 from collections import Counter
 from collections.abc import Collection, Iterator
 from itertools import groupby
@@ -26,8 +25,8 @@ def numa_node(device: int) -> int:
 
 
 def _order(node: str, resource: str) -> list[int]:
-    """NVIDIA's driver lists its GPUs in the order of a Go map, which is a random rotation. dranet sorts."""
-    first = random.Random(node).randrange(8) if resource == NVIDIA else 0
+    """NVIDIA's driver lists its GPUs in the order of a Go map: each rotation equally often. dranet sorts."""
+    first = int(node.removeprefix("e")) if resource == NVIDIA else 0
     return [(first + n) % 8 for n in range(8)]
 
 

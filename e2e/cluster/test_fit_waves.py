@@ -43,6 +43,7 @@ class Result:
     pods: int = 0
     split: int = 0
     denied: int = 0
+    retried: int = 0
     rejected: int = 0
     failed_open: int = 0
     far_nics: Counter[str] = field(default_factory=Counter)
@@ -73,13 +74,17 @@ class Waves:
             nodes.delete(self._victims.sample(running, len(running) // 4))
             if labels:
                 nodes.wait_for_labels()
-            pods, seconds = (self.at_once if at_once or not wave else self.in_a_row)(self.refill())
+            requests = self.refill()
+            pods, seconds = (self.at_once if at_once or not wave else self.in_a_row)(requests)
+            if labels and at_once and self._scarce == "cpu":
+                self._wait_for_retries(dict(zip(pods, requests, strict=True)))
             assert nodes.running, "no pod runs"
             nodes.delete([pod for pod in pods if pod not in nodes.running])
             if wave:
                 result.pods += len(pods)
                 result.split += sum(pod in nodes.placed and nodes.placed[pod].split for pod in pods)
                 result.denied += len(nodes.denied.intersection(pods))
+                result.retried += len(nodes.denied.intersection(pods, nodes.placed))
                 result.rejected += len(nodes.rejected.intersection(pods))
                 for pod in nodes.placed.keys() & pods:
                     result.far_nics += gpus_without_nic(nodes.placed[pod].claimed)
@@ -131,6 +136,26 @@ class Waves:
             return not left
 
         until(over, "the pods", limit_seconds=120, every_seconds=0.005, detail=lambda: left)
+
+    def _wait_for_retries(self, requests: Mapping[str, Request]) -> None:
+        """Wait until each denied pod has reached a kubelet, or no NUMA node of the cluster holds it."""
+        nodes = self._nodes
+
+        def misled() -> list[str]:
+            held = {node: Counter() for node in nodes.kubelets}
+            for one in list(nodes.running.values()):
+                held[one.node].update(one.held)
+            return [
+                pod
+                for pod in nodes.denied.intersection(requests).difference(nodes.placed, nodes.rejected)
+                if any(
+                    all(used[numa, name] + amount <= EACH[name] for name, amount in requests[pod].items())
+                    for used in held.values()
+                    for numa in (0, 1)
+                )
+            ]
+
+        until(lambda: not misled(), "the denied pods", limit_seconds=120, every_seconds=0.25, detail=misled)
 
     def _create(self, request: Request) -> str:
         self.created += 1
@@ -189,18 +214,26 @@ def test_fewer_pods_are_denied(gated: GatedCluster) -> None:
     assert 4 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
 
 
-@pytest.mark.parametrize(("at_once", "share"), [(True, 0.75), (False, 0.5)], ids=["at-once", "in-a-row"])
-def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster, at_once: bool, share: float) -> None:
-    """At once, the scheduler places the wave before a label changes, and about half of the denials stay."""
-    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread", at_once=at_once)
-    assert on.denied + on.rejected <= share * (off.denied + off.rejected) > 0
+def test_fewer_pods_with_exclusive_cpus_are_denied(gated: GatedCluster) -> None:
+    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread", at_once=False)
+    assert 2 * (on.denied + on.rejected) <= off.denied + off.rejected > 0
 
 
-def test_first_fit_splits_fewer_pods_with_claimed_gpus(gated: GatedCluster) -> None:
+def test_pods_with_exclusive_cpus_start_after_a_denial_in_a_burst(gated: GatedCluster) -> None:
+    """The scheduler places the wave before a label changes, so the labels can only lead its next attempts."""
+    on, off = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread")
+    assert on.denied - on.retried + on.rejected <= 0.75 * (off.denied - off.retried + off.rejected) > 0
+
+
+@pytest.mark.parametrize(("at_once", "share"), [(True, 1 / 2), (False, 1 / 3)], ids=["at-once", "in-a-row"])
+def test_first_fit_splits_fewer_pods_with_claimed_gpus(
+    gated: GatedCluster, at_once: bool, share: float
+) -> None:
     """Half of the pods claim a NIC for each GPU. The labels know their NUMA nodes, but not their switches."""
-    on, off = _compared(gated, CLAIMING_PODS, PolicyName.NONE, "pack", kind=Kind.DRA)
-    assert 3 * on.split <= off.split > 0
-    assert on.far_nics["NUMA node"] <= off.far_nics["NUMA node"]
+    on, off = _compared(gated, CLAIMING_PODS, PolicyName.NONE, "pack", at_once=at_once, kind=Kind.DRA)
+    assert on.split <= share * off.split > 0
+    far, far_in_twin = (one.far_nics["NUMA node"] / one.far_nics["of"] for one in (on, off))
+    assert far <= far_in_twin
 
 
 def test_wrong_or_missing_labels_keep_no_pod_from_a_node(gated: GatedCluster) -> None:

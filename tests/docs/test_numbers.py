@@ -21,7 +21,9 @@ def row(text: str, name: str) -> list[float]:
 
 
 def test_the_production_traces() -> None:
-    rows = re.findall(r"^\| (\w+) \| (\S+) ±\S+ \| (\S+) ±\S+ \| (\S+) ±", section("Production"), re.MULTILINE)
+    rows = re.findall(
+        r"^\| (\w+) \| (\S+) ±\S+ \| (\S+) ±\S+ \| (\S+) ±", section("Production"), re.MULTILINE
+    )
     split, wait, _ = (means for name, *means in rows if name == "itp07")
     assert "are split | {} % | {} % | **{} %** |".format(*split) in README
     assert "8 GPUs | {} min | {} min | **{} min** |".format(*wait) in README

@@ -174,6 +174,11 @@ def test_first_fit_must_take_gpus_and_nics_of_the_same_numa_node(nics, expected)
     assert points(NO_PLUGINS, {GPU: 2, VF: 2}, claims=claims("01234567", nics=nics)) == expected
 
 
+def test_a_small_pod_spares_the_whole_numa_node_that_first_fit_would_take_next():
+    found = [points(NO_PLUGINS, {GPU: 1}, claims=claims("12345670", held)) for held in ("", "0123", "1")]
+    assert found == [FITS, 6, 15]
+
+
 def test_a_pod_counts_once_before_and_after_its_claim_is_read():
     read = fit_labels(NO_PLUGINS, claims=claims("12345670", "12"))
     assert fit_labels(NO_PLUGINS, [Arrival(pod(2))], claims=claims("12345670")) == read

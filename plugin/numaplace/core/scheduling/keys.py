@@ -17,7 +17,7 @@ FIRST = "free.first"
 OTHER = "free.other"
 """The same on any of the other NUMA nodes. Absent if they hold no request that the first cannot hold."""
 PACK = "leftover.pack"
-"""How many of ``PACK_STEPS`` the devices in use exceed. Absent unless the node should draw more pods."""
+"""How strongly the node should draw pods, from 1 to 3 (``Stock.pack_level``). Absent if it should not."""
 LEFTOVER = "leftover"
 """The most devices that are free on a NUMA node on which a device of the resource is in use."""
 

@@ -15,7 +15,6 @@ from numaplace.core.scheduling.keys import (
     MAX_RESOURCES,
     OTHER,
     PACK,
-    PACK_STEPS,
     UNLIMITED,
     WITHOUT_HARDWARE,
     has_labels,
@@ -80,9 +79,8 @@ def _pack_labels(view: NodeView, room: Room, devices: Sequence[ResourceName]) ->
     labels = {}
     for name in devices:
         stock = room.devices[name]
-        steps = sum(stock.used_fraction > step for step in PACK_STEPS)
-        if steps and (name in room.claimable or _are_whole_devices(view, name)):
-            labels[key_of(PACK, name)] = steps
+        if stock.pack_level and (name in room.claimable or _are_whole_devices(view, name)):
+            labels[key_of(PACK, name)] = stock.pack_level
             labels[key_of(LEFTOVER, name)] = min(stock.leftover, MAX_DEVICES)
     return labels
 

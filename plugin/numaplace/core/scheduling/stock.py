@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from numaplace.core.scheduling.keys import PACK_STEPS
 from numaplace.core.state.claims import ClaimedDevice
 
 
-@dataclass(slots=True)
+@dataclass
 class Stock:
     """Devices, CPUs or bytes by NUMA node. ``anywhere`` are the free devices without a NUMA node."""
 
@@ -28,9 +29,10 @@ class Stock:
         return sum(self.free.values()) + self.anywhere
 
     @property
-    def used_fraction(self) -> float:
+    def pack_level(self) -> int:
+        """How strongly the node should draw pods: the number of ``PACK_STEPS`` that its use exceeds."""
         capacity = sum(self.capacity.values()) + self.capacity_anywhere
-        return (capacity - self.total_free) / capacity if capacity else 0.0
+        return sum(capacity - self.total_free > step * capacity for step in PACK_STEPS)
 
     @property
     def leftover(self) -> int:
@@ -66,7 +68,7 @@ class Stock:
         return sorted(self.capacity.values(), reverse=True)
 
 
-@dataclass(slots=True)
+@dataclass
 class FirstFitStock(Stock):
     """The devices of a DeviceClass. The scheduler takes the first free ones, whatever their NUMA nodes.
 
@@ -75,6 +77,19 @@ class FirstFitStock(Stock):
     """
 
     queue: dict[ClaimedDevice, int] = field(default_factory=dict)
+
+    @property
+    def pack_level(self) -> int:
+        """Of the nodes in use, those whose next devices are a whole NUMA node come last.
+
+        Only they can align the largest pods, which most empty nodes cannot. Small pods should rather take the
+        few devices that stand before such a run.
+        """
+        level, size = super().pack_level, max(self.capacity.values())
+        can_split = 1 < size < sum(self.capacity.values())
+        if not level or not can_split:
+            return level
+        return 1 if self.on(self.best_order()[0]) == size else len(PACK_STEPS)
 
     def on(self, node: int) -> int:
         return self.largest_aligned([node])
