@@ -19,11 +19,15 @@ spec:
   # The policy is evaluated once for each node that a binding selects. A binding without paramRef redirects all nodes.
   paramKind: {apiVersion: v1, kind: Node}
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [CREATE]
         resources: [pods]
+        scope: "*"
   matchConditions:
     # A DaemonSet's pod is not scheduled yet, but its only node selector term names its node.
     - name: pod-is-for-this-node
@@ -71,6 +75,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-sriov: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchExpressions: [{key: app, operator: In, values: [sriov-device-plugin, sriovdp]}]}
 ---
 # NVIDIA's GPU operator.
@@ -83,6 +89,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-nvidia: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchLabels: {app: nvidia-device-plugin-daemonset}}
 ---
 # NVIDIA's Helm chart.
@@ -95,6 +103,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-nvidia: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchLabels: {app.kubernetes.io/name: nvidia-device-plugin}}
 ---
 # NVIDIA's manifest.
@@ -107,6 +117,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-nvidia: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchLabels: {name: nvidia-device-plugin-ds}}
 ---
 # AMD's GPU operator.
@@ -119,6 +131,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-amd: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchExpressions: [{key: daemonset-name, operator: Exists}]}
 ---
 # AMD's manifest and Helm chart.
@@ -131,6 +145,8 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-amd: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchExpressions: [{key: name, operator: In, values: [amdgpu-dp-ds, amd-gpu-dp-ds]}]}
 ---
 # Intel's GPU plugin, with or without its operator. For any other plugin, copy this binding and change the labels.
@@ -143,4 +159,6 @@ spec:
     selector: {matchLabels: {numaplace.io/enabled: "true", numaplace.io/relay-intel: "true"}}
     parameterNotFoundAction: Allow
   matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector: {matchLabels: {app: intel-gpu-plugin}}
