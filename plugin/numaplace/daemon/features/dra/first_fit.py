@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from numaplace.core.model.names import ResourceName
-from numaplace.core.scheduling.keys import DEVICE_CLASS_PREFIX
+from numaplace.core.scheduling.keys import DEVICE_CLASS_PREFIX, MAX_RESOURCES
 from numaplace.core.state.claims import ClaimedDevice
 from numaplace.daemon.features.dra.cards import Card
 from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceDevice
+
+MAX_ORDERS = 4 * MAX_RESOURCES
+"""Bounds the work for the labels on the event loop. A node with so many already reports missing labels."""
 
 
 def first_fit_orders(
@@ -23,6 +26,8 @@ def first_fit_orders(
     ordered = sorted((entry for entry in entries if not entry.tainted), key=lambda entry: entry.key[:2])
     orders: dict[ResourceName, tuple[ClaimedDevice, ...]] = {}
     for device_class in classes:
+        if len(orders) >= MAX_ORDERS:
+            break
         selected = list(filter(device_class.selects, ordered))
         devices = tuple((cards[entry.key].resource, cards[entry.key].device.id) for entry in selected)
         if devices and len(set(devices)) == len(devices) and not any(entry.shared for entry in selected):
