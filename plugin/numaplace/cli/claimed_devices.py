@@ -46,7 +46,7 @@ class _TemplateSpec(msgspec.Struct):
 
 
 class _Meta(msgspec.Struct):
-    name: str
+    name: str = ""
     namespace: str | None = None
 
 
