@@ -126,6 +126,13 @@ def test_a_spreading_node_that_can_split_no_pod_has_the_labels_of_an_empty_one(u
     assert fit_labels(view(used), pack=False, legacy=False) == fit_labels(view(), pack=False, legacy=False)
 
 
+@pytest.mark.parametrize("used", [(0, 0), (1, 0)])
+def test_a_node_that_splits_a_pod_because_of_failed_gpus_is_avoided(used):
+    broken = {name: replace(one, healthy=not name.endswith("3")) for name, one in devices(4).items()}
+    node = view(used, hardware={GPU: broken})
+    assert points(node, {GPU: 4}) == points(node, {GPU: 4}, {"cpu": 1}) == 0
+
+
 def test_plentiful_devices_cause_no_change():
     many = {GPU: devices(64)}
     assert fit_labels(view((1, 0), hardware=many)) == fit_labels(view((30, 9), hardware=many))

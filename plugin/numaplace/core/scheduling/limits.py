@@ -104,7 +104,7 @@ class Limits:
         stock = self._room.stocks.get(resource)
         return stock is None or (
             self._is_idle
-            and not stock.in_use
+            and not (stock.in_use or stock.unhealthy)
             and not (is_memory(resource) and self._with_pinned_memory)
             and resource not in self._room.claimable
             and self._policy is not PolicyName.SINGLE_NUMA_NODE

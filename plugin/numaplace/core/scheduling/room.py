@@ -13,7 +13,7 @@ from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import COMPUTE
 from numaplace.core.scheduling.stock import FirstFitStock, Stock
 from numaplace.core.state.claims import Claims
-from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.snapshot import NO_STATE, Snapshot
 from numaplace.core.state.view import NodeView
 
 
@@ -103,12 +103,15 @@ def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:
 
 def _stock(snapshot: Snapshot, resource: ResourceName) -> Stock:
     usage, unlocated = snapshot.per_node(resource), snapshot.off_nodes(resource)
+    known = snapshot.device_states.get(resource, NO_STATE).table.free
+    unhealthy = (one.mask for one in known.values() if not one.healthy)
     return Stock(
         capacity={node: one.allocatable for node, one in usage.items()},
         free={node: one.free for node, one in usage.items()},
         in_use={node for node, one in usage.items() if one.allocated},
         anywhere=unlocated.free,
         capacity_anywhere=unlocated.allocatable,
+        unhealthy=Counter(node for mask in unhealthy for node in nodes_of(mask)),
     )
 
 

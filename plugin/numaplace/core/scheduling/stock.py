@@ -7,6 +7,7 @@ is aligned: 3 with 3 + 3 free GPUs, and 6 with 4 + 2.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -16,13 +17,17 @@ from numaplace.core.state.claims import ClaimedDevice
 
 @dataclass
 class Stock:
-    """Devices, CPUs or bytes by NUMA node. ``anywhere`` are the free devices without a NUMA node."""
+    """Devices, CPUs or bytes by NUMA node. ``anywhere`` are the free devices without a NUMA node.
+
+    ``unhealthy`` devices are no capacity, but count for the machine's size: a healthy node would do better.
+    """
 
     capacity: dict[int, int]
     free: dict[int, int]
     in_use: set[int]
     anywhere: int = 0
     capacity_anywhere: int = 0
+    unhealthy: Counter[int] = field(default_factory=Counter)
 
     @property
     def total_free(self) -> int:
@@ -65,7 +70,7 @@ class Stock:
         self.anywhere = max(0, self.anywhere - amount)
 
     def _sizes(self) -> list[int]:
-        return sorted(self.capacity.values(), reverse=True)
+        return sorted((size + self.unhealthy[node] for node, size in self.capacity.items()), reverse=True)
 
 
 @dataclass
