@@ -55,7 +55,9 @@ def main(argv: Sequence[str], console: Console) -> int:
         if terms and choice is not Choice.NONE:
             found.append({"kind": workload.kind, "name": workload.pod.name, "affinity": _affinity(terms)})
         if terms or request.uncounted:
-            notes += (f"{workload.kind} {workload.pod.name}: {note}" for note in _notes(workload, request))
+            notes += (
+                f"{workload.kind} {workload.pod.name}: {note}" for note in _notes(workload, request, choice)
+            )
     for note in notes:
         console.warn(f"note: {note}")
     if arguments.output != "text":
@@ -91,8 +93,8 @@ def _choice(workload: Workload) -> Choice:
     )
 
 
-def _notes(workload: Workload, request: Request) -> Iterator[str]:
-    if _choice(workload) is Choice.NONE:
+def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str]:
+    if choice is Choice.NONE:
         yield f"it has the label {CHOICE_LABEL}: {Choice.NONE}"
         return
     if request.uncounted:

@@ -13,11 +13,11 @@ from msgspec import field
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import POD, KnownPod
+from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
 
 MAX_POD_BYTES = 2 << 20
-DEFAULT_SCHEDULER = "default-scheduler"
 
 DENIAL_PREFIX = "numaplace gate: "
 """Starts every denial. The scheduler copies a denial into the pod's ``PodScheduled`` condition."""
