@@ -50,10 +50,15 @@ DECISIONS = Row(
         ),
         Panel(
             "timeseries",
-            "Aligned and split decisions",
-            "Decisions by whether all their devices are on one NUMA node. Splits result from fragmentation, "
-            "or from requests larger than a NUMA node.",
-            {"{{alignment}}": per_second("numaplace_alignments_total", "alignment", where=OURS)},
+            "Decisions by number of NUMA nodes",
+            "Decisions by whether all their devices are on one NUMA node. A large request needs several, "
+            "and its container does not count as split.",
+            {
+                legend: per_second(
+                    "numaplace_alignments_total", "alignment", where=f'{OURS},alignment="{value}"'
+                )
+                for legend, value in (("one", "one-node"), ("several", "split"))
+            },
             "ops",
             width=6,
             stacked=True,
@@ -93,7 +98,7 @@ DECISIONS = Row(
             "timeseries",
             "GPUs by link to a NIC",
             "far: the machine has a nearer NIC. shared: another GPU uses the port, although a near port has "
-            "no GPU. kubectl numaplace report lists the pods.",
+            "no GPU. unknown: the PCI bus is flat. kubectl numaplace report lists the pods.",
             {"{{link}}": f"sum by (link) ({by_node('numaplace_gpus_with_nics', 'link')})"},
             width=8,
             stacked=True,

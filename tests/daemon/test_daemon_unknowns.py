@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 import servers
-from daemon_site import until
+from daemon_site import total, until
 from numaplace.core.model.device import Device
 from personas import NVIDIA, SRIOV
 from vendor_server import OBSERVE, vendor_server
@@ -57,6 +57,19 @@ async def test_a_flat_bus_is_not_reported_as_perfect(root, api):
         assert "change nothing" not in await server.text("assess")
         for command in ("assess", "report", "doctor"):
             assert "host.topologyFile" in await server.text(command)
+
+
+@pytest.mark.parametrize(("flat", "expected"), [(False, [1, 0]), (True, [0, 1])])
+async def test_the_metric_counts_no_nic_of_a_flat_bus_as_near(root, api, flat, expected):
+    async with vendor_server(root, api, SWITCHES, flat=flat) as server, server.serving() as served:
+        for vendor, devices in ((NVIDIA, server.gpus), (SRIOV, server.nics)):
+            await server.vendor(vendor, devices)
+            await server.attached(vendor.resource)
+        await server.sees(resources=2)
+        await server.site.admit("pair", {NVIDIA.resource: 1, SRIOV.resource: 1})
+        await served.listed(2)
+        page = await served.scrape()
+    assert [total(page, "numaplace_gpus_with_nics", link=one) for one in ("near", "unknown")] == expected
 
 
 async def unknown_to_report(server, codes):

@@ -132,7 +132,10 @@ class NodeEndpoints:
     def _refresh(self) -> None:
         """Update the gauges that are computed only for a scrape."""
         if view := self._view():
-            self._services.metrics.set_snapshot(view.snapshot, view.located)
+            roots = roots_of(self._services.config().host)
+            self._services.metrics.set_snapshot(
+                view.snapshot, view.located, is_bus_flat=lambda: is_flat(roots, view.located)
+            )
         elsewhere = self._services.resources.served_elsewhere
         for name, registered in self._services.resources.registered.items():
             self._services.metrics.set_registered(name, registered=registered)

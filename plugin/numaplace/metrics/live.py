@@ -31,6 +31,7 @@ class SnapshotCollector(Collector):
     def __init__(self, clock: Callable[[], float]) -> None:
         self.snapshot: Snapshot | None = None
         self.located: LocatedResources = {}
+        self.is_bus_flat: Callable[[], bool] = lambda: False
         self.cluster_connected: bool | None = None
         self._clock = clock
 
@@ -70,7 +71,10 @@ class SnapshotCollector(Collector):
             )
             misaligned.add_metric((), measures.split)
             aligned.add_metric((), placed - measures.split)
-            gpus.add_metric(("near",), measures.gpus - measures.far - measures.sharing)
+            seem_near = measures.gpus - measures.far - measures.sharing
+            unknown = seem_near if self.is_bus_flat() else 0
+            gpus.add_metric(("near",), seem_near - unknown)
+            gpus.add_metric(("unknown",), unknown)
             gpus.add_metric(("shared",), measures.sharing)
             gpus.add_metric(("far",), measures.far)
             for resource, percent in measures.imbalance.items():

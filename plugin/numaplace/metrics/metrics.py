@@ -239,9 +239,19 @@ class Metrics:
         self._fallbacks.at(resource, reason).inc()
         self._durations.at(resource).observe(duration_seconds)
 
-    def set_snapshot(self, snapshot: Snapshot, located: LocatedResources | None = None) -> None:
-        """Take the newest snapshot and the devices' positions; they are read when scraped."""
+    def set_snapshot(
+        self,
+        snapshot: Snapshot,
+        located: LocatedResources | None = None,
+        *,
+        is_bus_flat: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """Take the newest snapshot and the devices' positions; they are read when scraped.
+
+        ``is_bus_flat`` is called in the scrape's thread, so it may read files.
+        """
         self._live.snapshot, self._live.located = snapshot, located or {}
+        self._live.is_bus_flat = is_bus_flat
 
     def set_devices(self, resource: ResourceName, *, healthy: int, unhealthy: int) -> None:
         self._devices.at(resource, "healthy").set(healthy)
