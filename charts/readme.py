@@ -36,12 +36,10 @@ An example of `values.yaml`:
 image:
   repository: registry.example.com/numaplace
 goal: pack
-relay:
-  vendors: [nvidia]
 ```
 
-The vendor's device plugin stays, and registers with numaplace. Helm prints the remaining steps for your
-values after the installation.
+The vendors' device plugins stay as they are. Kubelets before 1.37 also need `relay.vendors: [nvidia, sriov]`.
+Helm prints the remaining steps for your values after the installation.
 
 Requires Kubernetes {kubernetes}. The manual is in the source repository's `docs` directory.
 
