@@ -16,12 +16,13 @@ from guest.boot import Guest, running_guest
 from guest.daemon import GuestDaemon
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
-from guest.node import GuestNode, Runtime
+from guest.node import GuestNode, Runtime, probe_manifest
 from guest.site import NET, POD_SECONDS, SOURCES, Site
 from harness.kubelet import KubeletOptions
 from harness.pods import Pod, unique
 from harness.report import Report
 from harness.waiters import until
+from numaplace.adapters.host.host import parse_cpulist
 
 GPU = "amd.com/gpu"
 TOPOLOGY = ("numaplace", "topology", "--daemon", "none")
@@ -29,6 +30,8 @@ RUN_SECONDS = 240.0  # it is run for the first time in the guest, where Python i
 SWITCHES, VFS = 2, 2
 MACHINE = Machine((NumaNode(ports=0, switches=SWITCHES), NumaNode(ports=0, switches=SWITCHES)))
 CARDS = [(node, switch) for node in range(len(MACHINE.nodes)) for switch in range(SWITCHES)]
+
+WRAPPER = Path(__file__).resolve().parents[2] / "docs/examples/bind-rank"
 
 _TREE = "/run/made-up"
 _LINKS = f"""
@@ -129,10 +132,14 @@ def admitted(site: Site, pod: Pod) -> Mapping[str, frozenset[str]]:
     return until(devices, f"{pod.name} to have devices", limit_seconds=POD_SECONDS)
 
 
-def test_four_pods_get_the_pairs_of_four_switches(site: Site, report: Report) -> None:
+def serve(site: Site) -> None:
     sources = {NET: SOURCES[NET], GPU: {"gpu": {"vendor": "amd"}}}
-    site.serve("least-allocated", sources=sources, more={"host": {"sysfs": _TREE}})
+    site.serve("least-allocated", sources=sources, more={"host": {"sysfs": _TREE}, "variables": True})
     site.wait_for(GPU, {MACHINE.display(*card): (card[0],) for card in CARDS})
+
+
+def test_four_pods_get_the_pairs_of_four_switches(site: Site, report: Report) -> None:
+    serve(site)
     switch_of = {MACHINE.display(*card): card for card in CARDS}
     switch_of |= {MACHINE.vf(*card, index): card for card in CARDS for index in range(VFS)}
     pods = [Pod.of(unique("pair"), {GPU: 1, NET: 1}) for _ in CARDS]
@@ -141,3 +148,43 @@ def test_four_pods_get_the_pairs_of_four_switches(site: Site, report: Report) ->
     report.lines.append(f"A VF and a display adapter: NUMA node and switch of each pod: {shown}")
     assert all(len(one) == 1 for one in got), "a pod's devices are below one switch"
     assert {switch for one in got for switch in one} == set(CARDS), "each pod has a switch of its own"
+
+
+def output_of(site: Site, pod: Pod, script: str) -> str:
+    """Run a script in the pod. Its image has no shell, so it borrows the guest's programs."""
+    manifest, directories = probe_manifest(pod), ("/usr", "/bin", "/lib", "/lib64", "/run/scripts")
+    manifest["spec"]["volumes"] = [{"name": Path(one).name, "hostPath": {"path": one}} for one in directories]
+    manifest["spec"]["containers"][0] |= {
+        "command": ["/bin/bash", "-c", f"{script}; echo finished; exec /agent probe"],
+        "volumeMounts": [{"name": Path(one).name, "mountPath": one, "readOnly": True} for one in directories],
+    }
+    site.node.create_manifest(pod.name, manifest)
+
+    def log() -> str:
+        return site.guest.agent.read(f"/var/log/pods/default_{pod.name}-*/main/*.log")
+
+    until(
+        lambda: "finished" in log(),
+        "the script's end",
+        limit_seconds=RUN_SECONDS,
+        every_seconds=1,
+        detail=log,
+    )
+    return log()
+
+
+def test_the_wrapper_runs_each_rank_on_the_cpus_of_its_gpu(site: Site, report: Report) -> None:
+    site.node.clear()
+    serve(site)
+    site.guest.agent.write("/run/scripts/bind-rank", WRAPPER.read_text())
+    show = "grep Cpus_allowed_list /proc/self/status"
+    ranks = [f"LOCAL_RANK={rank} bash /run/scripts/bind-rank {show}" for rank in range(len(CARDS))]
+    pod = Pod.of(unique("ranks"), {GPU: len(CARDS), NET: len(CARDS)})
+    output = output_of(site, pod, "; ".join([show, *ranks]))
+    report.lines.extend(re.findall(r"bind-rank: .*", output))
+    unwrapped, *wrapped = map(parse_cpulist, re.findall(r"Cpus_allowed_list:\s*(\S+)", output))
+    cpus = site.guest.numa_nodes()
+    assert unwrapped == cpus[0] | cpus[1]
+    assert wrapped == [cpus[node] for node, _ in sorted(CARDS, key=lambda card: MACHINE.display(*card))], (
+        output
+    )

@@ -147,3 +147,11 @@
 - {command: kubectl label namespace default numaplace.io/inject-marker-, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace doctor --node worker-1 --verbose, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace topology worker-1, test: e2e/cluster/test_guide.py}
+
+- {command: kubectl create configmap bind-rank --from-file docs/examples/bind-rank, cluster: literally}
+- {command: kubectl apply -f docs/examples/bandwidth-job.yaml, cluster: literally}
+- command: kubectl wait --for=condition=Complete job/bandwidth --timeout=30m
+  not run: The Job needs real GPUs, and the page says that it has not run on any.
+- {command: kubectl logs -l app=bandwidth --tail=-1, cluster: literally}
+- {command: kubectl delete -f docs/examples/bandwidth-job.yaml, cluster: literally}
+- {command: kubectl delete configmap bind-rank, cluster: literally}
