@@ -16,7 +16,7 @@ from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
-from numaplace.daemon.features.relay.attach.attacher import Attacher
+from numaplace.daemon.features.relay.attach.attacher import AttachContext, Attacher
 from numaplace.daemon.features.relay.memory import Recalled, VendorMemory
 from numaplace.daemon.features.relay.parked import STANDBY, Parked, ParkedRegistrations
 from numaplace.daemon.features.relay.registry.watch import RegistryWatch
@@ -83,7 +83,10 @@ class Relay:
         self._listeners: list[asyncio.Task[None]] = []
         self._tasks: dict[ResourceName, asyncio.Task[None]] | None = None
         self._dropped: list[asyncio.Task[None]] = []
-        self.attacher = Attacher(self, context, self._report)
+        without_lists = VendorContext(context.known_nodes, context.clock, context.times)
+        self.attacher = Attacher(
+            self, AttachContext(context.kubelet, context.directories, without_lists, self._report)
+        )
         for name in rules.named:
             self._add(name)
 

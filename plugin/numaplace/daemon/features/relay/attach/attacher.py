@@ -13,13 +13,15 @@ devices healthy until the last one disconnects, also if that is numaplace's. So:
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import NamedTuple, Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET
+from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -36,15 +38,13 @@ from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets, sockets_in
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
+from numaplace.daemon.features.relay.rules import RelayRules
 from numaplace.daemon.features.relay.vendor import Vendor, VendorContext
 from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
-from numaplace.daemon.resources.front import Front
+from numaplace.daemon.resources.front import Front, KubeletFacts
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
 from numaplace.util.supervise import end_tasks
-
-if TYPE_CHECKING:
-    from numaplace.daemon.features.relay.relay import Relay, RelayContext
 
 SETTLE_SECONDS = 0.05
 """Before each scan: the kubelet finishes the admission, or notices the endpoint that has just gone."""
@@ -59,14 +59,44 @@ REFUSED_SECONDS = 10.0
 """The pause after a failed registration with the same kubelet."""
 
 
+class Obstacle(NamedTuple):
+    """Why numaplace does not attach to the plugin of a resource."""
+
+    code: NotAttached
+    reason: str
+
+
+class Resources(Protocol):
+    """The part of the relay that the attacher uses."""
+
+    @property
+    def rules(self) -> RelayRules: ...
+
+    @property
+    def resources(self) -> Mapping[ResourceName, RelayedResource]: ...
+
+    def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
+        """Supply the plugin's resource from it; ``None`` if there are too many resources."""
+
+
+@dataclass(frozen=True, slots=True)
+class AttachContext:
+    """``kubelet`` is a function, because a reload replaces the facts."""
+
+    kubelet: Callable[[], KubeletFacts]
+    directories: DirectoryWatch
+    vendors: VendorContext
+    report: RelayReport
+
+
 class Attacher:
     """Attaches while ``run`` runs, and leaves in a pause of the admissions when it is cancelled."""
 
-    def __init__(self, relay: Relay, context: RelayContext, report: RelayReport) -> None:
+    def __init__(self, relay: Resources, context: AttachContext) -> None:
         self._relay = relay
         self._context = context
-        self._report = report
-        self._clock = context.clock
+        self._report = context.report
+        self._clock = context.vendors.clock
         self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
         self._refused: dict[ResourceName, tuple[Front, float]] = {}
         self._due = asyncio.Event()
@@ -127,14 +157,19 @@ class Attacher:
                 front.end("the kubelet has restarted")
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
-            elif not (fits and self._is_wanted(name)) or self._needs_list(name):
-                front.end("the configuration has changed, or a plugin has registered with numaplace")
+            elif not (fits and rules.attaches(name)) or self._needs_list(name):
+                front.end("the configuration has changed")
+            elif self._is_redirected(name):
+                front.end("a plugin has registered the resource with numaplace")
             elif front.bypassed and self._clock() - plugin.called_at > UNCALLED_SECONDS:
                 front.end("a pod got devices without a call to numaplace")
 
     def _is_wanted(self, name: ResourceName) -> bool:
+        return self._relay.rules.attaches(name) and not self._is_redirected(name)
+
+    def _is_redirected(self, name: ResourceName) -> bool:
         resource = self._relay.resources.get(name)
-        return self._relay.rules.attaches(name) and not (resource and resource.redirected)
+        return resource is not None and resource.redirected
 
     def _needs_list(self, name: ResourceName) -> bool:
         """Return whether the kubelet would align by other NUMA nodes than numaplace's model of it."""
@@ -151,7 +186,7 @@ class Attacher:
         except PeerError:
             self._retry = True
             return
-        devices = healthy_devices(allocatable, known_nodes=self._context.known_nodes())
+        devices = healthy_devices(allocatable, known_nodes=self._context.vendors.known_nodes())
         attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
         changed = [plugin.take(devices.get(plugin.name, ())) for plugin in attached]
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
@@ -195,12 +230,14 @@ class Attacher:
         if listening:
             found = self._obstacle(name, listening, shared, kubelet=kubelet)
             found = found or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
-            return found and UnattachedResource(name, *found, listening[0].name)
+            return found and UnattachedResource(name, found.code, found.reason, listening[0].name)
         if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):
             return UnattachedResource(name, NotAttached.UNREACHABLE, reason)
         # Devices without NUMA nodes, such as KubeVirt's or FUSE's, are all alike.
         if name in self._relay.rules.named or any(device.nodes for device in devices):
-            return UnattachedResource(name, NotAttached.SOCKET_UNKNOWN, "no socket has a known name")
+            return UnattachedResource(
+                name, NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows"
+            )
         return None
 
     def _obstacle(
@@ -210,31 +247,36 @@ class Attacher:
         shared: Collection[Path],
         *,
         kubelet: SocketIdentity,
-    ) -> tuple[NotAttached, str] | None:
+    ) -> Obstacle | None:
         if not (version := self._context.kubelet().version()):
-            return NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known"
+            return Obstacle(NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known")
         if minor_number(version) < ATTACH_FROM_MINOR:
-            return NotAttached.KUBELET_TOO_OLD, f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
+            return Obstacle(
+                NotAttached.KUBELET_TOO_OLD, f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
+            )
         if len(sockets) > 1:
             names = listed(path.name for path in sockets)
-            return NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}"
+            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}")
         if sockets[0] in shared:
-            return NotAttached.SOCKET_UNCERTAIN, f"{sockets[0].name} may serve another resource"
+            return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"{sockets[0].name} may serve another resource")
         if self._needs_list(name):
-            return (
+            return Obstacle(
                 NotAttached.NEEDS_REDIRECTION,
-                "the kubelet aligns without numaFrom and excludeTopology",
+                "the kubelet aligns by the NUMA nodes that the plugin publishes, and numaFrom and "
+                "excludeTopology can change those only for a redirected plugin",
             )
         front, until = self._refused.get(name, (None, 0.0))
         if front is not None and front.kubelet == kubelet and self._clock() < until:
             self._retry = True
-            return NotAttached.UNREACHABLE, f"the registration with the kubelet failed: {front.refusal}"
+            return Obstacle(
+                NotAttached.UNREACHABLE, f"the registration with the kubelet failed: {front.refusal}"
+            )
         return None
 
     async def _attach(
         self, name: ResourceName, socket: Path, *, kubelet: SocketIdentity, devices: Sequence[Device]
-    ) -> tuple[NotAttached, str] | None:
-        context, resource = self._context, None
+    ) -> Obstacle | None:
+        resource = None
 
         def changed(vendor: Vendor) -> None:
             if resource is not None:
@@ -243,18 +285,17 @@ class Attacher:
                 self._report.answering(name, vendor)
                 resource.changed.notify()
 
-        vendors = VendorContext(context.known_nodes, context.clock, context.times)
-        vendor = Vendor(socket, pb.DevicePluginOptions(), vendors, on_change=changed)
+        vendor = Vendor(socket, pb.DevicePluginOptions(), self._context.vendors, on_change=changed)
         plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, clock=self._clock)
         try:
             await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
         except PeerError as error:
             self._retry = True
-            return NotAttached.UNREACHABLE, str(error)
+            return Obstacle(NotAttached.UNREACHABLE, str(error))
         plugin.take(devices)
         if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
             await vendor.close()
-            return NotAttached.LIMIT, "the relay takes no further resource"
+            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
         self._report.attached(name, vendor)
         self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
