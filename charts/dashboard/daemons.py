@@ -191,10 +191,13 @@ RELAY = Row(
             "Outages, rejected lists and registrations",
             "Per 5 minutes: plugin disconnections (including restarts), rejected device lists (above the "
             "kubelet's limit of 4 MiB, or unreadable), and registrations by result. The node's /relay "
-            "endpoint shows why a registration is parked.",
+            "endpoint shows why a registration is parked. A bypass is an allocation without a call to the "
+            "attached daemon.",
             {
                 "outages {{resource}}": "sum by (resource) "
                 f"(increase(numaplace_vendor_outages_total{{{OURS}}}[5m]))",
+                "bypasses {{resource}}": "sum by (resource) "
+                f"(increase(numaplace_vendor_bypasses_total{{{OURS}}}[5m]))",
                 "rejected lists {{resource}}": "sum by (resource) "
                 f"(increase(numaplace_vendor_lists_refused_total{{{OURS}}}[5m]))",
                 "registrations {{result}}": "sum by (result) "

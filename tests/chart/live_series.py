@@ -134,6 +134,7 @@ def trouble(metrics: Metrics) -> None:
     metrics.set_vendor_connected(GPU, connected=False)
     metrics.set_stranded(without_relay=1)
     metrics.vendor_went(GPU)
+    metrics.vendor_bypassed(GPU)
     metrics.vendor_list_refused(GPU)
     for choice in VendorChoice:
         metrics.vendor_chose(GPU, choice)

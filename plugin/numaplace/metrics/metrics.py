@@ -89,6 +89,9 @@ class Metrics:
             "1 while numaplace is attached to the resource's plugin; 0 if it cannot attach.",
             "resource",
         )
+        self._bypasses = families.counter(
+            "vendor_bypasses", "Times that the kubelet stopped calling the attached daemon.", "resource"
+        )
         self._stranded = families.gauge(
             "vendor_stranded", "Device plugins that are redirected to numaplace, and not relayed.", "reason"
         )
@@ -221,6 +224,9 @@ class Metrics:
         self._attached.clear()
         for resource, is_attached in attached.items():
             self._attached.at(resource).set(int(is_attached))
+
+    def vendor_bypassed(self, resource: ResourceName) -> None:
+        self._bypasses.at(resource).inc()
 
     def set_stranded(self, *, without_relay: int, parked: int = 0) -> None:
         self._stranded.at("no-relay").set(without_relay)
