@@ -41,7 +41,7 @@ class PersonaProcess:
         self._log = folder / f"{vendor.name}.log"
         self._command = [
             sys.executable, "-m", "personas", vendor.name, "--directory", str(directory),
-            "--devices", str(self._devices),
+            "--devices", str(self._devices), "--socket", vendor.socket,
         ]  # fmt: skip
         self._process: Process | None = None
 

@@ -1,7 +1,7 @@
 """One persona as a process: it crashes with the vendor's exit code, and signals act as on the vendor.
 
 Each thing that happens is a JSON object on a line of its own on standard output. SIGHUP reads the devices'
-file again.
+file again. SIGUSR1 ends the ListAndWatch streams.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import signal
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -86,7 +87,7 @@ class Reporter:
 async def _run(arguments: argparse.Namespace) -> int:
     vendor = VENDORS[arguments.vendor]
     persona = Persona(
-        vendor,
+        replace(vendor, socket=arguments.socket or vendor.socket),
         arguments.directory,
         _devices(_objects(arguments.devices)),
         resource=arguments.resource,
@@ -103,6 +104,7 @@ async def _run(arguments: argparse.Namespace) -> int:
         end = lambda: ends.append(asyncio.create_task(persona.terminate()))  # noqa: E731
         loop.add_signal_handler(signal.SIGTERM, end)
     loop.add_signal_handler(signal.SIGHUP, _read_again, persona, arguments.devices)
+    loop.add_signal_handler(signal.SIGUSR1, persona.service.end_streams)
     persona.start()
     await persona.until(lambda: persona.exited, seconds=float("inf"))
     telling.cancel()
@@ -120,6 +122,7 @@ def main() -> int:
         help="JSON array of {id, nodes, healthy, lost}, or the path of a file with it",
     )
     parser.add_argument("--resource", default="", help="another name than the vendor's usual one")
+    parser.add_argument("--socket", default="", help="another socket name than the vendor's usual one")
     parser.add_argument("--registry", type=Path, help="what it takes for plugins_registry: it serves there")
     parser.add_argument("--pace", type=float, default=1.0, help="the vendor's times are multiplied by it")
     return asyncio.run(_run(parser.parse_args()))
