@@ -36,6 +36,7 @@ class _Entry(msgspec.Struct, rename="pascal"):
 
 class _Data(msgspec.Struct, rename="pascal"):
     pod_device_entries: list[_Entry] | None = None
+    registered_devices: dict[str, msgspec.Raw] | None = None
 
 
 class _File(msgspec.Struct, rename="pascal"):
@@ -85,13 +86,24 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
     """Return the devices of all containers in the checkpoint; ``None`` if that cannot be told."""
     containers: dict[tuple[str, str], tuple[DeviceBlock, ...]] = {}
     try:
-        found = msgspec.json.decode(read_regular(directory / CHECKPOINT, max_bytes=MAX_BYTES), type=_File)
-        for entry in found.data.pod_device_entries or ():
+        for entry in _read(directory).pod_device_entries or ():
             key = (entry.pod_uid, entry.container_name)
             containers[key] = (*containers.get(key, ()), *_blocks(entry))
     except (OSError, ValueError, RecursionError):
         return None
     return containers
+
+
+def registered_resources(directory: Path) -> set[ResourceName]:
+    """Return the kubelet's resources, also those without healthy devices; none if that cannot be told."""
+    try:
+        return set(map(ResourceName, _read(directory).registered_devices or ()))
+    except (OSError, ValueError, RecursionError):
+        return set()
+
+
+def _read(directory: Path) -> _Data:
+    return msgspec.json.decode(read_regular(directory / CHECKPOINT, max_bytes=MAX_BYTES), type=_File).data
 
 
 def _blocks(entry: _Entry) -> Iterator[DeviceBlock]:
