@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import os
+import signal
 import statistics
 import threading
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 from harness.daemon import Daemon
 from harness.flows import wait_settled
 from harness.kubelet import KubeletOptions
-from harness.personas import SPREAD, persona_site
+from harness.personas import SPREAD, PersonaProcess, persona_site
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, OWN_FOLDER
+from numaplace.daemon.features.relay.attach.crash_loop import RECORD
 from personas import NVIDIA
 
 GPU = NVIDIA.resource
@@ -87,6 +90,58 @@ def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(tools, 
         assert not failed(site, run(site, len(SPREAD)))
 
 
+def wait_unattached(site, code):
+    daemon = site.daemon
+    daemon.wait_ready()
+    until(
+        lambda: code in [one["code"] for one in daemon.page("/relay")["unattached"]], code, detail=daemon.tail
+    )
+    assert f'numaplace_vendor_attached{{resource="{GPU}"}} 0' in daemon.metrics()
+
+
+def test_a_newer_plugin_keeps_the_kubelets_calls(site):
+    (folder := site.node.folder / "newer").mkdir()
+    newer = PersonaProcess(
+        replace(NVIDIA, socket="shared-gpu.sock"), site.node.kubelet.device_plugins, folder
+    )
+    devices = [replace(one, id=f"{one.id}::0") for one in NVIDIA.devices(SPREAD)]
+    newer.set_devices(devices)
+    newer.start()
+    try:
+        until(lambda: devices[0].id in site.node.allocatable()[GPU], "the newer plugin's devices")
+        # The daemon ignores a pod that is already in its first List after the registration.
+        assert not failed(site, run(site) + run(site))
+        wait_unattached(site, "newer-plugin")
+        assert not failed(site, run(site, 3))
+        assert f'numaplace_vendor_bypasses_total{{resource="{GPU}"}} 1' in site.daemon.metrics()
+
+        site.daemon.terminate()
+        site.daemon.start()
+        wait_unattached(site, "socket-uncertain")
+        site.personas[NVIDIA.name].kill()
+        assert not failed(site, run(site))
+    finally:
+        newer.kill()
+
+
+def test_the_devices_go_when_the_plugins_stream_ends(site):
+    plugin = site.personas[NVIDIA.name]
+    plugin.signal(signal.SIGUSR1)
+    until(lambda: GPU not in site.node.allocatable(), "the devices to go", detail=site.daemon.tail)
+    assert plugin.process.exit_code is None
+
+
+def test_a_daemon_in_a_crash_loop_leaves_the_pods_to_the_plugin(site):
+    for number in range(3):
+        site.wait_attached(times=1 + number)
+        site.daemon.kill()
+        site.daemon.start()
+        site.daemon.wait_ready()
+    wait_unattached(site, "crash-loop")
+    assert not failed(site, run(site))
+    assert not decisions(site.daemon)
+
+
 def many_gpus(site):
     plugin = site.personas[NVIDIA.name]
     plugin.kill()
@@ -116,6 +171,8 @@ def test_a_kill_in_a_burst_fails_few_pods_and_none_later(site, report):
         killer.join()
         assert not failed(site, run(site, 4))
         site.node.clear()
+        # The five kills must not count as a crash loop.
+        (site.node.kubelet.device_plugins / OWN_FOLDER / RECORD).unlink()
         daemon.start()
         site.wait_attached(times=3 + number)
     report.lines.append(f"Failed of {BURST} pods after SIGKILL of an attached daemon: {failures}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import asynccontextmanager
 
 from cluster_site import NODE, env_of
@@ -15,8 +16,21 @@ class AttachSite:
     def __init__(self, relay: RelaySite, api) -> None:
         self.relay, self.site, self.kubelet, self.api = relay, relay.site, relay.site.kubelet, api
         self.set_version("v1.37.2")
-        # The kubelet writes its checkpoint after each device list.
-        self.kubelet.on_publish = lambda _: (self.kubelet.device_plugins_dir / CHECKPOINT).write_text("")
+        self._registered = {}
+        self.kubelet.on_publish = self._write_checkpoint
+
+    def _write_checkpoint(self, resource):
+        """The kubelet does so after each device list."""
+        self._registered[resource] = sorted(self.kubelet.allocatable(resource))
+        draft = self.kubelet.device_plugins_dir / ".checkpoint"
+        draft.write_text(json.dumps({"Data": {"RegisteredDevices": self._registered}}))
+        draft.replace(draft.with_name(CHECKPOINT))
+
+    def show_connections(self):
+        """Give the daemon the host's /proc/1/net/unix."""
+        table = self.site.host.roots.procfs / "1/net/unix"
+        table.parent.mkdir(parents=True, exist_ok=True)
+        table.symlink_to("/proc/self/net/unix")
 
     def set_version(self, version):
         self.api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {

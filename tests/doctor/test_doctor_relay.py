@@ -89,6 +89,8 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         ("kubelet-too-old", "nvidia-gpu.sock", "add nvidia to the chart's relay.vendors"),
         ("kubelet-too-old", "nvidiaGPU-17.sock", "nri.mode"),
         ("socket-unknown", "", "{name: nvidia.com/gpu, relay: {socket: NAME}}"),
+        ("newer-plugin", "nvidia-gpu.sock", "stop the older plugin"),
+        ("crash-loop", "nvidia-gpu.sock", "previous log"),
         ("a-later-code", "", "relay.exclude"),
     ],
 )
@@ -96,6 +98,13 @@ async def test_what_to_set_where_numaplace_cannot_attach(running, code, endpoint
     page = RelayStatus(unattached=(UnattachedResource("nvidia.com/gpu", code, "the reason", endpoint),))
     report = await examined(running, page, **ATTACH)
     assert advice in report.warning("relay", "not-attached", "nvidia.com/gpu").advice
+
+
+@pytest.mark.parametrize(("bypasses", "reported"), [(2, False), (3, True)])
+async def test_only_repeated_bypasses_are_reported(running, bypasses, reported):
+    one = VendorPlugin("nvidia.com/gpu", "nvidia-gpu.sock", "serving", attached=True, bypasses=bypasses)
+    report = await examined(running, RelayStatus(resources=(one,)), **ATTACH)
+    assert ("bypassed-repeatedly" in {finding.code for finding in report.findings}) is reported
 
 
 async def test_an_attached_plugin_belongs_at_the_kubelet(running):

@@ -12,7 +12,8 @@ from numaplace.core.model.names import ResourceName
 class VendorPlugin(Record, frozen=True):
     """``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``, and has lasted ``for_seconds``.
 
-    ``attached``: the plugin has registered with the kubelet, not with numaplace.
+    ``attached``: the plugin has registered with the kubelet, not with numaplace. ``bypasses`` counts how
+    often in the last hour the kubelet was found to allocate devices without calling the attached daemon.
     """
 
     resource: ResourceName
@@ -25,6 +26,7 @@ class VendorPlugin(Record, frozen=True):
     preferred: bool = False
     reason: str = ""
     attached: bool = False
+    bypasses: int = 0
 
 
 class NotAttached(StrEnum):
@@ -37,6 +39,8 @@ class NotAttached(StrEnum):
     UNREACHABLE = "unreachable"
     NEEDS_REDIRECTION = "needs-redirection"
     LIMIT = "limit"
+    NEWER_PLUGIN = "newer-plugin"
+    CRASH_LOOP = "crash-loop"
 
 
 class UnattachedResource(Record, frozen=True):

@@ -16,6 +16,8 @@ from numaplace.doctor.vendors import WITHOUT_REDIRECTION, change_for, likely_plu
 
 MAX_SHOWN = 10
 """Of registrations that are not used, and of troubles: a plugin may make up names."""
+REPEATED_BYPASSES = 3
+"""In one hour. A single bypass is normal when a plugin registers again."""
 
 
 def relay(facts: Facts) -> Iterator[Finding]:
@@ -46,6 +48,7 @@ def relay(facts: Facts) -> Iterator[Finding]:
         if (one.state != "waiting" or not one.reason) and not _explained_elsewhere(facts, page, one):
             yield _resource(facts, page, one)
     yield from _at_the_kubelet(facts, page)
+    yield from _bypassed(page)
     for trouble in page.troubles[:MAX_SHOWN]:
         yield Finding.warning(
             "plugin-fault",
@@ -82,6 +85,18 @@ def _stranded(facts: Facts) -> Iterator[Finding]:
             + " (if the plugin is still redirected then, undo that: docs/relay.md, Turn it off)"
             + ("" if no_relay else ". Or add its resource to relay.accept"),
         )
+
+
+def _bypassed(page: RelayStatus) -> Iterator[Finding]:
+    for one in page.resources:
+        if one.bypasses >= REPEATED_BYPASSES:
+            yield Finding.warning(
+                "bypassed-repeatedly",
+                f"{one.resource}: pods repeatedly get devices that numaplace has not chosen",
+                f"the kubelet stopped calling numaplace {one.bypasses} times in the last hour",
+                "see in the kubelet's log whether a plugin keeps registering. If none does, this kubelet may "
+                "not call the newest endpoint: redirect the plugin (docs/relay.md)",
+            )
 
 
 def _explained_elsewhere(facts: Facts, page: RelayStatus, one: VendorPlugin) -> bool:
@@ -184,6 +199,15 @@ def _not_attached(facts: Facts, one: UnattachedResource) -> Finding:
         NotAttached.NEEDS_REDIRECTION: "redirect the plugin (docs/relay.md)",
     }
     summary = f"{one.resource}: numaplace is not attached to its plugin, and does not choose these devices"
+    # These causes can fail pods, so they are warnings under every policy.
+    faults: dict[str, str] = {
+        NotAttached.NEWER_PLUGIN: "stop the older plugin before you restart or reconfigure numaplace: when "
+        "numaplace leaves, the kubelet may return to that plugin",
+        NotAttached.CRASH_LOOP: "find the cause in the last state and the previous log of the daemon's "
+        "container; after a regular restart, the daemon attaches at once",
+    }
+    if one.code in faults:
+        return Finding.warning("not-attached", summary, one.reason, faults[one.code])
     if facts.policy not in ("", PolicyName.NONE):
         return Finding.ok("not-attached", f"{summary}; the kubelet aligns them", one.reason)
     remedy = advice.get(one.code, "see the plugin's log")

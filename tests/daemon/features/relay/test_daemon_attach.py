@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
@@ -17,7 +18,7 @@ from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.adapters.kubelet.plugin.registration import RegistrationTimes
 from numaplace.core.model.device import Device
 from numaplace.core.model.podresources import Allocatable, DeviceBlock
-from numaplace.daemon.features.relay.attach import attacher
+from numaplace.daemon.features.relay.attach import attacher, crash_loop
 from numaplace.daemon.features.relay.attach.find import healthy_devices
 from numaplace.daemon.features.relay.vendors import connection
 from personas import AMD, INTEL, NVIDIA, SQUAT, SRIOV
@@ -25,6 +26,7 @@ from relay_site import QUICK, SPREAD
 from turn_requests import turn
 
 GKE = replace(NVIDIA, socket="nvidiaGPU-{started}.sock", prefer=None)
+NEWER = replace(NVIDIA, socket="shared-gpu.sock")
 DETACHED = "detached from a vendor's device plugin"
 
 
@@ -168,6 +170,118 @@ async def test_a_bypass_is_noticed_by_a_pod_that_got_devices_without_a_call(node
         await node.attached(GPU, but=first)
         assert reasons(served) == ["a pod got devices without a call to numaplace"]
         assert not node.kubelet.endpoints[0].primary
+        assert served.count("numaplace_vendor_bypasses_total", resource=GPU) == 1
+        assert (await node.relay.page())["resources"][0]["bypasses"] == 1
+        served.clock.skip(attacher.RECENT_SECONDS)
+        assert (await node.relay.page())["resources"][0]["bypasses"] == 0
+
+
+@pytest.mark.parametrize(("suffix", "goes"), [("::0", "old"), ("::0", "old stream"), ("", "new")])
+async def test_numaplace_stays_passive_beside_a_newer_plugin_until_one_plugin_goes(node, suffix, goes):
+    old = await node.vendor(NVIDIA)
+    node.site.poll_seconds = 0.1
+    async with node.serving() as served:
+        first = await node.attached(GPU)
+        await served.listed(2)
+        new = await node.vendor(NEWER, [replace(one, id=one.id + suffix) for one in old.service.devices])
+        await until(lambda: new.service.devices[0].id in node.kubelet.allocatable(GPU))
+        await node.site.admit("unseen", {GPU: 1})
+        assert NEWER.socket in (await node.obstacle(GPU, "newer-plugin"))["reason"]
+        await node.site.admit("next", {GPU: 1})
+        assert node.endpoints(GPU) == [new.endpoint, old.endpoint, first]
+        assert not old.asked("Allocate")
+        assert not (await node.relay.page())["resources"][0]["attached"]
+        assert (await served.scrape())["numaplace_vendor_attached", frozenset({("resource", GPU)})] == 0
+        assert served.count("numaplace_vendor_bypasses_total") == 1
+        if goes == "new":
+            await new.kill()
+            await node.attached(GPU, but=first)
+            return
+        if goes == "old":
+            await old.kill()
+        else:
+            # Without the kubelet's connections, only a call shows that the old plugin has disconnected.
+            old.service.end_streams()
+            await until(lambda: node.front(GPU))
+            await node.kubelet.admit(pod("misdirected", {GPU: 1}))
+        await until(lambda: node.endpoints(GPU) == [new.endpoint])
+        await node.site.admit("last", {GPU: 1})
+
+
+@pytest.mark.parametrize("order", [(NVIDIA, NEWER), (NEWER, NVIDIA)], ids=["known-first", "known-last"])
+async def test_a_daemon_that_starts_beside_two_plugins_attaches_when_one_has_gone(node, order):
+    plugins = {vendor.socket: await node.vendor(vendor) for vendor in (*order, SQUAT)}
+    async with node.serving() as served:
+        assert NEWER.socket in (await node.obstacle(GPU, "socket-uncertain"))["reason"]
+        assert node.endpoints(GPU) == [vendor.socket for vendor in reversed(order)]
+        await plugins[NEWER.socket].kill()
+        served.clock.skip(attacher.RESCAN_SECONDS)
+        await node.attached(GPU)
+
+
+async def test_an_unknown_plugin_without_healthy_devices_is_no_second_plugin(node):
+    await node.vendor(NVIDIA)
+    other = await node.vendor(NEWER, resource="example.com/card")
+    other.service.set_health(*(one.id for one in other.service.devices), healthy=False)
+    await until(lambda: not node.kubelet.allocatable(other.resource))
+    async with node.serving():
+        await node.attached(GPU)
+
+
+@pytest.mark.parametrize("evidence", ["connections", "configuration"])
+async def test_another_programs_socket_is_no_second_plugin(node, evidence):
+    await node.vendor(NVIDIA)
+    resources = [{"name": GPU, "relay": {"socket": NVIDIA.socket}}] if evidence == "configuration" else []
+    if evidence == "connections":
+        node.show_connections()
+    with socket.socket(socket.AF_UNIX) as other:
+        other.bind(str(node.kubelet.device_plugins_dir / "metrics.sock"))
+        other.listen()
+        async with node.serving(resources=resources):
+            await node.attached(GPU)
+
+
+async def test_only_the_devices_of_a_plugin_whose_stream_has_ended_go(node):
+    node.show_connections()
+    plugin, _ = await node.vendor(NVIDIA), await node.vendor(SRIOV)
+    async with node.serving() as served:
+        await node.attached(GPU)
+        other = await node.attached(SRIOV.resource)
+        plugin.service.end_streams()
+        await until(lambda: plugin.endpoint not in node.endpoints(GPU))
+        served.clock.skip(attacher.CONNECTIONS_SECONDS)
+        await until(lambda: reasons(served) and not node.kubelet.allocatable(GPU))
+        assert reasons(served) == ["the kubelet has closed its connection to the plugin"]
+        assert node.front(SRIOV.resource) == other
+
+
+def crash(node, times):
+    """Leave the record of daemons that attached and never exited."""
+    record = node.kubelet.device_plugins_dir / OWN_FOLDER / crash_loop.RECORD
+    for _ in range(times):
+        crash_loop.CrashLoop(record, lambda: 0.0).attaching()
+    return record
+
+
+async def test_a_daemon_in_a_crash_loop_attaches_only_once_it_is_stable(node):
+    plugin, record = await node.vendor(NVIDIA), crash(node, 3)
+    async with node.serving() as served:
+        assert "crashed 3 times" in (await node.obstacle(GPU, "crash-loop"))["reason"]
+        assert node.endpoints(GPU) == [plugin.endpoint]
+        assert (await served.page("/readyz"))[0] == 200
+        served.clock.skip(crash_loop.STABLE_SECONDS)
+        await node.attached(GPU)
+        assert crash_loop.CrashLoop(record, lambda: 0.0).must_wait, "a crash now continues the loop"
+        served.clock.skip(crash_loop.STABLE_SECONDS)
+        await until(lambda: not record.exists())
+
+
+async def test_two_crashes_and_a_regular_exit_are_no_crash_loop(node):
+    await node.vendor(NVIDIA)
+    crash(node, 2)
+    for _ in range(2):
+        async with node.serving():
+            await node.attached(GPU)
 
 
 @pytest.mark.parametrize(("version", "code"), [("v1.36.8", "kubelet-too-old"), ("", "kubelet-unknown")])

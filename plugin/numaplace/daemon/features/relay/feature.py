@@ -39,7 +39,7 @@ class RelayFeature(Feature):
     def refresh_metrics(self) -> None:
         resources = self.services.resources
         attached = {name: resources.registered.get(name, False) for name in resources.attached}
-        self.services.metrics.set_attached(dict.fromkeys(self.relay.attacher.obstacles, False) | attached)
+        self.services.metrics.set_attached(attached | dict.fromkeys(self.relay.attacher.obstacles, False))
         if self.relay.rules.listens:
             self.services.metrics.set_stranded(without_relay=0, parked=self.relay.stranded)
 
@@ -48,7 +48,10 @@ def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
     return RelayStatus(
         str(relay.directory),
         relay.listening,
-        tuple(_plugin(one, now_seconds=now_seconds) for _, one in sorted(relay.resources.items())),
+        tuple(
+            _plugin(one, bypasses=relay.attacher.recent_bypasses(name), now_seconds=now_seconds)
+            for name, one in sorted(relay.resources.items())
+        ),
         tuple(
             IgnoredRegistration(
                 parked.resource, parked.socket.name, parked.reason, round(now_seconds - parked.at_seconds, 1)
@@ -60,8 +63,10 @@ def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
     )
 
 
-def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
-    plugin = resource.attached or resource
+def _plugin(resource: RelayedResource, *, bypasses: int, now_seconds: float) -> VendorPlugin:
+    # A passive registration is listed among the unattached resources.
+    attached = resource.attached if resource.attached and not resource.attached.rivals else None
+    plugin = attached or resource
     devices = plugin.devices or ()
     endpoint, state, for_seconds, reason = (
         resource.endpoint,
@@ -69,8 +74,8 @@ def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
         resource.for_seconds,
         resource.reason,
     )
-    if resource.attached is not None:
-        vendor = resource.attached.vendor
+    if attached is not None:
+        vendor = attached.vendor
         endpoint, state = vendor.socket.name, "hanging" if vendor.hangs else "serving"
         for_seconds, reason = now_seconds - vendor.connected_at, vendor.trouble
     return VendorPlugin(
@@ -83,5 +88,6 @@ def _plugin(resource: RelayedResource, *, now_seconds: float) -> VendorPlugin:
         pre_start=plugin.options.pre_start_required,
         preferred=plugin.options.get_preferred_allocation_available,
         reason=reason,
-        attached=resource.attached is not None,
+        attached=attached is not None,
+        bypasses=bypasses,
     )

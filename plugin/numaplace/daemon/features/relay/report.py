@@ -190,12 +190,18 @@ class RelayReport:
             elif lasted and not lasts:
                 self.over(resource, trouble)
 
-    def attached(self, resource: ResourceName, vendor: Vendor) -> None:
+    def attached(self, resource: ResourceName, vendor: Vendor, *, sees_connection: bool) -> None:
         self._metrics.forget_vendor_connected(resource)
         self.over(resource, Trouble.UNREACHABLE)
         self._log.info(
-            "attaching to a vendor's device plugin", resource=resource, endpoint=vendor.socket.name
+            "attaching to a vendor's device plugin",
+            resource=resource,
+            endpoint=vendor.socket.name,
+            sees_kubelet_connection=sees_connection,
         )
+
+    def bypassed(self, resource: ResourceName) -> None:
+        self._metrics.vendor_bypassed(resource)
 
     def detached(self, resource: ResourceName, reason: str) -> None:
         for trouble in _PASSING:

@@ -6,12 +6,14 @@ import asyncio
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.sockets import SocketIdentity
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.daemon.features.relay.attach.survey import Survey
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.features.relay.vendor import Call, Vendor
 from numaplace.daemon.resources.front import Front
@@ -34,11 +36,15 @@ class AttachedPlugin:
         report: RelayReport,
         *,
         kubelet: SocketIdentity,
+        survey: Survey,
         clock: Callable[[], float],
     ) -> None:
         self.name = name
         self.vendor = vendor
         self.front = Front(kubelet)
+        self.survey = survey
+        self.rivals: Sequence[Path] = ()
+        """The sockets of the plugins that may have taken the resource over. numaplace is then *passive*."""
         self.called_at = -math.inf
         self._report = report
         self._clock = clock
@@ -70,13 +76,16 @@ class AttachedPlugin:
         del ids
         if admission:
             self.called_at, self.front.bypassed = self._clock(), False
+            if self.rivals:
+                # An endpoint has disconnected. If it was this plugin's, the rival must get the calls back.
+                self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId] | None:
         """Return the plugin's choice, as ``RelayedResource.preferred`` does."""
-        if self.vendor.trouble or not self.options.get_preferred_allocation_available:
+        if self.rivals or self.vendor.trouble or not self.options.get_preferred_allocation_available:
             return None
         limit = asyncio.timeout_at(self._choices_end_at)
         self._open_choices.add(limit)

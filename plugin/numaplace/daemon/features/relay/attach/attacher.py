@@ -7,20 +7,29 @@ devices healthy until the last one disconnects, also if that is numaplace's. So:
 - Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
   That also makes an old daemon leave before the new one registers.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then starts anew.
-- A plugin that registers again takes the calls without notice. Pods then get devices without an Allocate.
+  It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
+- A plugin that registers later takes the calls without notice. Pods then get devices without an Allocate at
+  numaplace, which is a *bypass*. If no other plugin can be the cause, numaplace leaves and attaches again.
+- Otherwise the kubelet has three endpoints: the old plugin, numaplace and the new plugin. Registering again
+  would send the new plugin's device ids to the old one, and leaving could promote the old one. So numaplace
+  stays registered and *passive* until one of the two plugins has gone.
+- For the same reasons, numaplace does not attach where two plugins may already serve (see ``survey``).
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET
+from numaplace.adapters.kubelet.connections import closed_connections
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET, OWN_FOLDER
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
@@ -35,7 +44,9 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
+from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
 from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets, sockets_in
+from numaplace.daemon.features.relay.attach.survey import Survey, take_survey
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.features.relay.rules import RelayRules
@@ -45,6 +56,7 @@ from numaplace.daemon.resources.front import Front, KubeletFacts
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
 from numaplace.util.supervise import end_tasks
+from numaplace.util.threads import in_thread
 
 SETTLE_SECONDS = 0.05
 """Before each scan: the kubelet finishes the admission, or notices the endpoint that has just gone."""
@@ -57,6 +69,13 @@ UNCALLED_SECONDS = 1.0
 """An endpoint that was called more recently is not bypassed."""
 REFUSED_SECONDS = 10.0
 """The pause after a failed registration with the same kubelet."""
+CONNECTIONS_SECONDS = 5.0
+"""The interval between two readings of the kubelet's connections."""
+READ_SECONDS = 5.0
+"""The limit for reading those connections, and for a survey."""
+RECENT_SECONDS = 3600.0
+"""How long a bypass counts as recent."""
+MAX_RECENT = 1000
 
 
 class Obstacle(NamedTuple):
@@ -101,12 +120,34 @@ class Attacher:
         self._refused: dict[ResourceName, tuple[Front, float]] = {}
         self._due = asyncio.Event()
         self._retry = False
-        self.obstacles: Mapping[ResourceName, UnattachedResource] = {}
+        self._obstacles: Mapping[ResourceName, UnattachedResource] = {}
+        self._allocatable: frozenset[ResourceName] = frozenset()
+        self._bypasses: deque[tuple[ResourceName, float]] = deque(maxlen=MAX_RECENT)
+        self._connections_read_at = self._clock()
+        self._crash_loop: CrashLoop
+
+    @property
+    def obstacles(self) -> Mapping[ResourceName, UnattachedResource]:
+        """The resources whose devices numaplace should choose and does not, with the reasons."""
+        passive = {name: _passive(plugin) for name, (plugin, _) in self._attached.items() if plugin.rivals}
+        return {**self._obstacles, **passive}
+
+    def recent_bypasses(self, name: ResourceName) -> int:
+        since = self._clock() - RECENT_SECONDS
+        return sum(resource == name and at > since for resource, at in self._bypasses)
 
     def wake(self, _name: str = "") -> None:
         self._due.set()
 
     async def run(self) -> None:
+        self._crash_loop = CrashLoop(self._relay.rules.kubelet_directory / OWN_FOLDER / RECORD, self._clock)
+        try:
+            await self._follow_plugins()
+        except asyncio.CancelledError:
+            self._crash_loop.clear()
+            raise
+
+    async def _follow_plugins(self) -> None:
         pace = TokenBucket(rate_per_second=SCANS_PER_SECOND, burst=SCANS_AT_ONCE, now_seconds=self._clock())
         directories, seen = self._context.directories, None
         followed: set[Path] = set()
@@ -116,6 +157,8 @@ class Attacher:
                 for directory in self._directories:
                     directories.follow(directory, self.wake)
                 self._leave_where_due()
+                await self._leave_disconnected_plugins()
+                self._crash_loop.clear_if_stable()
                 if self._due.is_set() or self._retry or self._stamp() != seen:
                     await asyncio.sleep(SETTLE_SECONDS)
                     while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
@@ -129,7 +172,7 @@ class Attacher:
         finally:
             for directory in followed:
                 directories.unfollow(directory, self.wake)
-            self.obstacles = {}
+            self._obstacles = {}
             await end_tasks([task for _, task in self._attached.values()])
 
     @property
@@ -155,14 +198,50 @@ class Attacher:
             fits = match_sockets([name], [vendor.socket], named=rules.sockets)[0][name]
             if kubelet != front.kubelet:
                 front.end("the kubelet has restarted")
-            elif socket_identity(vendor.socket) != vendor.identity:
-                front.end("the plugin's socket was removed or replaced")
             elif not (fits and rules.attaches(name)) or self._needs_list(name):
                 front.end("the configuration has changed")
             elif self._is_redirected(name):
                 front.end("a plugin has registered the resource with numaplace")
-            elif front.bypassed and self._clock() - plugin.called_at > UNCALLED_SECONDS:
-                front.end("a pod got devices without a call to numaplace")
+            elif plugin.rivals:
+                plugin.rivals = self._rivals(plugin)
+                if not plugin.rivals:
+                    front.end("the second plugin has gone")
+            elif socket_identity(vendor.socket) != vendor.identity:
+                front.end("the plugin's socket was removed or replaced")
+            elif front.bypassed and not front.ended and self._clock() - plugin.called_at > UNCALLED_SECONDS:
+                self._bypassed(plugin)
+
+    def _bypassed(self, plugin: AttachedPlugin) -> None:
+        self._bypasses.append((plugin.name, self._clock()))
+        self._report.bypassed(plugin.name)
+        plugin.rivals = self._rivals(plugin)
+        if plugin.rivals:
+            obstacle = _passive(plugin)
+            self._report.not_attached(plugin.name, obstacle.code, obstacle.reason)
+        else:
+            plugin.front.end("a pod got devices without a call to numaplace")
+
+    def _rivals(self, plugin: AttachedPlugin) -> list[Path]:
+        return plugin.survey.rivals(self._relay.rules, self._allocatable - {plugin.name})
+
+    async def _leave_disconnected_plugins(self) -> None:
+        """Leave each plugin whose stream to the kubelet has ended, although its process still listens."""
+        if self._clock() - self._connections_read_at < CONNECTIONS_SECONDS:
+            return
+        self._connections_read_at = self._clock()
+        plugins = [plugin for plugin, _ in self._attached.values() if plugin.survey.connections]
+        # All plugins have the same kubelet, and so the same table.
+        if not plugins or (table := plugins[-1].survey.table) is None:
+            return
+        watched = frozenset(inode for plugin in plugins for inode in plugin.survey.connections)
+        try:
+            async with asyncio.timeout(READ_SECONDS):
+                closed = await in_thread(partial(closed_connections, table, watched), name="plugin sockets")
+        except TimeoutError:
+            return
+        for plugin in plugins:
+            if plugin.survey.connections <= closed:
+                plugin.front.end("the kubelet has closed its connection to the plugin")
 
     def _is_wanted(self, name: ResourceName) -> bool:
         return self._relay.rules.attaches(name) and not self._is_redirected(name)
@@ -178,7 +257,7 @@ class Attacher:
     async def _scan(self) -> None:
         rules, facts, kubelet = self._relay.rules, self._context.kubelet(), self._kubelet()
         if not rules.attach or kubelet is None:
-            self.obstacles = {}
+            self._obstacles = {}
             return
         ours = [path.name for path in rules.kubelet_directory.glob(f"{OWN_PREFIX}*.sock")]
         try:
@@ -187,6 +266,7 @@ class Attacher:
             self._retry = True
             return
         devices = healthy_devices(allocatable, known_nodes=self._context.vendors.known_nodes())
+        self._allocatable = frozenset(devices)
         attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
         changed = [plugin.take(devices.get(plugin.name, ())) for plugin in attached]
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
@@ -202,9 +282,9 @@ class Attacher:
         )
         obstacles = {one.resource: one for one in results if one}
         for name, obstacle in obstacles.items():
-            if obstacle != self.obstacles.get(name):
+            if obstacle != self._obstacles.get(name):
                 self._report.not_attached(name, obstacle.code, obstacle.reason)
-        self.obstacles = obstacles
+        self._obstacles = obstacles
 
     def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
         """Return whether no endpoint of a numaplace can have kept the devices healthy during the scan."""
@@ -265,6 +345,16 @@ class Attacher:
                 "the kubelet aligns by the NUMA nodes that the plugin publishes, and numaFrom and "
                 "excludeTopology can change those only for a redirected plugin",
             )
+        return self._pause(name, kubelet)
+
+    def _pause(self, name: ResourceName, kubelet: SocketIdentity) -> Obstacle | None:
+        """Return an obstacle that ends by itself after some time."""
+        if self._crash_loop.must_wait:
+            return Obstacle(
+                NotAttached.CRASH_LOOP,
+                f"the daemon crashed {self._crash_loop.crashes} times in a row after attaching; it attaches "
+                f"again when it has run for {STABLE_SECONDS / 60:g} minutes",
+            )
         front, until = self._refused.get(name, (None, 0.0))
         if front is not None and front.kubelet == kubelet and self._clock() < until:
             self._retry = True
@@ -273,9 +363,29 @@ class Attacher:
             )
         return None
 
+    async def _survey(self, socket: Path) -> Survey:
+        redirected = {
+            name: tuple(one.sockets) for name, one in self._relay.resources.items() if one.redirected
+        }
+        take = partial(
+            take_survey, socket, self._relay.rules, allocatable=self._allocatable, redirected=redirected
+        )
+        async with asyncio.timeout(READ_SECONDS):
+            return await in_thread(take, name="plugin sockets")
+
     async def _attach(
         self, name: ResourceName, socket: Path, *, kubelet: SocketIdentity, devices: Sequence[Device]
     ) -> Obstacle | None:
+        try:
+            survey = await self._survey(socket)
+        except TimeoutError:
+            self._retry = True
+            return Obstacle(NotAttached.UNREACHABLE, "reading the plugins' sockets timed out")
+        # A socket that the user has named is certain.
+        if survey.surplus and name not in self._relay.rules.sockets:
+            names = listed(path.name for path in survey.surplus)
+            reason = f"the node has more plugins than resources, so a second plugin may serve it: {names}"
+            return Obstacle(NotAttached.SOCKET_UNCERTAIN, reason)
         resource = None
 
         def changed(vendor: Vendor) -> None:
@@ -286,7 +396,7 @@ class Attacher:
                 resource.changed.notify()
 
         vendor = Vendor(socket, pb.DevicePluginOptions(), self._context.vendors, on_change=changed)
-        plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, clock=self._clock)
+        plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, survey=survey, clock=self._clock)
         try:
             await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
         except PeerError as error:
@@ -296,7 +406,8 @@ class Attacher:
         if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
             await vendor.close()
             return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
-        self._report.attached(name, vendor)
+        self._crash_loop.attaching()
+        self._report.attached(name, vendor, sees_connection=bool(survey.connections))
         self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
         return None
@@ -317,3 +428,9 @@ class Attacher:
             if front.refusal:
                 self._refused[plugin.name] = front, self._clock() + REFUSED_SECONDS
             self.wake()
+
+
+def _passive(plugin: AttachedPlugin) -> UnattachedResource:
+    names = listed(path.name for path in plugin.rivals)
+    reason = f"the kubelet no longer calls numaplace, and a newer plugin may serve the resource: {names}"
+    return UnattachedResource(plugin.name, NotAttached.NEWER_PLUGIN, reason, plugin.vendor.socket.name)

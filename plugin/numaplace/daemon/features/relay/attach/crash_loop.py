@@ -1,0 +1,62 @@
+"""Keeps a daemon that crashes repeatedly from attaching, because each crash fails the pods under admission.
+
+A killed daemon cannot record its crash. So each daemon adds one to a count before it first attaches, and
+clears the count when it exits regularly or has proved stable. After three OOM kills in a row, for example,
+the fourth daemon finds a count of 3, and waits 10 minutes before it attaches. If attaching is the cause of
+the crashes, the fifth finds 4 and waits as well.
+
+The count is the length of a sparse file, so it cannot be malformed, and needs no free disk blocks.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+RECORD = "attached-crashes"
+CRASHES_IN_A_LOOP = 3
+STABLE_SECONDS = 600.0
+"""The kubelet resets a container's restart back-off after the same time."""
+
+
+class CrashLoop:
+    """The count in the file ``record``. Create it after the previous daemon has released the plugins."""
+
+    def __init__(self, record: Path, clock: Callable[[], float]) -> None:
+        self._record = record
+        self._clock = clock
+        self._started_at = clock()
+        self._attached_at: float | None = None
+        self.crashes = 0
+        with suppress(OSError):
+            self.crashes = record.lstat().st_size
+
+    @property
+    def must_wait(self) -> bool:
+        return self.crashes >= CRASHES_IN_A_LOOP and self._clock() - self._started_at < STABLE_SECONDS
+
+    def attaching(self) -> None:
+        """Count this run as a crash, until ``clear`` is called."""
+        if self._attached_at is not None:
+            return
+        self._attached_at = self._clock()
+        # If this fails, so does the registration: its socket is created in the same directory.
+        with suppress(OSError):
+            self._record.parent.mkdir(mode=0o700, exist_ok=True)
+            descriptor = os.open(
+                self._record, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK, 0o600
+            )
+            try:
+                os.ftruncate(descriptor, self.crashes + 1)
+            finally:
+                os.close(descriptor)
+
+    def clear_if_stable(self) -> None:
+        if self._attached_at is not None and self._clock() - self._attached_at >= STABLE_SECONDS:
+            self.clear()
+
+    def clear(self) -> None:
+        with suppress(OSError):
+            self._record.unlink()

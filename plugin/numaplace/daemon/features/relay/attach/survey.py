@@ -1,0 +1,68 @@
+"""Finds signs that a resource has a second plugin, at a socket whose name numaplace does not know.
+
+The device plugin API has no call for a socket's resource, so the evidence is indirect. Before attaching,
+numaplace counts: each socket serves one resource. Beside ``nvidia-gpu.sock``, the unknown ``kvm.sock`` is
+harmless if the kubelet also has ``devices.kubevirt.io/kvm``. If ``shared-gpu.sock`` joins them without a
+third resource, some resource has two plugins. After a bypass, each socket that is new is a suspect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from numaplace.adapters.kubelet.checkpoint import registered_resources
+from numaplace.adapters.kubelet.connections import kubelet_connections
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
+from numaplace.core.model.names import MARKER, ResourceName
+from numaplace.daemon.features.relay.attach.find import match_sockets, sockets_in
+from numaplace.daemon.features.relay.rules import RelayRules
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The other plugins' sockets just before numaplace attaches to one of them."""
+
+    sockets: Mapping[Path, SocketIdentity | None]
+    surplus: Sequence[Path]
+    """The sockets with unknown names, if they outnumber the resources that lack a known socket."""
+    table: Path | None
+    """The file that lists the kubelet's connections; ``None`` if numaplace cannot see them."""
+    connections: frozenset[int]
+    """The connections to the plugin. One is the kubelet's, and numaplace has not opened its own yet."""
+
+    def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
+        """Return the listening sockets that are new, unless their names belong to the other resources."""
+        new = [path for path in _sockets(rules) if socket_identity(path) != self.sockets.get(path)]
+        found, _ = match_sockets(other_resources, new, named=rules.sockets)
+        return sorted(filter(has_listener, set(new).difference(*found.values())))
+
+
+def take_survey(
+    plugin: Path,
+    rules: RelayRules,
+    *,
+    allocatable: Collection[ResourceName],
+    redirected: Mapping[ResourceName, Collection[Path]],
+) -> Survey:
+    """Survey the sockets; this blocks. ``redirected`` are the plugins that have registered with numaplace."""
+    directory = rules.kubelet_directory
+    connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
+    sockets = {path: socket_identity(path) for path in _sockets(rules)}
+    resources = {*allocatable, *registered_resources(directory)} - {MARKER, *rules.served, *redirected}
+    found, _ = match_sockets(resources, list(sockets), named=rules.sockets)
+    without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
+    unknown = set(sockets).difference(*found.values(), *redirected.values())
+    is_endpoint = has_listener if connections is None else connections.to
+    # The sockets in plugins_registry cannot be counted: most belong to CSI and DRA drivers.
+    endpoints = sorted(path for path in unknown if path.parent == directory and is_endpoint(path))
+    surplus = endpoints if len(endpoints) > without_socket else []
+    if connections is None:
+        return Survey(sockets, surplus, None, frozenset())
+    return Survey(sockets, surplus, connections.table, connections.to(plugin))
+
+
+def _sockets(rules: RelayRules) -> list[Path]:
+    return [*sockets_in(rules.kubelet_directory), *sockets_in(rules.kubelet_registry)]
