@@ -84,6 +84,7 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     sees_plugins = attach or values.get("goal") == "observe"
     assert ("relay" in paths, "proc-driver" in paths) == (False, sees_plugins)
     assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is sees_plugins
+    assert ("/proc/1/net" in paths.values()) is sees_plugins
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):

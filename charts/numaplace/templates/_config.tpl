@@ -220,10 +220,13 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- $path := include "numaplace.get" (list . "host" "devfs" "/dev") | clean -}}
 {{- $mounts = append $mounts (dict "name" "dev" "hostPath" "/dev" "mountPath" $path "readOnly" true "create" false) -}}
 {{- end -}}
-{{- if $routes -}}
+{{/* An attached daemon reads there whether the kubelet is still connected to a plugin. */}}
+{{- if or $routes $seesPlugins -}}
 {{- $path := printf "%s/1/net" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}
 {{/* The first process of the node is in the host's network namespace, as long as there is a node. */}}
 {{- $mounts = append $mounts (dict "name" "proc-net" "hostPath" "/proc/1/net" "mountPath" $path "readOnly" true "create" false) -}}
+{{- end -}}
+{{- if $routes -}}
 {{- $info := include "numaplace.get" (list . "host" "deviceInfoDirectory" "/var/run/k8s.cni.cncf.io/devinfo/dp") -}}
 {{- if $info -}}
 {{- $mounts = append $mounts (dict "name" "device-info" "hostPath" (clean $info) "mountPath" (clean $info) "readOnly" false "create" true) -}}
