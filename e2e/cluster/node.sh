@@ -52,6 +52,8 @@ mount_trees() {
     mount -o remount,bind,ro /proc/sys
     (cd "$host/proc" && find sys meminfo -type f) | while read -r file; do mount --bind "$host/proc/$file" "/proc/$file"; done
     mount --bind "$host/proc/driver" /proc/driver
+    # The nodes share their first process. On a real node, it is in the kubelet's network namespace.
+    mount --bind "/proc/$$/net" /proc/1/net
 
     mount -t tmpfs tmpfs "$folder/volatile"
     mkdir "$folder"/volatile/{etc,work}
