@@ -22,10 +22,19 @@ pytestmark = pytest.mark.skipif(
 )
 
 
+@pytest.fixture(autouse=True)
+def sysfs(tmp_path, monkeypatch):
+    """Create the NICs in the working directory, where ``wrapped`` lets the script look for them."""
+    monkeypatch.chdir(tmp_path)
+    for address, name in (("1a:00.0", "mlx5_0"), ("9c:00.0", "mlx5_4"), ("9c:00.1", "mlx5_5")):
+        Path(f"sys/bus/pci/devices/0000:{address}/infiniband/{name}").mkdir(parents=True)
+
+
 def wrapped(placement=TWO_GPUS, **more):
     """Return the CPUs of the wrapped command, the variables that the wrapper changed, and its message."""
     given = {"PATH": os.environ["PATH"], **placement, **more}
-    command = [WRAPPER, "sh", "-c", "sed -n 's/^Cpus_allowed:\\s*/MASK=/p' /proc/self/status; env"]
+    wrapper = ["bash", "--norc", "-c", WRAPPER.read_text().replace("/sys/", "sys/"), "bind-rank"]
+    command = [*wrapper, "sh", "-c", "sed -n 's/^Cpus_allowed:\\s*/MASK=/p' /proc/self/status; env"]
     done = subprocess.run(command, env=given, capture_output=True, text=True, check=True)
     seen = dict(line.split("=", 1) for line in done.stdout.splitlines())
     mask = int(seen.pop("MASK").replace(",", ""), 16)
@@ -77,8 +86,9 @@ def test_vllm_gets_one_nic_for_each_gpu():
 
 
 @pytest.mark.parametrize("rank", ["", "1"])
-def test_a_gpu_without_a_nic_restricts_no_library(rank):
-    assert wrapped(NUMAPLACE_GPU_NIC_RDMA="mlx5_0 -", LOCAL_RANK=rank)[1].keys() == {"CUDA_DEVICE_ORDER"}
+@pytest.mark.parametrize("names", ["mlx5_0 -", "mlx5_4 mlx5_0,mlx5_5"], ids=["unknown", "renamed"])
+def test_a_doubtful_nic_restricts_no_library(rank, names):
+    assert wrapped(NUMAPLACE_GPU_NIC_RDMA=names, LOCAL_RANK=rank)[1].keys() == {"CUDA_DEVICE_ORDER"}
 
 
 @pytest.mark.parametrize("rank", ["", "1"])
