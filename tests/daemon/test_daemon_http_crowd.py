@@ -143,7 +143,7 @@ class OnlyTheGate:
     async def allows(self, address, token):
         return address == "127.0.1.1" and token == "t"
 
-    async def begin(self, body):
+    async def begin(self, body, *, waited_seconds):
         return {}
 
 

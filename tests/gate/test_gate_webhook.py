@@ -53,6 +53,12 @@ async def test_the_time_for_connecting_counts_against_the_timeout(site, monkeypa
     assert site.daemons["n1"].turns[0]["waitSeconds"] < 4
 
 
+async def test_a_long_timeout_keeps_more_time_for_the_network(site):
+    site.pod()
+    assert await site.bind(seconds=8) == ""
+    assert site.daemons["n1"].turns[0]["waitSeconds"] < 8 - server.MARGIN_SECONDS - 0.9
+
+
 async def test_a_client_cannot_extend_the_timeout(tmp_path):
     async with gate_site(tmp_path, timeout_seconds=4) as site:
         site.pod()

@@ -18,6 +18,9 @@ MAX_REQUEST_BYTES: Final = 1 << 20
 MAX_WAIT_SECONDS: Final = 8.0
 """A longer ``wait_seconds`` counts as this."""
 
+NO_WAIT_SECONDS: Final = 0.001
+"""The ``wait_seconds`` of a pod that is announced although it cannot wait for a turn."""
+
 
 class Verdict(StrEnum):
     """The daemon's answer. Treat an unknown value as ``allow``."""
@@ -33,7 +36,7 @@ class Verdict(StrEnum):
 
 
 class TurnRequest(Record, frozen=True):
-    """``pod`` is the v1 Pod as JSON. The daemon responds within ``wait_seconds``.
+    """``pod`` is the v1 Pod as JSON. The daemon responds within ``wait_seconds`` of the connection.
 
     With ``check``, the daemon returns the verdict at once, starts no turn and publishes nothing.
     ``may_deny`` has no effect: gates before 0.3.0 send it, and deny the binding after ``busy``.

@@ -17,7 +17,7 @@ from numaplace.adapters.apiserver.connection import Connector, failures, read_bo
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import POD, Change, KnownPod
 from numaplace.api.codec import decode as decode_response
-from numaplace.api.turn import TurnRequest, TurnResponse, Verdict
+from numaplace.api.turn import NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
 from numaplace.metrics.gate import GateMetrics
 from numaplace.util.errors import PeerError, cut
 
@@ -28,10 +28,10 @@ REFRESH_SECONDS = 300.0
 MAX_CONNECTIONS = 320
 """One for each review in flight, so that no announcement waits for another pod's turn."""
 
-RESPONSE_SECONDS = 0.3
-"""The part of the time that is kept for a daemon's response to arrive."""
+RESPONSE_SECONDS, RESPONSE_SHARE = 0.3, 1 / 8
+"""The time that is kept for the delays that a daemon cannot see: before it accepts the connection, and after
+it responds. The larger of the two applies, so a longer webhook timeout also tolerates a slower network."""
 
-NO_WAIT_SECONDS = 0.001
 RETRY_PAUSES_SECONDS = (0.0, 0.05)
 """After a closed connection. A daemon that was killed refuses the next one, or the one after that."""
 
@@ -184,7 +184,8 @@ class Daemons:
         return await self._post(url, request, deadline - self._clock())
 
     async def _post(self, url: str, request: TurnRequest, seconds: float) -> TurnResponse:
-        wait_seconds = max(min(request.wait_seconds, seconds - RESPONSE_SECONDS), NO_WAIT_SECONDS)
+        transit_seconds = max(RESPONSE_SECONDS, RESPONSE_SHARE * seconds)
+        wait_seconds = max(min(request.wait_seconds, seconds - transit_seconds), NO_WAIT_SECONDS)
         request = msgspec.structs.replace(request, wait_seconds=wait_seconds)
         body, headers = msgspec.json.encode(request), {"Content-Type": "application/json"}
         try:

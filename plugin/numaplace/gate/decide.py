@@ -11,9 +11,9 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.api.turn import MAX_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
+from numaplace.api.turn import MAX_WAIT_SECONDS, NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
 from numaplace.gate.budget import Budget
-from numaplace.gate.daemons import AWAY, NO_WAIT_SECONDS, Daemon, Daemons
+from numaplace.gate.daemons import AWAY, Daemon, Daemons
 from numaplace.gate.denials import Denials
 from numaplace.gate.nomination import Nominator
 from numaplace.gate.pod import DENIAL_PREFIX, PendingPod, read_pod

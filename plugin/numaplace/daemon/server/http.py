@@ -43,8 +43,11 @@ class Post(Protocol):
     async def allows(self, address: str, token: str) -> bool:
         """Return whether a client that is not on this machine may call. Its ``token`` may be empty."""
 
-    def begin(self, body: bytes) -> Awaitable[object]:
-        """Return the response to come, which is cancelled if the client leaves. Raises ``InputError``."""
+    def begin(self, body: bytes, *, waited_seconds: float) -> Awaitable[object]:
+        """Return the response to come, which is cancelled if the client leaves. Raises ``InputError``.
+
+        The client's connection was accepted ``waited_seconds`` ago.
+        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +127,7 @@ class _Site:
 
     async def serve(self, client: socket.socket, address: str) -> None:
         """Answer one request. A client that goes away, or is too slow, is not logged."""
+        accepted_at = asyncio.get_running_loop().time()
         with suppress(OSError):
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             async with asyncio.timeout(self._exchange_seconds):
@@ -136,7 +140,7 @@ class _Site:
                     if request.method == b"POST" and (post := self._pages.posts.get(path)):
                         with self._listener.kept(asyncio.current_task()) as kept:
                             page = await self._refusal(post, request, address, kept=kept) or await self._post(
-                                post, client, http, size=_body_size(request)
+                                post, client, http, size=_body_size(request), accepted_at=accepted_at
                             )
                     else:
                         page = await self._page(request, path, address)
@@ -159,13 +163,16 @@ class _Site:
             return _TOO_LARGE
         return None
 
-    async def _post(self, post: Post, client: socket.socket, http: h11.Connection, *, size: int) -> _Page:
+    async def _post(
+        self, post: Post, client: socket.socket, http: h11.Connection, *, size: int, accepted_at: float
+    ) -> _Page:
+        loop = asyncio.get_running_loop()
         try:
             async with self._large_body if not 0 < size <= _SMALL_BODY_BYTES else nullcontext():
                 body = await _body(client, http)
             if body is None:
                 return _TOO_LARGE
-            responding = post.begin(body)
+            responding = post.begin(body, waited_seconds=loop.time() - accepted_at)
             del body
         except InputError as error:
             return _Page(400, f"{error}\n".encode())
@@ -174,7 +181,6 @@ class _Site:
             return _Page(200, encode(await responding), "application/json")
 
         # A client sends nothing after its request, so the socket is readable once the client has left.
-        loop = asyncio.get_running_loop()
         response = asyncio.ensure_future(self._safely(respond)())
         loop.add_reader(client, response.cancel)
         try:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from numaplace.api.codec import decode
-from numaplace.api.turn import MAX_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
+from numaplace.api.turn import MAX_WAIT_SECONDS, NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.daemon.feature import NodeServices
@@ -41,7 +41,7 @@ class TurnEndpoint:
             turns.report.count(TurnOutcome.FORBIDDEN)
         return allowed
 
-    def begin(self, body: bytes) -> Awaitable[TurnResponse]:
+    def begin(self, body: bytes, *, waited_seconds: float) -> Awaitable[TurnResponse]:
         # Imported with its first use: a daemon without an API server has no other need for it.
         from numaplace.adapters.apiserver.objects import read_pod
 
@@ -52,7 +52,8 @@ class TurnEndpoint:
         if request is None or pod is None or request.wait_seconds <= 0:
             turns.report.count(TurnOutcome.INVALID)
             raise InputError("expected JSON with a v1 Pod as pod, and waitSeconds above 0")
-        wait_seconds = min(request.wait_seconds, MAX_WAIT_SECONDS)
+        # The gate has been waiting while the request was in transit, and while its token was reviewed.
+        wait_seconds = max(min(request.wait_seconds, MAX_WAIT_SECONDS) - waited_seconds, NO_WAIT_SECONDS)
         return self._respond(turns, pod, wait_seconds, check=request.check)
 
     async def _respond(self, turns: Turns, pod: Pod, wait_seconds: float, *, check: bool) -> TurnResponse:
