@@ -150,6 +150,17 @@ def _fill(cluster: GatedCluster) -> None:
         assert _run(cluster, f"filler-{numa}", {"cpu": "500m", "memory": "1Gi", NVIDIA: 3}) == [numa]
 
 
+def test_a_restarted_daemon_steers_beside_a_finished_init_container(gated: GatedCluster) -> None:
+    worker, small = gated.workers[0], {"cpu": "500m", "memory": "256Mi", NVIDIA: 1}
+    _fill(gated)
+    assert _run(gated, "initialized", small, init={**small, "memory": "6Gi"}) == [3]
+    worker.daemon.terminate()
+    worker.daemon.start()
+    worker.daemon.wait_ready()
+    gated.wait(lambda: "gate-in-use" in str(worker.daemon.page("/steering")), "steering to resume")
+    assert _run(gated, "large", {**small, "memory": "3Gi"}) == [3], worker.metric("turn_requests_total")
+
+
 def test_a_pod_runs_beside_the_memory_that_a_restarted_kubelet_gives_an_init_container(
     gated: GatedCluster,
 ) -> None:

@@ -36,7 +36,8 @@ def known_state(
 
     ``unlisted`` are devices that the kubelet may have allocated and does not list. ``admitting`` are the pods
     that may still be under admission, so that their List entries are incomplete. The kubelet has started
-    before the Unix time ``started_seconds``.
+    before the Unix time ``started_seconds``. It may have admitted older pods a second time, and then keeps
+    the memory of their finished init containers.
     """
     if snapshot is None or node.cpu is None or node.memory is None:
         return NOT_KNOWN

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
@@ -12,6 +13,7 @@ from cluster_site import created, env_of, known, settled
 from daemon_site import GPU, SOURCES, VF, http_anywhere, pod, until
 from gated_site import TIMES, bind, bound, box, ended, gated, homes, spec, steered_turn
 from msgspec.structs import replace as replace_fields
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.api.turn import MAX_REQUEST_BYTES
@@ -141,6 +143,26 @@ async def test_the_daemon_and_the_simulator_steer_after_an_init_container(root, 
         unknown = any(one.reason == "state-unknown" for one in decided.decision.refusals)
         assert unknown is (enforcement == "steering" and not guessed)
         assert enforcement == "steering" or decided.decision.steers
+
+
+@pytest.mark.parametrize(("kubelet_started", "reason"), [(30, ""), (90, "init-containers-may-hold-it")])
+async def test_only_a_kubelet_restart_makes_a_finished_init_container_count(
+    root, api, kubelet_started, reason
+):
+    """The pod was created at the Unix time 60, so it is older than the daemon in both cases."""
+    site = gpu_site(root)
+    large = replace(box(), memory_bytes=20 * GIB)
+    initialized = spec("initialized", init=(replace(large, name="init"),))
+    async with gated(site, env=env_of(site, api)) as served:
+        await bind(site, served, spec("first", box(cpus=4, devices={GPU: 3})))
+        assert set(await bind(site, served, initialized)) == {1}
+        stored = manifest(initialized) | bound(manifest(initialized)) | {"status": {"phase": "Running"}}
+        stored["metadata"]["creationTimestamp"] = "1970-01-01T00:01:00Z"
+        api.put(stored)
+        await known(served, "initialized")
+        await ended(served, "admitted", 2)
+        os.utime(next(root.rglob(f"device-plugins/{KUBELET_SOCKET}")), (kubelet_started, kubelet_started))
+        assert (await turn(served, spec("large", large), check=True))["reason"] == reason
 
 
 async def test_a_pod_whose_init_container_decides_its_numa_node_is_told(root, api):

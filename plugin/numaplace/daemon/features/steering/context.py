@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+import math
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
@@ -62,6 +62,7 @@ class SteeringContext:
     ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
     ``may_be_bound`` asks the API server about a pod that the gate has announced; it raises ``PeerError``.
     ``next_checkpoint`` returns a wait for the kubelet's next checkpoint (``adapters.kubelet.plugin.watch``).
+    ``kubelet_started_seconds`` returns the Unix time of the kubelet's start, or infinity if it is unknown.
     """
 
     resources: Callable[[], Mapping[ResourceName, PublishedResource]]
@@ -75,7 +76,7 @@ class SteeringContext:
     send_event: Callable[[Note], None] | None = None
     next_checkpoint: Callable[[], Callable[[], Awaitable[object]]] | None = None
     may_be_bound: Callable[[Pod], Awaitable[bool]] | None = None
-    unix_clock: Callable[[], float] = time.time
+    kubelet_started_seconds: Callable[[], float] = lambda: math.inf
 
     @property
     def state(self) -> NodeState:

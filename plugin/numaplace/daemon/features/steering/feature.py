@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.sockets import socket_identity
 from numaplace.api.state import InactiveFeature
 from numaplace.api.steering import Steering
 from numaplace.api.turn import TurnRequest
@@ -71,6 +74,7 @@ class SteeringFeature(Feature):
                 services.send_event,
                 services.resources.watch.next_checkpoint,
                 None if services.cluster is None else services.cluster.may_be_bound,
+                self._kubelet_started_seconds,
             ),
             Settings.of(config),
             probe=services.probe,
@@ -146,6 +150,11 @@ class SteeringFeature(Feature):
     def _rejected(self, refused: Refused) -> None:
         if refused.reason == TOPOLOGY_AFFINITY_ERROR:
             self.controller.pod_refused(refused.pod.key, frozenset(refused.pod.effective_limits))
+
+    def _kubelet_started_seconds(self) -> float:
+        """Return when the kubelet created its socket, which it does at each start."""
+        socket = socket_identity(self.services.config().kubelet.device_plugin_directory / KUBELET_SOCKET)
+        return math.inf if socket is None else socket.modified_ns / 1e9
 
     def _strict_rejection(self, pod: Pod) -> str:
         planner = None if self._pinning is None else self._pinning.planner

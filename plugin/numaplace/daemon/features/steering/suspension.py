@@ -71,8 +71,6 @@ class Suspension:
         self._checkpoint = checkpoint
         self._breaker = breaker
         self._restarted_at: float | None = context.clock()
-        self.started_seconds = context.unix_clock()
-        """A Unix time after the kubelet's start."""
         self._in_use_before: IdsByResource = {}
         self._missing: tuple[ResourceName, ...] = ()
         self._unread = False
@@ -85,7 +83,7 @@ class Suspension:
 
     def kubelet_returned(self) -> None:
         if self._restarted_at is not None:
-            self._restarted_at, self.started_seconds = self._context.clock(), self._context.unix_clock()
+            self._restarted_at = self._context.clock()
 
     def trip(self, pod: PodKey, *, backoff_seconds: float) -> Decided:
         self._breaker.trip(pod, until_seconds=self._context.clock() + backoff_seconds)

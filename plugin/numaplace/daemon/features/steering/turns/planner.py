@@ -65,7 +65,7 @@ class Planner:
         # A List that was sent just before a grant may show it, and the grant still counts as in flight.
         listed = context.state.listed.devices.held
         unlisted = {name: ids - listed.get(name, NO_IDS) for name, ids in context.state.unshown().items()}
-        started = controller.suspension.started_seconds
+        started = context.kubelet_started_seconds()
         return known_state(
             self.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
         )
