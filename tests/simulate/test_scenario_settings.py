@@ -77,8 +77,9 @@ def test_a_resource_without_topology():
     [
         ({"goal": "spread"}, "none", "preferred", 1),
         ({"goal": "pack"}, "none", "preferred", 0),
-        ({"goal": "spread"}, "single-numa-node", "gate", 1),
-        ({"goal": "pack", "strategy": "least-allocated"}, "restricted", "gate", 1),
+        ({"goal": "spread"}, "single-numa-node", "gate", 0),
+        ({"goal": "spread", "attached": []}, "single-numa-node", "gate", 1),
+        ({"goal": "pack", "strategy": "least-allocated", "attached": []}, "restricted", "gate", 1),
         ({"goal": "observe"}, "single-numa-node", "off", 0),
         ({"goal": "spread", "enforcement": "off"}, "single-numa-node", "off", 0),
         ({"goal": "spread", "nri": {"mode": "exclusive"}}, "none", "nri", 1),

@@ -11,7 +11,8 @@ import pytest
 from effort import combinations_of, sample
 from numaplace.core.model.pod import PodOverride
 from numaplace.simulate.scenario.load import parse_scenario
-from numaplace.simulate.scenario.records import Create
+from numaplace.simulate.scenario.records import Create, Enforcement
+from numaplace.simulate.simulator.comparison import Setting, with_setting
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator, simulate
 from yaml_text import read_yaml
@@ -145,6 +146,38 @@ def test_a_wide_container_is_steered_by_its_devices_and_its_marker_has_no_topolo
         create("wide", {"cpu": 20, "memory": "40Gi", VF: 10, MARKER: 1}),
     ]
     assert masks(scenario(steps, "gate", policy="restricted"))[-1] == [0b0110]
+
+
+SPREAD, UNSTEERED = [[0b01], [0b10]], [[0b01], [0b01]]
+
+
+@pytest.mark.parametrize(
+    ("placement", "limits", "expected"),
+    [
+        ({"goal": "spread"}, {GPU: 1}, UNSTEERED),
+        ({"goal": "spread", "scope": "pod"}, {GPU: 1}, UNSTEERED),
+        ({"goal": "spread"}, {GPU: 1, MARKER: 1}, SPREAD),
+        ({"goal": "spread", "attached": []}, {GPU: 1}, SPREAD),
+        ({"goal": "spread", "attached": [GPU]}, {GPU: 1, VF: 1}, SPREAD),
+        ({"goal": "spread", "resources": [{"name": GPU, "gpu": {"vendor": "amd"}}]}, {GPU: 1}, SPREAD),
+        ({"enforcement": "gate"}, {GPU: 1}, SPREAD),
+        ({"enforcement": "steering", "attached": [GPU]}, {GPU: 1}, UNSTEERED),
+    ],
+)
+def test_attached_devices_are_steered_only_with_the_marker(placement, limits, expected):
+    played = scenario([create(name, limits) for name in "ab"], **{"enforcement": None, **placement})
+    assert masks(played) == expected
+    assert any(MARKER in note for note in played.notes) == (expected == UNSTEERED)
+
+
+def test_the_gate_of_a_comparison_adds_the_marker_for_attached_devices():
+    played = scenario([create(name, {GPU: 1}) for name in "ab"], None, goal="spread")
+    assert masks(with_setting(played, Setting(Enforcement.GATE, played.placement.strategy))) == SPREAD
+
+
+def test_an_attached_resource_that_the_node_lacks_is_noted():
+    played = scenario([], "gate", attached=["example.com/typo"])
+    assert "placement.attached: the node has no example.com/typo" in played.notes
 
 
 def test_a_pod_overrides_the_strategy():

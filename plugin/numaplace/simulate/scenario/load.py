@@ -14,7 +14,7 @@ from numaplace.core.topology_manager.options import V1_38
 from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gate, read_kubelet
 from numaplace.simulate.scenario.manifests import objects_of, unlisted
-from numaplace.simulate.scenario.no_effect import no_effect_notes
+from numaplace.simulate.scenario.no_effect import attached_notes, no_effect_notes
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.not_applied import claim_notes, missing_resource_notes
 from numaplace.simulate.scenario.placement import read_shares, with_placement
@@ -96,11 +96,11 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
             f"{gate} is not modelled, and pod {pod.name} has pod-level resources"
         )
     placement = scenario.placement
+    arriving = [step.pod for step in steps if isinstance(step, Create)]
     ignored = dict.fromkeys(
         f"ignoring annotation {reason}"
-        for step in steps
-        if isinstance(step, Create)
-        for reason in for_pod(placement.options, step.pod.annotations, placement.pod_overrides).ignored
+        for pod in arriving
+        for reason in for_pod(placement.options, pod.annotations, placement.pod_overrides).ignored
     )
     notes = (
         *_version_notes(minor),
@@ -110,7 +110,8 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *step_notes,
         *ignored,
         *claim_notes(pods),
-        *missing_resource_notes([step.pod for step in steps if isinstance(step, Create)], machine),
+        *missing_resource_notes(arriving, machine),
+        *attached_notes(scenario, arriving),
     )
     if placement.closeness.stated is None:  # Stated pairs need no kind.
         notes += kind_notes

@@ -16,8 +16,8 @@ from numaplace.config.values import GOAL, GOALS
 from numaplace.config.walk import read_fields
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import choice
-from numaplace.config.yamlfile.names import NUMA_NODE
-from numaplace.core.model.names import Strategy
+from numaplace.config.yamlfile.names import NUMA_NODE, RESOURCE_NAME
+from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.amounts import read_amounts
 from numaplace.simulate.scenario.records import Enforcement, Scenario, Share
@@ -42,6 +42,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     top_level = read_fields((field for field in fields_of(Config) if field.key in TOP_LEVEL_KEYS), keys)
     nested = read_fields(fields_of(PlacementConfig), keys)
     goal = GOALS.get(keys.value("goal", GOAL, ""))
+    attached = None if keys.take("attached") is None else keys.values("attached", RESOURCE_NAME)
     valid = keys.problems.total == before
     given = keys.take("enforcement") is not None
     enforcement = keys.value("enforcement", _ENFORCEMENT, Enforcement.OFF)
@@ -58,18 +59,29 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     for resource in config.resources:
         if resource.exclude_topology and resource.name in devices:
             devices[resource.name] = tuple(replace(device, nodes=()) for device in devices[resource.name])
+    if attached is None:
+        # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
+        attached = () if goal is None else tuple(devices.keys() - own_resources(config))
+    named = {"resources": [resource.name for resource in config.resources], "attached": attached}
     return replace(
         scenario,
         machine=replace(scenario.machine, devices=devices),
         placement=placement_settings(config),
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
+        attached=frozenset(attached).intersection(devices),
         notes=tuple(
-            f"placement.resources: the node has no {resource.name}"
-            for resource in config.resources
-            if resource.name not in devices
+            f"placement.{key}: the node has no {name}"
+            for key, names in named.items()
+            for name in names
+            if name not in devices
         ),
     )
+
+
+def own_resources(config: Config) -> set[ResourceName]:
+    """Return the resources whose devices numaplace finds and serves without a vendor's plugin."""
+    return {one.name for one in config.resources if one.sriov or one.gpu or one.declared}
 
 
 def _enforcement(config: Config, policy: PolicyName, *, gated: bool) -> Enforcement:

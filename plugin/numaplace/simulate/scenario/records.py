@@ -150,6 +150,7 @@ class Scenario:
     """A machine, a kubelet, and what happens.
 
     ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
+    ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
     """
 
     machine: Machine
@@ -160,4 +161,5 @@ class Scenario:
     steps: tuple[Step, ...] = ()
     enforcement: Enforcement = Enforcement.OFF
     enforcement_place: str = ""
+    attached: frozenset[ResourceName] = frozenset()
     notes: tuple[str, ...] = ()

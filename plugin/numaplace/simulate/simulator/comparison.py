@@ -155,7 +155,8 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)
-    if setting.enforcement is Enforcement.GATE and scenario.enforcement is not Enforcement.GATE:
+    lacks_markers = scenario.enforcement is not Enforcement.GATE or scenario.attached
+    if setting.enforcement is Enforcement.GATE and lacks_markers:
         scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
     kubelet = scenario.kubelet
     pins = setting.enforcement is Enforcement.NRI

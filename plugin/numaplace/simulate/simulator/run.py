@@ -91,7 +91,7 @@ class Simulator:
         self._steering: Publisher | None = None
         if scenario.enforcement in (Enforcement.STEERING, Enforcement.GATE):
             steering = Turns if scenario.enforcement is Enforcement.GATE else Steering
-            self._steering = steering(self.node, managers, scenario.kubelet, scenario.placement)
+            self._steering = steering(self.node, managers, scenario)
         self.managers = managers
         self._pods: dict[PodKey, Pod] = {}
         for running in scenario.running:

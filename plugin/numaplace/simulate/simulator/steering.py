@@ -13,7 +13,6 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Container, Pod
-from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import request_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, predict
@@ -26,7 +25,7 @@ from numaplace.core.steering.guess.learned_requests import REMEMBERED_REQUESTS
 from numaplace.core.steering.guess.triggers import state_for_guessing
 from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.turn import Turn, plan_turn
-from numaplace.simulate.scenario.records import ScenarioKubelet
+from numaplace.simulate.scenario.records import Scenario
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Steered
@@ -37,20 +36,18 @@ class Publisher(ABC):
 
     _EXTRA_RESOURCES: frozenset[ResourceName] = frozenset()
 
-    def __init__(
-        self, node: SimulatedNode, managers: Managers, kubelet: ScenarioKubelet, placement: PlacementSettings
-    ) -> None:
+    def __init__(self, node: SimulatedNode, managers: Managers, scenario: Scenario) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
-        self._settings = placement
+        self._settings = scenario.placement
         self._known = KubeletModel(
             managers.topology,
-            kubelet.policy,
-            kubelet.scope,
+            scenario.kubelet.policy,
+            scenario.kubelet.scope,
             managers.options,
             managers.cpu,
             managers.memory,
-            self._EXTRA_RESOURCES.union(node.devices.resources),
+            self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached,
         )
 
     def begin(self, pod: Pod) -> None:
@@ -75,7 +72,7 @@ class Publisher(ABC):
 
 
 class Steering(Publisher):
-    """Steering of all device resources of a node."""
+    """Steering without the gate, which guesses the next request."""
 
     _seen: tuple[Request, ...] = ()
 
