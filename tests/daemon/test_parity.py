@@ -553,6 +553,13 @@ def test_from_node_carries_the_key(key, value, pins) -> None:
     assert parse_scenario(json.dumps(document), source="scenario").placement == placement_settings(config)
 
 
+@pytest.mark.parametrize(("attach", "attached"), [(True, [GPU]), (False, None)])
+def test_from_node_names_the_attached_resources(attach, attached) -> None:
+    config = config_with("relay", {"attach": attach, "accept": [VF]})
+    section, _ = placement_section(config, pins=False, resources=[GPU, VF])
+    assert section.get("attached") == attached
+
+
 @pytest.mark.parametrize(("key", "value"), NOTED.items(), ids=NOTED)
 def test_from_node_notes_the_key(key, value) -> None:
     _, notes = placement_section(config_with(key, value), pins=False)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
+from numaplace.config.accept import accepted
 from numaplace.config.dump import as_document
 from numaplace.config.schema import Config, NriMode, SteeringMode
+from numaplace.core.model.names import ResourceName
 from numaplace.simulate.live.facts import Section
-from numaplace.simulate.scenario.placement import TOP_LEVEL_KEYS
+from numaplace.simulate.scenario.placement import TOP_LEVEL_KEYS, own_resources
 from numaplace.simulate.scenario.records import Enforcement
 
 UNKNOWN = "numaplace's settings are not known: this is the kubelet alone. --config FILE names them."
@@ -15,8 +18,10 @@ OMITTED = {"nri": ("mode", "socket"), "steering": ("backoff",)}
 RESOURCE_KEYS = ("name", "strategy")
 
 
-def placement_section(config: Config | None, *, pins: bool) -> Section:
-    """Return the section. ``pins``: numaplace is the node's CPU manager."""
+def placement_section(
+    config: Config | None, *, pins: bool, resources: Iterable[ResourceName] = ()
+) -> Section:
+    """Return the section. ``pins``: numaplace is the node's CPU manager. ``resources`` are the node's."""
     if config is None:
         return {"enforcement": str(Enforcement.OFF)}, (UNKNOWN,)
     steers = config.steering.mode is not SteeringMode.OFF
@@ -37,6 +42,9 @@ def placement_section(config: Config | None, *, pins: bool) -> Section:
     document |= {key: given[key] for key in TOP_LEVEL_KEYS if given.get(key) not in (None, {}, [])}
     document |= given.get("placement", {})
     notes = ["numaplace's settings. It is simulated for all resources, including those of other plugins."]
+    if attached := _attached(config, resources):
+        document["attached"] = attached
+        notes.append("attached follows from the relay's settings; correct it if numaplace doctor differs.")
     if config.has_relay:
         notes.append("Vendor plugins behind the relay are not simulated: they may choose other devices.")
     if config.nri.mode is not NriMode.OFF and not pins:
@@ -44,3 +52,9 @@ def placement_section(config: Config | None, *, pins: bool) -> Section:
             f"nri.mode {config.nri.mode} is not simulated: it assigns no exclusive CPUs on this node."
         )
     return document, tuple(notes)
+
+
+def _attached(config: Config, resources: Iterable[ResourceName]) -> list[ResourceName]:
+    """Return the resources that numaplace neither serves itself nor expects from a redirected plugin."""
+    others = set(resources) - own_resources(config) if config.relay.attach else ()
+    return sorted(name for name in others if not accepted(config.relay.accept, name))

@@ -56,7 +56,8 @@ class NodeScenario:
 def scenario_of(node: LiveNode) -> NodeScenario:
     """Return the scenario of a node; ``ScenarioError`` if none can be made that the simulator takes."""
     hardware, running = node_section(node), running_section(node)
-    placement = placement_section(node.config, pins=node.view.nri)
+    resources = [entry["resource"] for entry in hardware[0].get("devices", ())]
+    placement = placement_section(node.config, pins=node.view.nri, resources=resources)
     found: list[tuple[Section, list[str]]] = []
     refused = ScenarioError(())
     for kubelet in kubelet_sections(node):
