@@ -19,13 +19,14 @@ from numaplace.core.prediction.request import Request
 from numaplace.core.steering.arrivals import holders
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.queue import messages as m
-from numaplace.core.steering.queue.value import MakePlan, Phase, Queue
+from numaplace.core.steering.queue.value import ConfirmTopology, MakePlan, Phase, Queue, ReadState, Timing
 from numaplace.core.steering.turn import grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyOptions
 from steering_machine import GIB, GPU, Hardware, Machine, per_node
 
 HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
 NODE, SPREAD = HARDWARE.steering_node(), PlacementSettings(strategy=Strategy.LEAST_ALLOCATED)
+TIMING = Timing(arrival_seconds=1.5, admission_seconds=5.0, quick_poll_seconds=0.01, slow_poll_seconds=0.5)
 SHAPES = [[(1, 1)], [(1, 1)], [(5, 1)], [(1, 2)], [(1, 3)], [(3, 0)], [(1, 1), (2, 1)]]
 """Each container's CPUs and GPUs."""
 
@@ -35,7 +36,7 @@ class World:
 
     def __init__(self, advance, *, trouble):
         self.advance, self.trouble = advance, trouble
-        self.queue, self.now = Queue(1.5, 5.0, (0.01, 0.5)), 0.0
+        self.queue, self.now = Queue(TIMING), 0.0
         self.machine, self.log, self.counts = Machine(HARDWARE), [], Counter()
         self.asked, self.verdicts, self.allowed, self.stored, self.deleted = {}, {}, [], [], set()
         self.calls, self.news, self.watched, self.ended = [], [], {}, set()
@@ -87,7 +88,7 @@ class World:
         yield 3, self._list
         yield 1, self._deliver
         yield 1, partial(self._sleep, one([0.02, 0.15, 1.7] if self.trouble else [0.02, 0.15]))
-        yield self.trouble, partial(self.send, Refusal(Reason.KUBELET_STARTED))
+        yield self.trouble, partial(self.send, m.Interrupted(Refusal(Reason.KUBELET_STARTED)))
 
     def story(self, problem):
         return "\n".join([problem, *self.log])
@@ -97,15 +98,14 @@ class World:
         for effect in effects:
             if isinstance(effect, m.Respond):
                 self._responded(*effect)
-            elif isinstance(effect, m.Ended):
+            elif isinstance(effect, m.ReportEnd):
                 self.log.append(f"{effect.entry.pod.name} is {effect.end}")
                 self.counts[effect.end] += 1
                 self.ahead.pop(effect.entry.pod.uid, None)
                 if effect.end == "overdue":
                     self.excused.add(effect.entry.pod.uid)
                     self.skipped = self.disturbed = True
-                self.ended |= {effect.entry.pod.uid} if effect.entry.phase >= Phase.BOUND else set()
-            elif isinstance(effect, (m.Call, MakePlan)):
+            elif isinstance(effect, m.Task):
                 self.calls.append(effect)
                 self._check_state(effect)
         self.unsteered |= {one.pod.uid for one in self.queue.expected if not one.plan or one.interrupted}
@@ -194,9 +194,9 @@ class World:
             self.watched.pop(pod.uid, None)
             self.watched |= {pod.uid: pod} if exists else {}
         bound, ended = ([pod for pod, exists in news if exists is wanted] for wanted in (True, False))
-        self.send(m.Watched(bound, ended, self._others() if self.queue.has_pods else ()))
+        self.send(m.Watched(bound, ended, self._unannounced() if self.queue.has_pods else ()))
 
-    def _others(self):
+    def _unannounced(self):
         known = (
             {one.pod.uid for one in self.queue.expected} | {use.name for use in self.list.pods} | self.ended
         )
@@ -210,8 +210,8 @@ class World:
     def _allocate(self, allocate, pod, container, affinity):
         allocate(pod, container, affinity)
         if ids := self.machine.devices.held(pod.uid, container.name).get(GPU):
-            self.send(m.Asked())
-            self.send(m.Asked((GPU, len(ids))))
+            self.send(m.PreferenceRequested())
+            self.send(m.Preferred((GPU, len(ids))))
             self.send(m.Allocated((GPU, len(ids)), [self.machine.tables[GPU][one].mask for one in ids]))
             self._deliver()
 
@@ -225,7 +225,9 @@ class World:
         if pod.uid not in self.excused:
             turn = self.verdicts[pod.uid].turn
             # Documented: behind a surprise, a pod may meet another's topology if it could not wait that out.
-            risked = self.skipped and (turn.fragile or pod.uid in self.unsteered or len(pod.containers) > 1)
+            risked = self.skipped and (
+                turn.harmed_by_stale or pod.uid in self.unsteered or len(pod.containers) > 1
+            )
             assert outcome.admitted or not alone.admitted or risked, self.story(
                 f"{pod.name} fits and is rejected"
             )
@@ -264,27 +266,28 @@ class World:
         end = self.now + seconds
         while (due := self.queue.next_deadline(self.now)) <= end:
             self.now = due
-            self.send(None)
+            self.send(m.Tick())
         self.now = end
 
     def _finish(self, position=0):
-        call = self.calls.pop(position)
-        if isinstance(call, MakePlan):
-            pod = call.entry.pod
-            planned = replace(pod, uid=PodUid(f"plan-{len(self.log)}-{pod.name}"))
-            turn = plan_turn(NODE, call.state, planned, settings=SPREAD, stale=call.stale)
-            self.send(m.Planned(turn, grants_of(pod.in_order, NODE), ("", "") if turn.rejected else None))
-            return
-        if call in (m.Call.READ, m.Call.POLL):
-            self._list()
-        if call is m.Call.READ:
-            self.send(m.Watched(others=self._others()))
-            self.send(m.Read(self.machine.state(), {}))
-            return
-        if call is m.Call.CONFIRM:
-            self._deliver()
-        if call is m.Call.LOOK_UP:
-            for entry in self.queue.unbound:
-                if entry.pod.uid in self.deleted:
-                    self.send(m.Deleted(entry.pod))
-        self.send(call)
+        match self.calls.pop(position):
+            case MakePlan(entry, state, stale):
+                pod = entry.pod
+                planned = replace(pod, uid=PodUid(f"plan-{len(self.log)}-{pod.name}"))
+                turn = plan_turn(NODE, state, planned, settings=SPREAD, stale=stale)
+                self.send(m.Planned(turn, grants_of(pod.in_order, NODE), ("", "") if turn.rejected else None))
+            case ReadState():
+                self._list()
+                self.send(m.Watched(unannounced=self._unannounced()))
+                self.send(m.StateRead(self.machine.state()))
+            case ConfirmTopology():
+                self._deliver()
+                self.send(m.Confirmed())
+            case m.Poll():
+                self._list()
+                self.send(m.Polled())
+            case m.LookUp():
+                for entry in self.queue.unbound:
+                    if entry.pod.uid in self.deleted:
+                        self.send(m.Deleted(entry.pod))
+                self.send(m.LookedUp())

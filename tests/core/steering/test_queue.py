@@ -41,28 +41,28 @@ def test_the_histories_reach_every_outcome():
 
 FAULTS = {
     "a busy pod meets the topology of the pods that it overtakes": (
-        "self._expect(Entry(entry.pod, self.now, phase=Phase.ALLOWED, refusal=why))",
+        "self._expect_unplanned(entry.pod, why, by_gate=True)",
         "pass",
         "wrong state|fits and is rejected",
     ),
     "the response does not wait for the topology": (
-        "if queue.steps:\n",
+        "if follows_step:\n",
         "if True:\n",
         "misses the strategy|fits and",
     ),
     "a deleted pod stays in the state": (
-        "state = last.plan.before if state and not begun else None",
+        "self._plan_on(last.plan.before)",
         "pass",
         "wrong state",
     ),
     "the last set stays": (
-        "self._set(withheld={})  #",
-        "pass  #",
+        "if not plan_follows:",
+        "if False:",
         "an empty queue withholds|fits and is rejected",
     ),
     "a late confirmation responds again": (
-        "if entry.phase is Phase.PUBLISHING:\n            self._put(",
-        "if True:\n            self._put(",
+        "if entry.phase is Phase.PUBLISHING:\n                self._allow(",
+        "if True:\n                self._allow(",
         "second response",
     ),
 }

@@ -66,15 +66,15 @@ class Turn:
 
     ``prediction`` is ``None`` if the pod could not be predicted. ``refusal`` says why nothing is withheld;
     for a pod without a steerable resource, its mask is where the strategy would put the pod instead.
-    ``after`` is the managers' state with the pod, if the model knows it exactly. A ``fragile`` pod may be
-    worse off if it meets the topology that is withheld for earlier pods.
+    ``after`` is the managers' state with the pod, if the model knows it exactly. ``harmed_by_stale``: the
+    pod may be worse off if it meets the topology that is withheld for earlier pods.
     """
 
     prediction: PodPrediction | None = None
     steps: tuple[Step, ...] = ()
     refusal: Refusal | None = None
     after: ManagersState | None = field(default=None, compare=False, repr=False)
-    fragile: bool = False
+    harmed_by_stale: bool = False
 
     @property
     def rejected(self) -> bool:
@@ -119,7 +119,7 @@ def plan_turn(
     try:
         planning = _Planning(node, state, pod, settings, should_stop)
         turn = planning.turn(refusal)
-        return replace(turn, fragile=planning.is_fragile(turn, stale))
+        return replace(turn, harmed_by_stale=planning.is_harmed_by_stale(turn, stale))
     except _OutOfTimeError:
         return Turn(refusal=Refusal(Reason.OUT_OF_TIME))
 
@@ -190,7 +190,7 @@ class _Planning:
         alone_too = node.scope is Scope.POD or not predict_pod(node, state, last, merge=self.merge).admitted
         return Turn(replace(stock, certain=stock.certain and alone_too), steps, refusal)
 
-    def is_fragile(self, turn: Turn, stale: Withheld) -> bool:
+    def is_harmed_by_stale(self, turn: Turn, stale: Withheld) -> bool:
         node, pod = self.node, self.pod
         met = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
         if not met or turn.prediction is None or len(turn.steps) != 1:

@@ -883,7 +883,7 @@ async def test_a_lookup_that_fails_ends_no_turn(root, api):
         api.refuse["list"] = 500
         await steered_turn(site, served)
         served.clock.skip(LOOKUP_SHARE * TIMES.arrival_seconds)
-        await until(lambda: 0 < queue_of(served).looked_up_at < float("inf"))
+        await until(lambda: queue_of(served).looked_up_at > 0 and not queue_of(served).looking_up)
         assert homes(await site.kubelet.admit(spec("second"))) == [1]
 
 
@@ -891,11 +891,11 @@ async def test_a_burst_after_unused_turns_waits_for_its_first_binding_and_is_ste
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
         for _ in range(3):
-            response = await turn(served, spec("scout"))
+            response = await turn(served, spec("trial"))
         assert response["reason"] == "unused-turns"
         burst = [await waiting(served, spec(name)) for name in "abc"]
-        await store(api, served, spec("scout"))
-        assert homes(await site.kubelet.admit(spec("scout"))) == [0]
+        await store(api, served, spec("trial"))
+        assert homes(await site.kubelet.admit(spec("trial"))) == [0]
         assert [(await response)["numaNodes"] for response in burst] == [[1], [0], [1]]
 
 

@@ -1,7 +1,35 @@
 """The transitions of the queue.
 
-A pod without a plan may overtake only the pods that are not bound yet, so only those lose their plans. Any
-other surprise publishes true topology for all expected pods, and the next plan waits for them and for a List.
+The table has a pod's next phase, by its phase and an event about that pod. A dash means that the phase stays,
+and a word in lower case that the pod leaves the queue. A test runs each cell.
+
+======================  ==========  ==========  ========  ========  ========
+Event                   WAITING     PUBLISHING  ALLOWED   BOUND     LISTED
+======================  ==========  ==========  ========  ========  ========
+Requested again         -           -           WAITING   -         -
+Dropped                 ALLOWED     ALLOWED     -         -         -
+StateUnavailable        ALLOWED     -           -         -         -
+Planned, fits           PUBLISHING  -           -         -         -
+Planned, does not fit   denied      -           -         -         -
+Confirmed               -           ALLOWED     -         -         -
+Deleted                 -           -           gone      -         -
+Watched, bound          BOUND       BOUND       BOUND     -         -
+Watched, ended          -           -           -         gone      gone
+Listed, incomplete      -           -           LISTED    LISTED    -
+Listed, complete        -           -           admitted  admitted  admitted
+Listed, missing         -           -           -         gone      gone
+Tick, after a deadline  ALLOWED     ALLOWED     overdue   overdue   overdue
+======================  ==========  ==========  ========  ========  ========
+
+The rows for ``Listed`` assume that the kubelet has made the pod's Allocate calls. Behind other pods,
+``Planned`` can also leave a pod waiting (``Wait``), or allow it at once. The other events change no phase.
+
+The queue has three responses to a surprise, from the mildest to the strongest:
+
+- ``_stop_planning``: the predicted state is in doubt. The existing plans run, but no plan is added.
+- ``_expect_unplanned``: a pod without a plan may be bound before the other unbound pods, and would then meet
+  their topology. So those pods lose their plans. Bound pods are ahead of it, and keep theirs.
+- ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
 """
 
 from __future__ import annotations
@@ -10,17 +38,31 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from math import inf
-from typing import Any
+from typing import assert_never
 
 from numaplace.core.model.names import Strategy
 from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.prediction.state import ManagersState
 from numaplace.core.steering.decision import Reason, Refusal, SteeringDecision
 from numaplace.core.steering.queue import messages as m
-from numaplace.core.steering.queue.value import Entry, MakePlan, Phase, Plan, Queue, Unused, Wait
-from numaplace.core.steering.turn import Step, Turn, same_shape
+from numaplace.core.steering.queue.value import (
+    ConfirmTopology,
+    Entry,
+    Job,
+    MakePlan,
+    Phase,
+    Plan,
+    Queue,
+    ReadState,
+    Stopped,
+    UnusedTurns,
+    Wait,
+)
+from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 
 MAX_WAITING, MAX_WAITING_PER_NAMESPACE, MAX_EXPECTED, MAX_NAMESPACES = 256, 128, 512, 1024
 UNUSED_SECONDS = 300.0
+"""A namespace's unused turns are forgotten so long after the last one."""
 
 NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
 OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
@@ -28,11 +70,12 @@ _UNANNOUNCED, _OFF_PLAN = Refusal(Reason.UNANNOUNCED), Refusal(Reason.OFF_PLAN)
 
 
 def advance(queue: Queue, event: m.Event, now: float) -> tuple[Queue, Sequence[m.Effect]]:
-    """Return the queue after the event and all deadlines up to ``now``, and what is to be done."""
+    """Return the queue after the event and all deadlines up to ``now``, and the effects to carry out."""
     change = _Change(queue, now)
     change.apply(event)
     change.expire()
-    change.begin_work()
+    change.allow_trial_pods()
+    change.begin_tasks()
     change.choose_topology()
     return change.queue, change.effects
 
@@ -45,239 +88,308 @@ class _Change:
         self.effects: list[m.Effect] = []
 
     def apply(self, event: m.Event) -> None:
-        queue = self.queue
         match event:
             case m.Requested():
                 self._requested(event)
-            case m.Dropped(pod) if (entry := queue.find(pod)) and entry.phase < Phase.ALLOWED:
-                self._pass(entry, NO_PREDICTION)
-            case m.Deleted(pod) if (entry := queue.find(pod)) and entry.phase is Phase.ALLOWED:
-                self._lose(entry, "gone")
-            case m.Read():
-                self._read(event)
+            case m.Dropped(pod):
+                self._dropped(pod)
+            case m.StateRead(state):
+                self._state_read(state)
+            case m.StateUnavailable():
+                self._state_unavailable(event)
             case m.Planned():
                 self._planned(event)
-            case m.Call.CONFIRM:
-                self._set(job=None)
-                for entry in queue.unbound:
-                    self._allow(entry)
-            case m.Call.POLL:
-                self._set(polled_at=self.now)
-            case m.Call.LOOK_UP:
-                self._set(looked_up_at=self.now)
+            case m.Confirmed():
+                self._confirmed()
+            case m.Deleted(pod):
+                self._deleted(pod)
             case m.Watched():
                 self._watched(event)
-            case m.Listed():
-                self._listed(event)
-            case m.Asked() if queue.steps and queue.steps[0][0].phase is Phase.PUBLISHING:
-                self._interrupt(_UNANNOUNCED)
-            case m.Asked(grant) if grant and queue.completes_step(grant):
-                self._set(decided=queue.steps[0][1])
+            case m.PreferenceRequested():
+                self._check_caller()
+            case m.Preferred(grant):
+                self._preferred(grant)
             case m.Allocated():
                 self._allocated(event)
-            case Refusal():
-                self._interrupt(event)
+            case m.Listed():
+                self._listed(event)
+            case m.Polled():
+                self.queue = replace(self.queue, polling=False, polled_at=self.now)
+            case m.LookedUp():
+                self.queue = replace(self.queue, looking_up=False, looked_up_at=self.now)
+            case m.Interrupted(why):
+                self._interrupt(why)
+            case m.Tick():
+                pass
+            case _:
+                assert_never(event)
+
+    # After each event.
 
     def expire(self) -> None:
         """End the turns of overdue pods, and respond to the requests that can wait no longer."""
         now = self.now
         for entry in (*self.queue.waiting, *self.queue.unbound):
             if now >= entry.until:
-                self._pass(entry, OUT_OF_TIME)
+                self._allow_unplanned(entry, OUT_OF_TIME)
         allowed = (one for one in self.queue.expected if one.phase >= Phase.ALLOWED)
         overdue = [one for one in allowed if now >= self.queue.overdue_at(one)]
         for entry in overdue:
-            self._lose(entry, "overdue")
+            self._end_turn(self._withdraw(entry, may_still_come=True), m.End.OVERDUE)
+        # Pods of one namespace that are overdue together count as one unused turn.
         for pod in {one.pod.namespace: one.pod for one in overdue if one.phase is Phase.ALLOWED}.values():
             self._note_unused(pod)
         if self.queue.steps and not self.queue.unbound and self.queue.state_after:
-            # Behind a bound pod's step they can be planned late. At their deadline it may be over.
-            for entry in self.queue.hurried(now):
-                self._pass(entry, OUT_OF_TIME)
-        for entry in () if self.queue.steps else self.queue.waiting:
-            pod, unused = entry.pod, self.queue.unused.get(entry.pod.namespace, Unused())
-            if not self.queue.gets_turn(pod, now) and (unused.scout == pod.uid or now >= unused.scout_until):
-                unused = unused._replace(scout=pod.uid, scout_until=now + self.queue.arrival_seconds)
-                self._set(unused={**self.queue.unused, pod.namespace: unused}, withheld={})
-                self._pass(entry, OUT_OF_TIME)
+            # While a bound pod's step is ahead, these pods can still be planned after their bindings.
+            # At their deadline, that step may be over.
+            for entry in self.queue.near_deadline(now):
+                self._allow_unplanned(entry, OUT_OF_TIME)
 
-    def begin_work(self) -> None:
+    def allow_trial_pods(self) -> None:
+        """Allow one pod of each namespace that gets no turns, at a moment when it can disturb no step."""
+        if self.queue.steps:
+            return
+        for entry in self.queue.waiting:
+            pod = entry.pod
+            if self.queue.gets_turn(pod, self.now):
+                continue
+            unused = self.queue.unused[pod.namespace]
+            if unused.trial_pod == pod.uid or self.now >= unused.trial_until:
+                until = self.now + self.queue.timing.arrival_seconds
+                trial = {pod.namespace: replace(unused, trial_pod=pod.uid, trial_until=until)}
+                self.queue = replace(self.queue, unused={**self.queue.unused, **trial}, withheld={})
+                self._allow_unplanned(entry, OUT_OF_TIME)
+
+    def begin_tasks(self) -> None:
         queue, now = self.queue, self.now
         if queue.job is None and (entry := queue.next_to_plan(now)):
-            job = MakePlan(entry, queue.state, queue.stale_for(entry.pod)) if queue.state else m.Call.READ
-            self._begin(job, job=job, shape_since=queue.shape_since if queue.unbound else now)
+            if not queue.unbound:
+                self.queue = replace(self.queue, shape_since=now)
+            if queue.state is None:
+                self._begin_job(ReadState())
+            else:
+                self._begin_job(MakePlan(entry, queue.state, queue.stale_for(entry.pod)))
         if now >= queue.poll_at:
-            self._begin(m.Call.POLL, polled_at=inf)
+            self.queue = replace(self.queue, polling=True)
+            self.effects.append(m.Poll())
         if now >= queue.lookup_at:
-            self._begin(m.Call.LOOK_UP, looked_up_at=inf)
+            self.queue = replace(self.queue, looking_up=True)
+            self.effects.append(m.LookUp())
 
     def choose_topology(self) -> None:
-        """Choose the set for the kubelet's next decision."""
+        """Choose the topology to withhold for the kubelet's next decision."""
         queue = self.queue
         if steps := queue.steps:
             # After its last preference, the kubelet can apply the next list on its way to Allocate.
-            _, step = steps[1] if steps[1:] and queue.decided is steps[0][1] else steps[0]
+            _, step = steps[1] if steps[1:] and queue.decided is steps[0].step else steps[0]
             # The sets of resources that the step does not request stay: that saves lists.
             kept = {name: mask for name, mask in queue.withheld.items() if name not in dict(step.grants)}
-            self._set(withheld={**kept, **step.decision.withheld})
-        elif not (queue.state_after and any(queue.gets_turn(one.pod, self.now) for one in queue.waiting)):
-            self._set(withheld={})  # Otherwise the next plan is about to replace the set.
+            self.queue = replace(queue, withheld={**kept, **step.decision.withheld})
+            return
+        # If another plan is about to replace the set, the true topology in between would only cost a list.
+        plan_follows = queue.state_after and any(queue.gets_turn(one.pod, self.now) for one in queue.waiting)
+        if not plan_follows:
+            self.queue = replace(queue, withheld={})
 
-    # Requests.
+    # From the request to the response.
 
     def _requested(self, event: m.Requested) -> None:
         pod, known = event.pod, self.queue.find(event.pod)
-        if known and known.phase is Phase.ALLOWED:
-            self._lose(known, None)  # Its binding has failed.
+        if known and known.phase < Phase.ALLOWED:
+            return  # Both requests get the response to the first.
+        if known and known.phase >= Phase.BOUND:
+            self._respond(pod, m.Verdict(Turn()))
+            return
+        if known:
+            # The pod's earlier binding has failed, and the scheduler tries again.
+            self._withdraw(known, may_still_come=False)
             self._note_unused(pod)
-        elif known:
-            self.effects += [m.Respond(pod, m.Verdict(Turn()))] if known.phase >= Phase.BOUND else []
-            return
         waiting, entry = self.queue.waiting, Entry(pod, self.now, event.until)
-        neighbors = sum(one.pod.namespace == pod.namespace for one in waiting)
-        self._set(waiting=(*waiting, entry), watching=event.watching)
-        if len(waiting) >= MAX_WAITING or neighbors >= MAX_WAITING_PER_NAMESPACE:
-            self._pass(entry, OUT_OF_TIME)
+        of_namespace = sum(one.pod.namespace == pod.namespace for one in waiting)
+        self.queue = replace(self.queue, waiting=(*waiting, entry), watching=event.watching)
+        if len(waiting) >= MAX_WAITING or of_namespace >= MAX_WAITING_PER_NAMESPACE:
+            self._allow_unplanned(entry, OUT_OF_TIME)
 
-    def _read(self, event: m.Read) -> None:
-        self._set(job=None)
+    def _dropped(self, pod: Pod) -> None:
+        if (entry := self.queue.find(pod)) and entry.phase < Phase.ALLOWED:
+            self._allow_unplanned(entry, NO_PREDICTION)
+
+    def _state_read(self, state: ManagersState) -> None:
+        self._end_job()
+        # A pod that has become expected during the read may be missing from the state.
+        if self.queue.waiting and not self.queue.expected:
+            self._plan_on(state)
+
+    def _state_unavailable(self, event: m.StateUnavailable) -> None:
+        self._end_job()
         if self.queue.expected:
-            return
-        if not isinstance(event.state, Refusal):
-            self._set(state=event.state if self.queue.waiting else None)
-            return
+            return  # The state is read again after these pods.
         for entry in self.queue.waiting:
             if denial := event.denials.get(entry.pod.uid):
-                self._respond(entry, m.Verdict(Turn(), denial))
+                self._deny(entry, Turn(), denial)
             else:
-                self._pass(entry, event.state)
+                self._allow_unplanned(entry, event.why)
 
     def _planned(self, event: m.Planned) -> None:
-        queue, job, turn, denial = self.queue, self.queue.job, event.turn, event.denial
-        self._set(job=None)
-        if not isinstance(job, MakePlan) or queue.state is not job.state:
+        queue, job = self.queue, self.queue.job
+        self._end_job()
+        if not isinstance(job, MakePlan):
             return
-        if (entry := job.entry) is not queue.next_to_plan(self.now):
-            return
+        entry = job.entry
+        if queue.state is not job.state or entry is not queue.next_to_plan(self.now):
+            return  # The state or the order has changed while the plan was made.
+        # A pod that is not steered also needs a step, so that its calls are not taken for the next pod's.
         unsteered = (Step("", SteeringDecision(), event.grants, Strategy.NONE),) if event.grants else ()
-        plan = Plan(turn, job.state, turn.steps or unsteered)
-        risks = {Wait.TOPOLOGY: turn.fragile, Wait.NAME: event.namesake}
-        causes = {Wait.ROOM: turn.rejected} if denial else risks
-        waits = [replace(entry, wait=wait) for wait, applies in causes.items() if applies]
+        plan = Plan(event.turn, job.state, event.turn.steps or unsteered)
         if entry.phase is Phase.BOUND:
-            self._set(state=None if denial else turn.after)
+            # The pod was allowed without a plan, so it is too late to delay or deny it.
+            self._plan_on(None if event.denial else event.turn.after)
             if self.queue.state:
                 self._put(replace(entry, plan=plan, refusal=None, interrupted=None))
-        elif held := [one for one in waits if queue.is_held(one, self.now)]:
-            self._put(held[0])
-        elif denial:
-            self._respond(entry, m.Verdict(turn, denial))
-            same = (one for one in self.queue.waiting if one.pod.namespace == entry.pod.namespace)
-            self._exchange({one.pod.uid: replace(one, demoted=True) for one in same if not one.demoted})
-        elif event.namesake:
-            self._pass(entry, _UNANNOUNCED)
+        elif blocked := self._blocked(entry, event):
+            self._put(blocked)
+        elif event.denial:
+            self._deny(entry, event.turn, event.denial)
+            self._deprioritize(entry.pod.namespace)
+        elif event.name_conflict:
+            self._allow_unplanned(entry, _UNANNOUNCED)
         else:
-            self._forget(entry)
-            entry = replace(entry, since=self.now, phase=Phase.PUBLISHING, plan=plan)
-            self._set(expected=(*queue.expected, entry), state=turn.after)
-            if queue.steps:
-                self._allow(entry)  # The step before it publishes its topology.
-            else:
-                self._begin(m.Call.CONFIRM, job=m.Call.CONFIRM)
+            self._begin_turn(entry, plan)
+
+    def _blocked(self, entry: Entry, event: m.Planned) -> Entry | None:
+        """Return the entry with its reason to wait, if a later plan may be better than this one."""
+        if event.denial:
+            causes = {Wait.CAPACITY: event.turn.rejected}
+        else:
+            causes = {Wait.TOPOLOGY: event.turn.harmed_by_stale, Wait.NAME: event.name_conflict}
+        candidates = (replace(entry, wait=wait) for wait, applies in causes.items() if applies)
+        return next((one for one in candidates if self.queue.is_blocked(one, self.now)), None)
+
+    def _deprioritize(self, namespace: str) -> None:
+        same = (one for one in self.queue.waiting if one.pod.namespace == namespace and not one.deprioritized)
+        self._exchange({one.pod.uid: replace(one, deprioritized=True) for one in same})
+
+    def _begin_turn(self, entry: Entry, plan: Plan) -> None:
+        follows_step = bool(self.queue.steps)
+        self._remove(entry)
+        entry = replace(entry, since=self.now, phase=Phase.PUBLISHING, plan=plan)
+        self.queue = replace(self.queue, expected=(*self.queue.expected, entry))
+        self._plan_on(plan.turn.after)
+        if follows_step:
+            self._allow(entry)  # The Allocate call that ends the earlier step publishes this pod's topology.
+        else:
+            self._begin_job(ConfirmTopology())
+
+    def _confirmed(self) -> None:
+        self._end_job()
+        for entry in self.queue.unbound:
+            if entry.phase is Phase.PUBLISHING:
+                self._allow(entry)
 
     def _allow(self, entry: Entry) -> None:
-        if entry.phase is Phase.PUBLISHING:
-            self._put(replace(entry, since=self.now, until=inf, phase=Phase.ALLOWED))
-            why = entry.interrupted or entry.refusal
-            turn = entry.plan.turn if entry.plan and not why else Turn(refusal=why)
-            self.effects.append(m.Respond(entry.pod, m.Verdict(turn)))
+        self._put(replace(entry, since=self.now, until=inf, phase=Phase.ALLOWED))
+        why = entry.interrupted or entry.refusal
+        turn = entry.plan.turn if entry.plan and not why else Turn(refusal=why)
+        self._respond(entry.pod, m.Verdict(turn))
 
-    def _pass(self, entry: Entry, why: Refusal) -> None:
+    def _allow_unplanned(self, entry: Entry, why: Refusal) -> None:
         """Allow a pod without a plan. A pod that gets no turns is not expected, and so changes no plan."""
         if entry.phase is Phase.PUBLISHING:
             self._interrupt(why)
+        self._remove(entry)
         if self.queue.gets_turn(entry.pod, self.now):
-            self._respond(entry, m.Verdict(Turn(refusal=why), busy=why == OUT_OF_TIME))
-            self._expect(Entry(entry.pod, self.now, phase=Phase.ALLOWED, refusal=why))
+            self._respond(entry.pod, m.Verdict(Turn(refusal=why), busy=why == OUT_OF_TIME))
+            self._expect_unplanned(entry.pod, why, by_gate=True)
         else:
-            self._respond(entry, m.Verdict(Turn(refusal=Refusal(Reason.UNUSED_TURNS))))
+            self._respond(entry.pod, m.Verdict(Turn(refusal=Refusal(Reason.UNUSED_TURNS))))
 
-    def _respond(self, entry: Entry, verdict: m.Verdict) -> None:
-        self._forget(entry)
-        self.effects.append(m.Respond(entry.pod, verdict))
+    def _deny(self, entry: Entry, turn: Turn, denial: m.Denial) -> None:
+        self._remove(entry)
+        self._respond(entry.pod, m.Verdict(turn, denial))
 
-    def _expect(self, entry: Entry) -> None:
-        """Expect a pod without a plan. The planned pods that it may overtake lose theirs."""
-        state, overtaken = self.queue.state, [one.plan for one in self.queue.unbound if one.plan]
-        self._interrupt(_UNANNOUNCED, up_to=Phase.ALLOWED)
-        if len(self.queue.expected) >= MAX_EXPECTED:
-            return
-        if state is not None and self.queue.steps and entry.by_gate:
-            # A step is ahead of all these pods, so they can be planned after their bindings.
-            self._set(state=overtaken[0].before if overtaken else state)
-            for one in self.queue.unbound:
-                if one.plan is not None:
-                    self._put(replace(one, plan=None, refusal=one.plan.turn.refusal or _UNANNOUNCED))
-        self._set(expected=(*self.queue.expected, entry))
+    def _respond(self, pod: Pod, verdict: m.Verdict) -> None:
+        # The gate may allow a pod despite a denial. Its rejection is then no fault of steering.
+        history = self.queue.history.with_unaffected(pod, unaffected=verdict.denial is not None)
+        self.queue = replace(self.queue, history=history)
+        self.effects.append(m.Respond(pod, verdict))
 
-    # The API server and the kubelet.
+    # From the response to the binding.
+
+    def _deleted(self, pod: Pod) -> None:
+        if (entry := self.queue.find(pod)) and entry.phase is Phase.ALLOWED:
+            self._gone(entry)
 
     def _watched(self, event: m.Watched) -> None:
+        # A pod whose turn has ended, such as an overdue one, is not expected a second time.
+        unannounced = [pod for pod in event.unannounced if pod.uid not in self.queue.history.ended]
         # First, because a pod without a turn may be ahead of the pods that were bound at the same time.
-        for pod in event.others:
+        for pod in unannounced:
             if (entry := self.queue.find(pod)) and entry.phase < Phase.ALLOWED:
-                self._pass(entry, OUT_OF_TIME)  # The API server has not waited for the gate.
+                self._allow_unplanned(entry, OUT_OF_TIME)  # The API server has not waited for the gate.
             if not self.queue.find(pod):
-                self._expect(Entry(pod, self.now, phase=Phase.ALLOWED, refusal=_UNANNOUNCED, by_gate=False))
-        for pod in (*event.bound, *event.others):
+                self._expect_unplanned(pod, _UNANNOUNCED, by_gate=False)
+        for pod in (*event.bound, *unannounced):
             self._forget_unused(pod)
             self._bind(pod)
         for pod in event.ended:
             if pod.key in self.queue.holders:
-                self._set(state=None)
-            if (entry := self.queue.find(pod)) is not None and entry.phase >= Phase.BOUND:
-                self._lose(entry, "gone")
+                self._stop_planning(Stopped.RESOURCES_FREED)
+            if (entry := self.queue.find(pod)) and entry.phase >= Phase.BOUND:
+                self._gone(entry)
         if not event.ordered and self.queue.state_after is None:
-            self._set(state=None)
+            self._stop_planning(Stopped.ORDER_UNKNOWN)
 
     def _bind(self, pod: Pod) -> None:
         """Move an allowed pod behind the bound pods. It takes the first plan of its shape."""
         if (entry := self.queue.find(pod)) and entry.phase is Phase.ALLOWED:
             self._put(replace(self._swap(entry, self.queue.unbound[0]), phase=Phase.BOUND))
-            self._set(expected=tuple(sorted(self.queue.expected, key=lambda one: one.phase < Phase.BOUND)))
+            bound_first = sorted(self.queue.expected, key=lambda one: one.phase < Phase.BOUND)
+            self.queue = replace(self.queue, expected=tuple(bound_first))
+
+    # From the binding to the admission.
+
+    def _check_caller(self) -> None:
+        """Interrupt if the kubelet calls before the next pod is allowed: it is admitting another pod."""
+        if self.queue.steps and self.queue.steps[0].entry.phase is Phase.PUBLISHING:
+            self._interrupt(_UNANNOUNCED)
+
+    def _preferred(self, grant: Grant) -> None:
+        self._check_caller()
+        if self.queue.completes_step(grant):
+            self.queue = replace(self.queue, decided=self.queue.steps[0].step)
 
     def _allocated(self, event: m.Allocated) -> None:
-        self._set(progress_at=self.now)
-        entry, step = self.queue.steps[0] if self.queue.steps else (None, None)
-        due = step.grants if entry and step and entry.phase >= Phase.ALLOWED else ()
-        if not (entry and entry.plan and step and event.grant in due):
+        self.queue = replace(self.queue, progress_at=self.now)
+        self._check_caller()
+        if not self.queue.steps or event.grant not in self.queue.steps[0].step.grants:
             self._interrupt(_UNANNOUNCED)
-        elif not _is_as_planned(entry, event.masks):
-            self._interrupt(_OFF_PLAN)
+            return
+        entry, step = self.queue.steps[0]
+        if entry.plan and _is_as_planned(entry, event.masks):
+            self._put(replace(entry, plan=entry.plan.after_grant(event.grant, self.now)))
+            self.effects.append(m.ReportGrant(step))
         else:
-            at = step.grants.index(event.grant)
-            left = replace(step, grants=step.grants[:at] + step.grants[at + 1 :])
-            steps = (left, *entry.plan.steps[1:]) if left.grants else entry.plan.steps[1:]
-            self._put(replace(entry, plan=replace(entry.plan, steps=steps, granted_at=self.now)))
-            self.effects.append(step)
+            self._interrupt(_OFF_PLAN)
 
     def _listed(self, event: m.Listed) -> None:
         before, expected = self.queue.holders, self.queue.expected
-        self._set(listed_at=event.taken_at, holders=event.holders)
+        self.queue = replace(self.queue, listed_at=event.taken_at, holders=event.holders)
         if not before <= event.holders:
-            self._set(state=None)
+            self._stop_planning(Stopped.RESOURCES_FREED)
         if event.holders - before - {one.pod.key for one in expected}:
             self._interrupt(_UNANNOUNCED)
+        # The List must have these pods, unless they have ended or were rejected.
         due = {
             one.pod.key for one in expected if one.phase is Phase.LISTED or one.is_allocated(event.taken_at)
         }
         for pod in [one.pod for one in expected if one.pod.key in event.pods or one.pod.key in due]:
-            self._bind(pod)
+            self._bind(pod)  # The List may be ahead of the watch.
             if (entry := self.queue.find(pod)) is None or entry.phase < Phase.BOUND:
                 continue
-            self._put(entry := replace(entry, phase=Phase.LISTED))
+            entry = replace(entry, phase=Phase.LISTED)
+            self._put(entry)
             if pod.key not in event.pods:
-                self._lose(entry, "gone")
+                self._gone(entry)
             elif pod.key in event.admitted:
                 self._admitted(entry, event.admitted[pod.key])
 
@@ -285,7 +397,7 @@ class _Change:
         """End the turn with the first plan of the pod's shape that has its NUMA nodes."""
         pod = entry.pod
         if entry.plan is None:
-            self._set(state=None)
+            self._stop_planning(Stopped.NOT_PREDICTED)
         else:
             # Plans behind another shape are for pods that were bound later.
             runs = groupby(self.queue.expected, lambda one: bool(one.plan) and same_shape(one.pod, pod))
@@ -297,63 +409,105 @@ class _Change:
             entry = self._swap(entry, taken or run[0])
             if taken is None:
                 self._interrupt(_OFF_PLAN)
-                had_steps = entry.plan is not None and entry.plan.turn.steps
-                entry = replace(entry, interrupted=entry.interrupted or (_OFF_PLAN if had_steps else None))
-        self._set(progress_at=self.now)
+                if entry.plan and entry.plan.turn.steps and not entry.interrupted:
+                    entry = replace(entry, interrupted=_OFF_PLAN)
+        self.queue = replace(self.queue, progress_at=self.now)
         self._forget_unused(pod)
-        self._forget(entry)
-        self.effects.append(m.Ended(entry, "admitted"))
+        self._remove(entry)
+        self._end_turn(entry, m.End.ADMITTED)
 
-    def _lose(self, entry: Entry, end: str | None) -> None:
-        """Forget a pod that will not be admitted as planned. An ``overdue`` pod may still come."""
-        entry = self.queue.find(entry.pod) or entry
-        state = self.queue.state if entry.phase is Phase.ALLOWED and end != "overdue" else None
-        if entry.plan is not None and not entry.is_allocated():
-            last = next(one for one in reversed(self.queue.expected) if one.plan)
-            if entry.phase is last.phase is Phase.ALLOWED and last.plan and not last.plan.begun:
-                # If the kubelet has begun a plan of this shape, it may have been for this pod.
-                begun = any(one.plan and one.plan.begun for one in self.queue.unbound)
-                state = last.plan.before if state and not begun else None
-                entry = self._swap(entry, last)
-            else:
-                # Each later pod would get its predecessor's topology.
-                state = None
-                self._interrupt(_OFF_PLAN)
-        self._set(state=state, listed_at=-inf)
-        self._forget(entry)
-        if end is not None:
-            self.effects.append(m.Ended(entry, end))
+    def _gone(self, entry: Entry) -> None:
+        # The kubelet may admit a bound pod before it learns of the deletion.
+        self._end_turn(self._withdraw(entry, may_still_come=entry.phase >= Phase.BOUND), m.End.GONE)
+
+    def _end_turn(self, entry: Entry, end: m.End) -> None:
+        """Record and report the end of a pod that has been removed."""
+        history = self.queue.history.with_unaffected(entry.pod, unaffected=entry.unaffected)
+        if entry.phase >= Phase.BOUND:
+            history = history.with_ended(entry.pod, self.now, overdue=end is m.End.OVERDUE)
+        if end is m.End.GONE:
+            history = history.with_gone(entry.pod, until=self.now + self.queue.timing.admission_seconds)
+        self.queue = replace(self.queue, history=history)
+        self.effects.append(m.ReportEnd(entry, end))
+
+    # Surprises.
+
+    def _stop_planning(self, why: Stopped) -> None:
+        """Discard the predicted state. It is read again once all expected pods have left."""
+        self.queue = replace(self.queue, planning=why)
+
+    def _expect_unplanned(self, pod: Pod, why: Refusal, *, by_gate: bool) -> None:
+        """Expect a pod without a plan. It may overtake the unbound pods, so they lose their plans."""
+        state, overtaken = self.queue.state, [one.plan for one in self.queue.unbound if one.plan]
+        self._interrupt(_UNANNOUNCED, up_to=Phase.ALLOWED)
+        if len(self.queue.expected) >= MAX_EXPECTED:
+            return
+        if state is not None and self.queue.steps and by_gate:
+            # A step is ahead of all these pods, so they can be planned after their bindings.
+            self._plan_on(overtaken[0].before if overtaken else state)
+            for one in self.queue.unbound:
+                if one.plan is not None:
+                    self._put(replace(one, plan=None, refusal=one.plan.turn.refusal or _UNANNOUNCED))
+        entry = Entry(pod, self.now, phase=Phase.ALLOWED, refusal=why, by_gate=by_gate)
+        self.queue = replace(self.queue, expected=(*self.queue.expected, entry))
 
     def _interrupt(self, why: Refusal, up_to: Phase = Phase.LISTED) -> None:
-        """Drop the steps of the pods up to this phase, and the state after them."""
+        """Drop the steps of the pods up to this phase, so that they get the true topology."""
         for one in self.queue.expected:
             if (plan := one.plan) and plan.steps and one.phase <= up_to:
                 lost = why if plan.turn.steers else None
                 self._put(replace(one, plan=replace(plan, steps=()), interrupted=lost))
-        self._set(state=None)
+        self._stop_planning(Stopped.INTERRUPTED)
+
+    def _withdraw(self, entry: Entry, *, may_still_come: bool) -> Entry:
+        """Remove a pod that will not be admitted as planned. Return it with the plan that is dropped."""
+        entry = self.queue.find(entry.pod) or entry
+        if may_still_come:
+            self._stop_planning(Stopped.POD_LOST)
+        if entry.plan is not None and not entry.is_allocated():
+            last = next(one for one in reversed(self.queue.expected) if one.plan)
+            if entry.phase is last.phase is Phase.ALLOWED and last.plan and not last.plan.begun:
+                # The unbound pods have one shape, so the last plan is dropped, and the others stay valid.
+                if any(one.plan and one.plan.begun for one in self.queue.unbound):
+                    self._stop_planning(Stopped.POD_LOST)  # Those calls may have been for this pod.
+                elif self.queue.state is not None:
+                    self._plan_on(last.plan.before)
+                entry = self._swap(entry, last)
+            else:
+                self._interrupt(_OFF_PLAN)  # Each later pod would get its predecessor's topology.
+        self.queue = replace(self.queue, listed_at=-inf)  # The last List may still have the pod.
+        self._remove(entry)
+        return entry
 
     # Bookkeeping.
 
-    def _set(self, **changes: Any) -> None:
-        self.queue = replace(self.queue, **changes)
+    def _plan_on(self, state: ManagersState | None) -> None:
+        """Make the next plan on this state. ``None``: the model could not predict it."""
+        if state is None:
+            self._stop_planning(Stopped.NOT_PREDICTED)
+        else:
+            self.queue = replace(self.queue, planning=state)
 
-    def _begin(self, effect: m.Effect, /, **changes: Any) -> None:
-        self._set(**changes)
-        self.effects.append(effect)
+    def _begin_job(self, job: Job) -> None:
+        self.queue = replace(self.queue, job=job)
+        self.effects.append(job)
+
+    def _end_job(self) -> None:
+        self.queue = replace(self.queue, job=None)
 
     def _put(self, entry: Entry) -> None:
         self._exchange({entry.pod.uid: entry})
 
-    def _forget(self, entry: Entry) -> None:
-        """Remove the pod. The state is read anew for the first pod of each burst."""
+    def _remove(self, entry: Entry) -> None:
         self._exchange({entry.pod.uid: None})
         if not self.queue.expected:
-            self._set(state=None)
+            self._stop_planning(Stopped.IDLE)
 
     def _exchange(self, changes: Mapping[PodUid, Entry | None]) -> None:
+        """Put each entry in the place of the pod with its key. ``None`` removes that pod."""
         parts = self.queue.waiting, self.queue.expected
         waiting, expected = (filter(None, [changes.get(one.pod.uid, one) for one in part]) for part in parts)
-        self._set(waiting=tuple(waiting), expected=tuple(expected))
+        self.queue = replace(self.queue, waiting=tuple(waiting), expected=tuple(expected))
 
     def _swap(self, entry: Entry, other: Entry) -> Entry:
         """Exchange the places and plans of two planned pods of one shape; return the first as it is then."""
@@ -366,12 +520,13 @@ class _Change:
 
     def _note_unused(self, pod: Pod) -> None:
         kept = [(name, one) for name, one in self.queue.unused.items() if self.now < one.until]
-        noted = Unused(self.queue.unused_turns(pod, self.now) + 1, self.now + UNUSED_SECONDS)
-        self._set(unused=dict(kept[-MAX_NAMESPACES:]) | {pod.namespace: noted})
+        noted = UnusedTurns(self.queue.unused_turns(pod, self.now) + 1, self.now + UNUSED_SECONDS)
+        self.queue = replace(self.queue, unused=dict(kept[-MAX_NAMESPACES:]) | {pod.namespace: noted})
 
     def _forget_unused(self, pod: Pod) -> None:
         if pod.namespace in self.queue.unused:
-            self._set(unused={name: one for name, one in self.queue.unused.items() if name != pod.namespace})
+            others = {name: one for name, one in self.queue.unused.items() if name != pod.namespace}
+            self.queue = replace(self.queue, unused=others)
 
 
 def _is_as_planned(entry: Entry, masks: Sequence[int]) -> bool:

@@ -1,113 +1,222 @@
 """The events that ``advance`` takes, and the effects that it returns."""
-# ruff: noqa: D101
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from enum import Enum
+from dataclasses import dataclass
+from enum import StrEnum
 from typing import NamedTuple
 
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.state import ManagersState
 from numaplace.core.steering.decision import Refusal
-from numaplace.core.steering.queue.value import Entry, MakePlan
+from numaplace.core.steering.queue.value import Entry, Job, Phase
 from numaplace.core.steering.turn import Grant, Step, Turn
 
 Denial = tuple[str, str]
 """The kubelet's reason for a certain rejection, and its cause."""
 
 
-class Call(Enum):
-    """As an effect, a call to another program. As an event, its end."""
-
-    READ = "find the node's state; ends with Read"
-    CONFIRM = "wait until the kubelet has the withheld set"
-    POLL = "request a List"
-    LOOK_UP = "report the unbound pods that are Deleted"
-
-
 class Verdict(NamedTuple):
+    """The pod is allowed unless it has a ``denial``. ``busy``: no turn could start in time."""
+
     turn: Turn
     denial: Denial | None = None
     busy: bool = False
 
 
+class End(StrEnum):
+    """How a turn has ended."""
+
+    ADMITTED = "admitted"
+    GONE = "gone"
+    """The pod was deleted, rejected or bound to another node."""
+    OVERDUE = "overdue"
+    """The pod was not bound or admitted in time. It may still come."""
+
+
+# Effects. The jobs are in ``value``, because the queue holds the job that is running.
+
+
 class Respond(NamedTuple):
+    """Respond to the gate's request for the pod."""
+
     pod: Pod
     verdict: Verdict
 
 
-class Ended(NamedTuple):
+class ReportEnd(NamedTuple):
+    """Count the end of a turn, and send the pod's Events."""
+
     entry: Entry
-    end: str  # admitted, gone or overdue
+    end: End
+
+    @property
+    def may_orphan_grants(self) -> bool:
+        """Whether the pod may have been granted devices that no List will show."""
+        entry = self.entry
+        return self.end is End.GONE and (entry.phase >= Phase.BOUND or bool(entry.plan and entry.plan.begun))
 
 
-Effect = Respond | MakePlan | Call | Ended | Step
-"""A ``Step`` is returned for each Allocate call that it has planned."""
+class ReportGrant(NamedTuple):
+    """Record that the open Allocate call belongs to this step."""
+
+    step: Step
+
+
+@dataclass(frozen=True, slots=True)
+class Poll:
+    """Request a List, which arrives as ``Listed``. Ends with ``Polled``."""
+
+
+@dataclass(frozen=True, slots=True)
+class LookUp:
+    """Find the unbound pods that are ``Deleted``, which the watch cannot see. Ends with ``LookedUp``."""
+
+
+Task = Job | Poll | LookUp
+"""An effect that takes time, and ends with an event."""
+
+Effect = Respond | ReportEnd | ReportGrant | Task
+
+
+# Events from the gate.
 
 
 class Requested(NamedTuple):
+    """The gate needs a response by ``until``. ``watching``: the API server reports the node's bindings."""
+
     pod: Pod
     until: float
-    watching: bool  # The API server reports bindings.
+    watching: bool
 
 
 class Dropped(NamedTuple):
-    pod: Pod  # The gate no longer waits for its response.
+    """The gate no longer waits for its response, and allows the binding."""
+
+    pod: Pod
+
+
+# Events from the API server.
 
 
 class Deleted(NamedTuple):
-    pod: Pod  # It can no longer be bound to the node.
+    """The pod can no longer be bound to the node."""
 
-
-class Read(NamedTuple):
-    state: ManagersState | Refusal
-    denials: Mapping[PodUid, Denial]  # Without a state, those of a strict placement.policy.
-
-
-class Planned(NamedTuple):
-    turn: Turn
-    grants: tuple[Grant, ...]
-    denial: Denial | None = None
-    namesake: bool = False  # The last List has a pod of its name.
+    pod: Pod
 
 
 class Watched(NamedTuple):
-    bound: Sequence[Pod] = ()  # Aligned pods, in the order of their bindings.
+    """The node's pods have changed."""
+
+    bound: Sequence[Pod] = ()
+    """The new pods that need aligned resources, in the order of their bindings."""
     ended: Collection[Pod] = ()
-    others: Sequence[Pod] = ()  # Bound without a response, and not admitted yet.
-    ordered: bool = True  # No binding is missing or out of order.
+    unannounced: Sequence[Pod] = ()
+    """The pods that are bound and not admitted, although the queue does not have them as allowed."""
+    ordered: bool = True
+    """No binding is missing or out of order."""
+
+
+# Events from the kubelet.
 
 
 class Listed(NamedTuple):
+    """A PodResources List. ``holders`` are the ``pods`` with devices, exclusive CPUs or NUMA memory."""
+
     taken_at: float
     pods: Collection[PodKey]
     holders: frozenset[PodKey]
-    admitted: Mapping[PodKey, Sequence[int]]  # The NUMA masks of the expected pods' containers.
+    admitted: Mapping[PodKey, Sequence[int]]
+    """The expected pods that have all their resources, with the NUMA mask of each container."""
 
 
-class Asked(NamedTuple):
-    grant: Grant | None = None  # GetPreferredAllocation begins, or ends with this.
+@dataclass(frozen=True, slots=True)
+class PreferenceRequested:
+    """A GetPreferredAllocation call has begun."""
+
+
+class Preferred(NamedTuple):
+    """A GetPreferredAllocation call has chosen the devices of a grant."""
+
+    grant: Grant
 
 
 class Allocated(NamedTuple):
+    """An Allocate call, with the NUMA mask of each device."""
+
     grant: Grant
     masks: Sequence[int]
+
+
+# Events from the daemon.
+
+
+class StateRead(NamedTuple):
+    """``ReadState`` has found the state of the kubelet's managers."""
+
+    state: ManagersState
+
+
+class StateUnavailable(NamedTuple):
+    """``ReadState`` has failed. A strict ``placement.policy`` needs no state for its ``denials``."""
+
+    why: Refusal
+    denials: Mapping[PodUid, Denial]
+
+
+class Planned(NamedTuple):
+    """``MakePlan`` has ended. ``grants`` are the pod's Allocate calls, whether or not it is steered."""
+
+    turn: Turn
+    grants: tuple[Grant, ...]
+    denial: Denial | None = None
+    name_conflict: bool = False
+    """The last List has a pod of the same name, such as a StatefulSet's previous one. Lists have no UIDs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Confirmed:
+    """``ConfirmTopology`` has ended. If it has failed, ``Interrupted`` came first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Polled:
+    """``Poll`` has ended, with or without a List."""
+
+
+@dataclass(frozen=True, slots=True)
+class LookedUp:
+    """``LookUp`` has ended."""
+
+
+class Interrupted(NamedTuple):
+    """All expected pods must get the true topology, for example because the kubelet has restarted."""
+
+    why: Refusal
+
+
+@dataclass(frozen=True, slots=True)
+class Tick:
+    """Only time has passed."""
 
 
 Event = (
     Requested
     | Dropped
     | Deleted
-    | Read
-    | Planned
     | Watched
     | Listed
-    | Asked
+    | PreferenceRequested
+    | Preferred
     | Allocated
-    | Call
-    | Refusal
-    | None
+    | StateRead
+    | StateUnavailable
+    | Planned
+    | Confirmed
+    | Polled
+    | LookedUp
+    | Interrupted
+    | Tick
 )
-"""A ``Refusal`` asks for true topology for all expected pods. ``None``: only time has passed."""

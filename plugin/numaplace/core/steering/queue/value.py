@@ -1,13 +1,12 @@
-"""The pods on their way from the gate to the kubelet, and all that follows from them.
+"""The state of the queue of turns, and its queries. The package's docstring has the terms.
 
-The kubelet admits pods in the order in which their bindings were stored, which ``Queue.expected`` keeps.
-Only pods of one shape are allowed together: whichever is bound first takes the first of their plans.
+Times are seconds of one monotonic clock.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, IntEnum, auto
 from functools import cached_property
 from math import inf
@@ -19,13 +18,16 @@ from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.predict import Withheld
 from numaplace.core.prediction.state import ManagersState
 from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.queue.history import History
 from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 
 MAX_UNUSED_TURNS = 2
 """After so many in a row, a namespace gets no turns until one of its pods is bound to the node."""
 
-# Parts of a request's time: it waits for earlier admissions, and for other shapes' bindings.
-ADMISSIONS_SHARE, BINDINGS_SHARE = 0.5, 0.8
+ADMISSIONS_SHARE = 0.5
+"""A request waits for the admissions of earlier pods for at most this part of its time."""
+BINDINGS_SHARE = 0.8
+"""After this part of its time, a request that waits for the bindings of other shapes is near its deadline."""
 LOOKUP_SHARE = 1 / 15
 """After this part of ``arrival_seconds``, and then at doubling intervals, an unbound pod is looked up."""
 
@@ -34,18 +36,34 @@ class Phase(IntEnum):
     """A pod passes these in order, until it is admitted, gone or overdue."""
 
     WAITING = auto()
-    PUBLISHING = auto()  # The response waits until the kubelet has the pod's topology.
+    """The gate's request is open, and the pod has no place in the order yet."""
+    PUBLISHING = auto()
+    """The pod is planned. The response waits until the kubelet has the pod's topology."""
     ALLOWED = auto()
+    """The gate has its response, and the binding has not been seen yet."""
     BOUND = auto()
+    """The binding is stored, so the pod's place in the order is final."""
     LISTED = auto()
+    """A List has shown the pod, but its admission is not complete."""
 
 
 class Wait(Enum):
-    """Why a pod's last plan was discarded. Another is in vain while the cause lasts."""
+    """Why a waiting pod's last plan was discarded. The pod is not planned again while the cause lasts."""
 
-    ROOM = "it does not fit, but a pod in the way may never be bound, or may have ended"
+    CAPACITY = "it does not fit, but a pod in the way may never be bound, or may have ended"
     TOPOLOGY = "an earlier pod's topology would harm it, if the kubelet skipped that pod"
     NAME = "a List cannot tell it from a listed pod of the same name"
+
+
+class Stopped(Enum):
+    """Why the queue has stopped planning. It resumes with a new List once no pod is expected."""
+
+    IDLE = "no pod is expected, and the queue does not follow the node between bursts"
+    RESOURCES_FREED = "a pod has ended whose resources the state counts as allocated"
+    NOT_PREDICTED = "the model does not know exactly what a pod gets"
+    POD_LOST = "a pod has left the queue, and the kubelet may or may not admit it"
+    ORDER_UNKNOWN = "the watch has lost the order of the pods without a plan"
+    INTERRUPTED = "the kubelet may not follow the plans"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,95 +73,169 @@ class Plan:
     turn: Turn
     before: ManagersState
     steps: tuple[Step, ...]
-    granted_at: float = inf  # The time of its last Allocate call so far.
+    granted_at: float | None = None
+    """The time of its last Allocate call so far."""
 
     @property
     def begun(self) -> bool:
-        return self.granted_at < inf
+        return self.granted_at is not None
+
+    def after_grant(self, grant: Grant, now: float) -> Plan:
+        """Return the plan without this grant of its first step. A step ends with its last grant."""
+        step, later = self.steps[0], self.steps[1:]
+        position = step.grants.index(grant)
+        left = step.grants[:position] + step.grants[position + 1 :]
+        return replace(self, steps=(replace(step, grants=left), *later) if left else later, granted_at=now)
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One pod. It has been waiting, or expected, ``since`` then; its response is due ``until`` then.
-
-    An expected pod has a ``plan``, or a ``refusal`` that says why not. ``interrupted`` says why it gets true
-    topology although its plan steered it. A ``demoted`` pod has waited while one of its namespace was denied.
-    """
+    """One pod in the queue."""
 
     pod: Pod
     since: float
+    """The time of its request, then that of its plan, and finally that of the response."""
     until: float = inf
+    """The deadline of the response, while the request is open."""
     phase: Phase = Phase.WAITING
+
+    # While the pod is waiting.
     wait: Wait | None = None
-    demoted: bool = False
+    deprioritized: bool = False
+    """A pod of its namespace was denied meanwhile. Pods that do not fit must not starve other namespaces."""
+
+    # While the pod is expected.
     plan: Plan | None = None
     refusal: Refusal | None = None
+    """Why the pod has no plan."""
     interrupted: Refusal | None = None
+    """Why the pod gets the true topology, although its plan steered it."""
     by_gate: bool = True
+    """False for a pod that was first seen when it was bound."""
 
     def after(self, share: float) -> float:
+        """Return when this part of the request's time has passed."""
         return self.since + share * (self.until - self.since)
 
     def is_allocated(self, before: float = inf) -> bool:
         """Return whether the kubelet has made all planned calls for this pod, so that Lists have it."""
-        done = self.plan is not None and not self.plan.steps and self.plan.granted_at < before
-        return done and self.phase >= Phase.BOUND and not self.interrupted
+        if self.plan is None or self.plan.steps or self.plan.granted_at is None:
+            return False
+        return self.plan.granted_at < before and self.phase >= Phase.BOUND and not self.interrupted
 
     @property
-    def blameless(self) -> bool:
+    def unaffected(self) -> bool:
         """Whether withheld topology cannot be the cause if the kubelet rejects the pod."""
-        risky = self.plan is not None and (self.plan.turn.steers or self.plan.turn.fragile)
+        risky = self.plan is not None and (self.plan.turn.steers or self.plan.turn.harmed_by_stale)
         return self.by_gate and (not risky or self.interrupted == Refusal(Reason.UNANNOUNCED))
 
 
+class PodStep(NamedTuple):
+    """A step, and the pod whose plan has it."""
+
+    entry: Entry
+    step: Step
+
+
+@dataclass(frozen=True, slots=True)
+class ReadState:
+    """Find the state of the kubelet's managers. Ends with ``StateRead`` or ``StateUnavailable``."""
+
+
 class MakePlan(NamedTuple):
-    """The effect that ends with ``Planned``. The pod may meet the ``stale`` topology of earlier pods."""
+    """Plan a pod, which may meet the ``stale`` topology of earlier pods. Ends with ``Planned``."""
 
     entry: Entry
     state: ManagersState
     stale: Withheld
 
 
-class Unused(NamedTuple):
-    """A namespace's unused turns. Its pods wait for the binding of a ``scout``, which has had no turn."""
+@dataclass(frozen=True, slots=True)
+class ConfirmTopology:
+    """Wait until the kubelet has applied the published topology. Ends with ``Confirmed``."""
 
-    turns: int = 0
-    until: float = 0.0
-    scout: PodUid | None = None
-    scout_until: float = 0.0
+
+Job = ReadState | MakePlan | ConfirmTopology
+"""The effects that prepare a turn. Each builds on the one before it, so only one runs at a time."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnusedTurns:
+    """A circuit breaker for a namespace whose pods get turns and are then not bound.
+
+    Each such turn delays the node's other pods, for example if another webhook denies the bindings. The
+    ``count`` expires at ``until``. While the breaker is open, one ``trial_pod`` is allowed without a turn.
+    The namespace's other pods wait until its binding closes the breaker, or until ``trial_until``.
+    """
+
+    count: int
+    until: float
+    trial_pod: PodUid | None = None
+    trial_until: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Timing:
+    """The time for a pod to be bound, and then to be admitted; and the pauses between Lists."""
+
+    arrival_seconds: float
+    admission_seconds: float
+    quick_poll_seconds: float
+    slow_poll_seconds: float
 
 
 @dataclass(frozen=True)
 class Queue:
-    """Times are seconds of one monotonic clock. ``watching``: the API server reports bindings.
+    """The whole state. Only ``advance`` makes the next one."""
 
-    ``state`` is the managers' after the last plan, if it is known. ``withheld`` is to be published. While a
-    ``job`` (a read, plan or confirmation) is out, no other begins. ``decided``: the step whose last
-    devices the kubelet has chosen. ``polled_at`` and ``looked_up_at`` are infinite during such a call.
-    """
+    timing: Timing
 
-    arrival_seconds: float
-    admission_seconds: float
-    poll_seconds: tuple[float, float]
-    watching: bool = False
+    # The pods.
     waiting: tuple[Entry, ...] = ()
+    """In the order of their requests."""
     expected: tuple[Entry, ...] = ()
-    state: ManagersState | None = None
-    withheld: Withheld = field(default_factory=dict)
-    job: object = None
-    decided: Step | None = None
-    holders: frozenset[PodKey] = frozenset()
-    unused: Mapping[str, Unused] = field(default_factory=dict)
+    """In the order of their admissions: the bound pods by their bindings, and then the unbound ones."""
+    history: History = field(default_factory=History)
+    unused: Mapping[str, UnusedTurns] = field(default_factory=dict)
+    """By namespace."""
+
+    # Planning.
+    planning: ManagersState | Stopped = Stopped.IDLE
+    """The predicted state of the kubelet's managers after the last plan, or why there is none."""
+    job: Job | None = None
     shape_since: float = -inf
+    """When planning began for the shape of the unbound pods."""
+
+    # The kubelet's admissions.
+    withheld: Withheld = field(default_factory=dict)
+    """The topology to withhold now. The shell publishes it after each event."""
+    decided: Step | None = None
+    """The step whose last devices the kubelet has chosen, so that it no longer needs its topology."""
     progress_at: float = -inf
+    """The time of the last Allocate call or admission."""
+
+    # PodResources Lists.
+    holders: frozenset[PodKey] = frozenset()
+    """The pods with devices, exclusive CPUs or NUMA memory in the last List."""
     listed_at: float = -inf
+    polling: bool = False
     polled_at: float = -inf
+
+    # The API server.
+    watching: bool = False
+    """Whether it reports bindings. Otherwise only a List shows that a pod is bound."""
+    looking_up: bool = False
     looked_up_at: float = -inf
 
+    @property
+    def state(self) -> ManagersState | None:
+        """The state for the next plan, unless planning has stopped."""
+        return None if isinstance(self.planning, Stopped) else self.planning
+
     @cached_property
-    def steps(self) -> tuple[tuple[Entry, Step], ...]:
+    def steps(self) -> tuple[PodStep, ...]:
         """The kubelet's coming decisions, in order."""
-        return tuple((one, step) for one in self.expected if one.plan for step in one.plan.steps)
+        return tuple(PodStep(one, step) for one in self.expected if one.plan for step in one.plan.steps)
 
     @cached_property
     def unbound(self) -> tuple[Entry, ...]:
@@ -162,28 +254,34 @@ class Queue:
     def find(self, pod: Pod) -> Entry | None:
         return next((one for one in (*self.expected, *self.waiting) if one.pod.uid == pod.uid), None)
 
+    def is_unaffected(self, pod: PodKey) -> bool:
+        """Return whether steering is ruled out as the cause of the pod's rejection."""
+        expected = (one.unaffected for one in self.expected if one.pod.key == pod)
+        return next(expected, self.history.unaffected.get(pod, False))
+
     def completes_step(self, grant: Grant) -> bool:
-        return bool(self.steps) and self.steps[0][1].grants == (grant,)
+        return bool(self.steps) and self.steps[0].step.grants == (grant,)
 
     def stale_for(self, pod: Pod) -> Withheld:
         """Return the topology that a new pod may find withheld if the kubelet skips pods before it."""
-        if not self.steps or same_shape(pod, self.steps[-1][0].pod):
+        if not self.steps or same_shape(pod, self.steps[-1].entry.pod):
             return {}
         sets = [self.withheld, *(step.decision.withheld for _, step in self.steps)]
         return {name: union_of(withheld.get(name, 0) for withheld in sets) for name in set().union(*sets)}
 
     def unused_turns(self, pod: Pod, now: float) -> int:
         unused = self.unused.get(pod.namespace)
-        return unused.turns if unused and now < unused.until else 0
+        return unused.count if unused and now < unused.until else 0
 
     def gets_turn(self, pod: Pod, now: float) -> bool:
         return self.unused_turns(pod, now) < MAX_UNUSED_TURNS
 
-    def is_held(self, entry: Entry, now: float) -> bool:
+    def is_blocked(self, entry: Entry, now: float) -> bool:
         """Return whether the cause of the pod's ``wait`` lasts."""
         if entry.wait is Wait.TOPOLOGY:
             return bool(self.steps) and now < entry.after(ADMISSIONS_SHARE)
-        if entry.wait is Wait.ROOM and self.listed_at >= entry.since:
+        if entry.wait is Wait.CAPACITY and self.listed_at >= entry.since:
+            # A List since the request has shown which pods have ended, so only unbound pods may give way.
             return bool(self.unbound)
         return entry.wait is not None and bool(self.expected)
 
@@ -194,52 +292,59 @@ class Queue:
             # The kubelet must still be busy with an earlier step, which publishes this pod's topology.
             return first if first and first.phase is Phase.BOUND and self.state and self.steps else None
         waiting = [one for one in self.waiting if self.gets_turn(one.pod, now)]
-        waiting.sort(key=lambda one: (self.unused_turns(one.pod, now), one.demoted))
+        waiting.sort(key=lambda one: (self.unused_turns(one.pod, now), one.deprioritized))
         candidates: Iterator[Entry] = iter(waiting[:1])
         if self.unbound:
             # A pod that came after its shape had begun does not overtake other shapes.
             early = (one for one in waiting if one is waiting[0] or one.since <= self.shape_since)
             candidates = (one for one in early if same_shape(one.pod, self.unbound[0].pod))
-        return next((one for one in candidates if not self.is_held(one, now)), None)
+        return next((one for one in candidates if not self.is_blocked(one, now)), None)
 
-    def hurried(self, now: float) -> list[Entry]:
+    def near_deadline(self, now: float) -> list[Entry]:
         """Return the pods that are about to run out of time, unless they can be allowed together."""
         late = (one for one in self.waiting if now >= one.after(BINDINGS_SHARE))
-        found = [one for one in late if self.gets_turn(one.pod, now) and not self.is_held(one, now)]
+        found = [one for one in late if self.gets_turn(one.pod, now) and not self.is_blocked(one, now)]
         return [] if all(same_shape(one.pod, found[0].pod) for one in found) else found
 
     def holds_allocate(self, grant: Grant, now: float) -> bool:
         """Return whether the call ends the last step, behind which further pods are about to be planned."""
         is_last = len(self.steps) == 1 and self.completes_step(grant) and self.state is not None
-        return is_last and (self.state_after is None or bool(self.hurried(now)))
+        return is_last and (self.state_after is None or bool(self.near_deadline(now)))
 
     def overdue_at(self, entry: Entry) -> float:
         """Return when an expected pod is given up. In the kubelet's backlog, time runs from its progress."""
         since = max(entry.since, self.progress_at)
         if entry.phase is Phase.ALLOWED and self.watching:
             # A stream of other pods must not keep an unused turn open.
-            return min(since + self.arrival_seconds, entry.since + self.admission_seconds)
+            return min(since + self.timing.arrival_seconds, entry.since + self.timing.admission_seconds)
         arrived = entry.phase is Phase.LISTED or (entry.phase is Phase.BOUND and entry.by_gate)
-        return since + (self.admission_seconds if arrived else self.arrival_seconds)
+        return since + (self.timing.admission_seconds if arrived else self.timing.arrival_seconds)
 
     @property
     def lookup_at(self) -> float:
-        since = min((one.since for one in self.unbound), default=inf)
-        first = since + LOOKUP_SHARE * self.arrival_seconds
-        return max(first, 2 * self.looked_up_at - since) if self.unbound and self.watching else inf
+        """When the next ``LookUp`` is due."""
+        if self.looking_up or not (self.unbound and self.watching):
+            return inf
+        since = min(one.since for one in self.unbound)
+        return since + max(LOOKUP_SHARE * self.timing.arrival_seconds, 2 * (self.looked_up_at - since))
 
     @property
     def poll_at(self) -> float:
-        """When the next List is due. The kubelet limits their rate, so only a request hurries them."""
+        """When the next List is due. The kubelet limits their rate, so only a request speeds them up."""
+        if self.polling or not self.expected:
+            return inf
+        quick, slow = self.timing.quick_poll_seconds, self.timing.slow_poll_seconds
         urgent = self.waiting and not self.steps and not (self.unbound and self.watching)
-        last = max(self.listed_at, self.polled_at) + self.poll_seconds[not urgent]
-        return max(last, self.progress_at + self.poll_seconds[0]) if self.expected else inf
+        after_last = max(self.listed_at, self.polled_at) + (quick if urgent else slow)
+        return max(after_last, self.progress_at + quick)
 
     def next_deadline(self, now: float) -> float:
-        """Return when ``advance`` is due without an event."""
+        """Return when the next ``Tick`` is due."""
         shares = (ADMISSIONS_SHARE, BINDINGS_SHARE)
         times = [self.poll_at, self.lookup_at, *map(self.overdue_at, self.expected)]
         times += (one.until for one in (*self.waiting, *self.expected))
         times += (one.after(share) for one in self.waiting for share in shares)
-        times += (self.unused.get(one.pod.namespace, Unused()).scout_until for one in self.waiting)
+        times += (
+            unused.trial_until for one in self.waiting if (unused := self.unused.get(one.pod.namespace))
+        )
         return min((time for time in times if time > now), default=inf)

@@ -133,7 +133,7 @@ class SteeringController:
         if (
             not self.settings.on
             or not self.publisher.lately_withheld(resources)
-            or self.mode.is_blameless(pod)
+            or self.mode.is_unaffected(pod)
         ):
             return
         held_off = self.suspension.trip(pod, backoff_seconds=backoff_seconds)

@@ -84,7 +84,7 @@ class Mode(ABC):
         """Return the times at which ``at_rest`` is due although nothing has changed."""
         return ()
 
-    def is_blameless(self, pod: PodKey) -> bool:
+    def is_unaffected(self, pod: PodKey) -> bool:
         """Return whether the pod is known to have been admitted with true topology."""
         return False
 

@@ -7,15 +7,14 @@ from contextlib import suppress
 from math import inf
 
 from numaplace.adapters.kubelet.signals import Signal
-from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.state import StateUnknown
 from numaplace.core.steering.arrivals import holders, is_admitted, is_aligned
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.advance import NO_PREDICTION, advance
-from numaplace.core.steering.queue.value import MakePlan, Phase, Queue
-from numaplace.core.steering.turn import Step, Turn, grants_of
+from numaplace.core.steering.queue.value import ConfirmTopology, MakePlan, Phase, Queue, ReadState, Timing
+from numaplace.core.steering.turn import Turn, grants_of
 from numaplace.daemon.features.steering.effects import Granted
 from numaplace.daemon.features.steering.mode import Controller
 from numaplace.daemon.features.steering.publisher import UNDELIVERED
@@ -23,27 +22,26 @@ from numaplace.daemon.features.steering.turns.planner import Planner
 from numaplace.daemon.features.steering.turns.report import TurnReport
 from numaplace.metrics.labels import SteeringFailure, TurnEnd
 from numaplace.util.errors import PeerError
-from numaplace.util.recent import Recent
 
-LATE_SECONDS = 60.0
-"""A bound pod that is overdue may still be admitted for so long."""
 LOOKUPS_AT_ONCE = 4
 
 
 class Shell:
-    """``responses`` are those of the waiting requests. ``blameless`` are pods that have left the queue."""
+    """Does the I/O of ``queue``, which makes all decisions. ``responses`` are those of the open requests."""
 
     def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:
         self._controller, self._planner, self._report = controller, planner, report
         self._context = controller.context
         times = self._context.times
-        polls = times.least_pause_seconds, times.slow_poll_seconds
-        self.queue = self._empty = Queue(times.arrival_seconds, times.admission_seconds, polls)
+        timing = Timing(
+            arrival_seconds=times.arrival_seconds,
+            admission_seconds=times.admission_seconds,
+            quick_poll_seconds=times.least_pause_seconds,
+            slow_poll_seconds=times.slow_poll_seconds,
+        )
+        self.queue = Queue(timing)
         self.changed = Signal()
         self.responses: dict[PodUid, asyncio.Future[m.Verdict]] = {}
-        self.blameless = Recent[PodKey, bool]()
-        self._ended_at = Recent[PodUid, float]()
-        self._gone_until: dict[ResourceName, float] = {}
         self._announced, self._lists = dict(self._context.announced.pods), self._context.announced.lists
         self._reviewed: object = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -52,8 +50,8 @@ class Shell:
     def send(self, event: m.Event, call: Granted | None = None) -> None:
         """Apply the latest List and the event. ``call`` has the devices of the kubelet's open call."""
         try:
-            # The kubelet does not wait for a List's review, and a refusal must not wait for it.
-            if not call and not isinstance(event, Refusal) and (listed := self._listed()):
+            # Applying a List takes time, and must delay neither the kubelet's call nor an interruption.
+            if not call and not isinstance(event, m.Interrupted) and (listed := self._listed()):
                 self._advance(listed, None)
             self._advance(event, call)
         except Exception as exc:  # noqa: BLE001 - no pod may wait for a bug
@@ -65,34 +63,21 @@ class Shell:
         if self.queue.withheld != publisher.withheld:
             publisher.send(self.queue.withheld, chosen=dict([call] if call else []), in_call=bool(call))
         for effect in effects:
-            if isinstance(effect, m.Respond):
-                self._respond(*effect)
-            elif isinstance(effect, m.Ended):
-                self._ended(effect)
-            elif not isinstance(effect, Step):
-                self._tasks.add(task := asyncio.create_task(self._run(effect), name="turns"))
-                task.add_done_callback(self._tasks.discard)
-            elif call:
-                self._report.granted(call, effect)
+            self._carry_out(effect, call)
         if self._timer is not None:
             self._timer.cancel()
         if (due := self.queue.next_deadline(now)) < inf:
-            self._timer = asyncio.get_running_loop().call_later(due - now, self.send, None)
+            self._timer = asyncio.get_running_loop().call_later(due - now, self.send, m.Tick())
         self.changed.notify()
 
-    def granted(self, resource: ResourceName) -> None:
-        """Note an Allocate call. The kubelet may still admit a pod that the API server has just deleted."""
-        if self._context.clock() < self._gone_until.get(resource, -inf):
-            self._context.node.pod_lost()
-
     def close(self) -> None:
-        """Allow the waiting pods, and forget all."""
+        """Allow the waiting pods, and empty the queue."""
         while self.responses:
             self.responses.popitem()[1].set_result(m.Verdict(Turn(refusal=NO_PREDICTION)))
         for task in self._tasks:
             task.cancel()
-        self.queue = self._empty
-        self._advance(None, None)
+        self.queue = Queue(self.queue.timing, history=self.queue.history)
+        self._advance(m.Tick(), None)
 
     def _failed(self, exc: Exception) -> None:
         self.close()
@@ -100,54 +85,71 @@ class Shell:
 
     # Effects.
 
+    def _carry_out(self, effect: m.Effect, call: Granted | None) -> None:
+        match effect:
+            case m.Respond(pod, verdict):
+                self._respond(pod, verdict)
+            case m.ReportEnd():
+                self._report_end(effect)
+            case m.ReportGrant(step):
+                if call:
+                    self._report.granted(call, step)
+            case _:
+                self._tasks.add(task := asyncio.create_task(self._run(effect), name="turns"))
+                task.add_done_callback(self._tasks.discard)
+
     def _respond(self, pod: Pod, verdict: m.Verdict) -> None:
-        self.blameless.put(pod.key, verdict.denial is not None)
         if verdict.denial and verdict.turn.rejected and not self.queue.expected:
             self._planner.contradiction.rejected(pod)
         if response := self.responses.pop(pod.uid, None):
             response.set_result(verdict)
 
-    def _ended(self, ended: m.Ended) -> None:
-        entry, end = ended.entry, TurnEnd(ended.end)
-        self.blameless.put(entry.pod.key, entry.blameless)
-        if entry.phase >= Phase.BOUND:
-            self._ended_at.put(entry.pod.uid, self._context.clock() if end is TurnEnd.OVERDUE else -inf)
-        if end is TurnEnd.GONE:
-            until = self._context.clock() + self._context.times.admission_seconds
-            for resource in entry.pod.effective_limits.keys() & self._context.resources():
-                self._gone_until[resource] = until
-            if entry.phase >= Phase.BOUND or (entry.plan and entry.plan.begun):
-                self._context.node.pod_lost()
-        if entry.by_gate:
-            self._report.ended(entry, end)
+    def _report_end(self, ended: m.ReportEnd) -> None:
+        if ended.may_orphan_grants:
+            self._context.node.pod_lost()
+        if ended.entry.by_gate:
+            self._report.ended(ended.entry, TurnEnd(ended.end))
 
-    async def _run(self, job: m.Call | MakePlan) -> None:
-        context, publisher = self._context, self._controller.publisher
+    async def _run(self, task: m.Task) -> None:
         try:
-            if isinstance(job, MakePlan):
-                self.send(await self._plan(job))
-                return
-            if job is m.Call.READ:
-                self.send(await self._read())
-                return
-            with suppress(PeerError):
-                if job is m.Call.POLL:
-                    await context.lists.live(timeout_seconds=context.times.arrival_seconds)
-                elif job is m.Call.LOOK_UP:
-                    await self._look_up()
-                elif not await publisher.switch(self.queue.withheld, context.times.at_rest_seconds):
-                    self._controller.failed(SteeringFailure.UNDELIVERED, UNDELIVERED)
-            self.send(job)
+            self.send(await self._result_of(task))
         except Exception as exc:  # noqa: BLE001 - no pod may wait for a bug
             self._failed(exc)
+
+    async def _result_of(self, task: m.Task) -> m.Event:
+        match task:
+            case ReadState():
+                return await self._read()
+            case MakePlan():
+                return await self._plan(task)
+            case ConfirmTopology():
+                return await self._confirm()
+            case m.Poll():
+                return await self._poll()
+            case m.LookUp():
+                return await self._look_up()
+
+    async def _confirm(self) -> m.Confirmed:
+        if not await self._controller.publisher.switch(
+            self.queue.withheld, self._context.times.at_rest_seconds
+        ):
+            self._controller.failed(SteeringFailure.UNDELIVERED, UNDELIVERED)
+        return m.Confirmed()
+
+    async def _poll(self) -> m.Polled:
+        with suppress(PeerError):
+            await self._context.lists.live(timeout_seconds=self._context.times.arrival_seconds)
+        return m.Polled()
 
     async def _plan(self, job: MakePlan) -> m.Planned:
         planner, pod = self._planner, job.entry.pod
         turn = await planner.plan(pod, job.state, until_seconds=job.entry.until, stale=job.stale)
-        namesake = pod.key in self._context.state.listed.entries
-        return m.Planned(turn, grants_of(pod.in_order, planner.model), planner.denial(pod, turn), namesake)
+        name_conflict = pod.key in self._context.state.listed.entries
+        return m.Planned(
+            turn, grants_of(pod.in_order, planner.model), planner.denial(pod, turn), name_conflict
+        )
 
-    async def _read(self) -> m.Read:
+    async def _read(self) -> m.StateRead | m.StateUnavailable:
         context, planner = self._context, self._planner
         try:
             if any(one.since > self.queue.listed_at for one in self.queue.waiting):
@@ -155,16 +157,16 @@ class Shell:
             state = planner.listed_state()
         except PeerError:
             state = StateUnknown("PodResources does not respond")
-        coming, since = self._coming(), context.clock() - LATE_SECONDS
-        self.send(m.Watched(others=[pod for pod in coming if pod.uid not in self._ended_at]))
-        if any(self._ended_at.get(pod.uid, since) > since for pod in coming):
+        coming = self._coming()
+        self.send(m.Watched(unannounced=coming))
+        if self.queue.history.may_be_admitted_late(coming, context.clock()):
             state = StateUnknown("the kubelet has not admitted earlier pods yet")
         if not isinstance(state, StateUnknown):
-            return m.Read(state, {})
+            return m.StateRead(state)
         denials = {one.pod.uid: no for one in self.queue.waiting if (no := planner.denial(one.pod, Turn()))}
-        return m.Read(planner.off() or Refusal(Reason.STATE_UNKNOWN, what=state.what), denials)
+        return m.StateUnavailable(planner.off() or Refusal(Reason.STATE_UNKNOWN, what=state.what), denials)
 
-    async def _look_up(self) -> None:
+    async def _look_up(self) -> m.LookedUp:
         pods, may_be_bound = iter([one.pod for one in self.queue.unbound]), self._context.may_be_bound
 
         async def work() -> None:
@@ -175,6 +177,7 @@ class Shell:
                         self.send(m.Deleted(pod))
 
         await asyncio.gather(*(work() for _ in range(LOOKUPS_AT_ONCE)))
+        return m.LookedUp()
 
     # Events.
 
@@ -184,9 +187,10 @@ class Shell:
         if self.queue.has_pods or self.queue.unused:
             was, now = ({pod.uid: pod for pod in pods.values()} for pods in (before, announced.pods))
             bound = [pod for uid, pod in now.items() if uid not in was and self._is_aligned(pod)]
-            others = [pod for pod in self._coming() if pod.uid not in self._ended_at and self.queue.has_pods]
+            ended = [pod for uid, pod in was.items() if uid not in now]
+            unannounced = self._coming() if self.queue.has_pods else []
             ordered = lists == announced.lists and not announced.dropped
-            self.send(m.Watched(bound, [pod for uid, pod in was.items() if uid not in now], others, ordered))
+            self.send(m.Watched(bound, ended, unannounced, ordered))
 
     def _coming(self) -> list[Pod]:
         """Return the aligned pods that are bound and not admitted, apart from those that were allowed."""

@@ -99,7 +99,7 @@ class Turns(Mode):
     @property
     def decided(self) -> Decided:
         steps = self._shell.queue.steps
-        return Decided(steps[0][1].decision) if steps and steps[0][1].decision.steers else self._decided
+        return Decided(steps[0].step.decision) if steps and steps[0].step.decision.steers else self._decided
 
     @property
     def busy(self) -> bool:
@@ -128,13 +128,13 @@ class Turns(Mode):
 
     def listed(self) -> None:
         self._planner.contradiction.follow()
-        self._shell.send(None)
+        self._shell.send(m.Tick())
 
     def pods_changed(self, *, ended: bool) -> None:
         self._shell.pods_changed()
 
     def preference_requested(self, resource: ResourceName) -> bool:
-        self._shell.send(m.Asked())
+        self._shell.send(m.PreferenceRequested())
         # No List is needed if the pod is planned for one NUMA node, and has no other devices.
         for entry, _ in self._shell.queue.steps[:1]:
             devices = {name for name in entry.pod.effective_limits if is_device(name)} - {MARKER}
@@ -143,7 +143,7 @@ class Turns(Mode):
         return True
 
     def preferred(self, granted: Granted) -> None:
-        self._shell.send(m.Asked((granted[0], len(granted[1]))), granted)
+        self._shell.send(m.Preferred((granted[0], len(granted[1]))), granted)
 
     async def before_grant(self, granted: Granted) -> None:
         shell, grant, clock = self._shell, (granted[0], len(granted[1])), self._context.clock
@@ -155,7 +155,8 @@ class Turns(Mode):
     def granted(self, granted: Granted) -> None:
         (resource, ids), expected = granted, self._shell.queue.expected
         self.report.grants.pop(granted, None)
-        self._shell.granted(resource)
+        if self._shell.queue.history.may_be_for_gone_pod(resource, self._context.clock()):
+            self._context.node.pod_lost()
         if expected or self._takes_turns:
             announced = any(one.by_gate and resource in one.pod.effective_limits for one in expected)
             self.report.allocated(announced=announced)
@@ -173,14 +174,13 @@ class Turns(Mode):
     def interrupt(self, decided: Decided) -> None:
         self._decided = decided
         for refusal in decided.decision.refusals[:1]:
-            self._shell.send(refusal)
+            self._shell.send(m.Interrupted(refusal))
 
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
         return self.report.grants.get(granted)
 
-    def is_blameless(self, pod: PodKey) -> bool:
-        expected = (one.blameless for one in self._shell.queue.expected if one.pod.key == pod)
-        return next(expected, self._shell.blameless.get(pod, False))
+    def is_unaffected(self, pod: PodKey) -> bool:
+        return self._shell.queue.is_unaffected(pod)
 
     async def drain(self) -> None:
         self.draining, times, shell = True, self._context.times, self._shell

@@ -1,0 +1,58 @@
+"""Records of the pods that have left the queue, because the kubelet can still admit or reject them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from math import inf
+from typing import TypeVar
+
+from numaplace.core.model.names import PodKey, ResourceName
+from numaplace.core.model.pod import Pod, PodUid
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+MAX_RECORDS = 1024
+LATE_SECONDS = 60.0
+"""A bound pod that is overdue may still be admitted for so long."""
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """Each mapping keeps its newest ``MAX_RECORDS`` keys."""
+
+    ended: Mapping[PodUid, float] = field(default_factory=dict)
+    """The bound pods whose turns have ended, and until when the kubelet may still admit each of them."""
+    gone_until: Mapping[ResourceName, float] = field(default_factory=dict)
+    """Until then, an Allocate call for the resource may be for a pod that the API server has deleted."""
+    unaffected: Mapping[PodKey, bool] = field(default_factory=dict)
+    """Whether steering is ruled out as the cause if the kubelet rejects the pod."""
+
+    def with_ended(self, pod: Pod, now: float, *, overdue: bool) -> History:
+        return replace(self, ended=_updated(self.ended, {pod.uid: now + LATE_SECONDS if overdue else now}))
+
+    def with_gone(self, pod: Pod, *, until: float) -> History:
+        return replace(self, gone_until=_updated(self.gone_until, dict.fromkeys(pod.effective_limits, until)))
+
+    def with_unaffected(self, pod: Pod, *, unaffected: bool) -> History:
+        return replace(self, unaffected=_updated(self.unaffected, {pod.key: unaffected}))
+
+    def may_be_admitted_late(self, pending: Iterable[Pod], now: float) -> bool:
+        """Return whether one of these bound pods is overdue and may still come, which would spoil a plan."""
+        return any(now < self.ended.get(pod.uid, -inf) for pod in pending)
+
+    def may_be_for_gone_pod(self, resource: ResourceName, now: float) -> bool:
+        """Return whether the devices of an Allocate call may go to a pod that no List will show."""
+        return now < self.gone_until.get(resource, -inf)
+
+
+def _updated(records: Mapping[_K, _V], changes: Mapping[_K, _V]) -> Mapping[_K, _V]:
+    updated = dict(records)
+    for key, value in changes.items():
+        updated.pop(key, None)  # The key becomes the newest.
+        updated[key] = value
+    for oldest in list(islice(updated, max(len(updated) - MAX_RECORDS, 0))):
+        del updated[oldest]
+    return updated
