@@ -1,7 +1,7 @@
 """The queue of turns between a gate, an API server and the ported kubelet, in virtual time.
 
 Each number of a history picks one of the things that can happen next. Watch, Lists, device lists and calls
-are late by as much as the history says.
+are late by as much as the history says. The device lists are those of the daemon's own ``Publisher``.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import union_of
@@ -18,10 +19,13 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.request import Request
 from numaplace.core.steering.arrivals import holders
 from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.published_topology import published_devices
 from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.value import ConfirmTopology, MakePlan, Phase, Queue, ReadState, Timing
 from numaplace.core.steering.turn import grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyOptions
+from numaplace.daemon.features.steering.publisher import Publisher
+from numaplace.daemon.features.steering.times import Times
 from steering_machine import GIB, GPU, Hardware, Machine, per_node
 
 HARDWARE = Hardware(2, (8, 8), (16, 16), {GPU: per_node(4, 4)})
@@ -29,6 +33,30 @@ NODE, SPREAD = HARDWARE.steering_node(), PlacementSettings(strategy=Strategy.LEA
 TIMING = Timing(arrival_seconds=1.5, admission_seconds=5.0, quick_poll_seconds=0.01, slow_poll_seconds=0.5)
 SHAPES = [[(1, 1)], [(1, 1)], [(5, 1)], [(1, 2)], [(1, 3)], [(3, 0)], [(1, 1), (2, 1)]]
 """Each container's CPUs and GPUs."""
+
+
+class Gpus:
+    """The publisher's context and its only resource: the GPUs as the daemon knows them, and its last list."""
+
+    times, next_checkpoint, report = Times(), None, SimpleNamespace(list_sent=lambda _: None)
+
+    def __init__(self, clock):
+        self.clock = clock
+        self.listed = self.granted = frozenset()
+        self.sent = self._devices = tuple(HARDWARE.device_tables[GPU].values())
+
+    def resources(self):
+        return {GPU: self}
+
+    def in_use(self, _resource):
+        return self.listed | self.granted
+
+    def recorded(self, _resource):
+        return self.listed - self.granted
+
+    def publish(self, withheld, *, in_use):
+        before, self.sent = self.sent, published_devices(self._devices, in_use=in_use, withheld=withheld)
+        return self.sent != before
 
 
 class World:
@@ -42,6 +70,8 @@ class World:
         self.calls, self.news, self.watched, self.ended = [], [], {}, set()
         self.excused, self.unsteered, self.skipped, self.disturbed = set(), set(), False, False
         self.list, self.ahead = self.machine.snapshot(), {}
+        self.gpus = Gpus(lambda: self.now)
+        self.publisher = Publisher(self.gpus)
         allocate = self.machine.kubelet.devices.allocate
         self.machine.kubelet.devices.allocate = partial(self._allocate, allocate)
 
@@ -93,8 +123,10 @@ class World:
     def story(self, problem):
         return "\n".join([problem, *self.log])
 
-    def send(self, event):
+    def send(self, event, chosen=frozenset()):
         self.queue, effects = self.advance(self.queue, event, self.now)
+        if self.queue.withheld != self.publisher.withheld:
+            self.publisher.send(self.queue.withheld, chosen={GPU: chosen}, in_call=bool(chosen))
         for effect in effects:
             if isinstance(effect, m.Respond):
                 self._responded(*effect)
@@ -205,15 +237,22 @@ class World:
     # The kubelet.
 
     def _deliver(self):
-        self.machine.publish(self.queue.withheld)
+        self.machine.devices.publish(GPU, self.gpus.sent)
+
+    def _switch(self):
+        """Do what ``Publisher.switch`` does after a recent list."""
+        self.publisher.send(self.queue.withheld, chosen={}, in_call=False)
+        self._deliver()
 
     def _allocate(self, allocate, pod, container, affinity):
         allocate(pod, container, affinity)
         if ids := self.machine.devices.held(pod.uid, container.name).get(GPU):
             self.send(m.PreferenceRequested())
-            self.send(m.Preferred((GPU, len(ids))))
-            self.send(m.Allocated((GPU, len(ids)), [self.machine.tables[GPU][one].mask for one in ids]))
-            self._deliver()
+            grant, chosen = (GPU, len(ids)), frozenset(ids)
+            self.send(m.Preferred(grant), chosen)
+            self.gpus.granted |= chosen
+            self.send(m.Allocated(grant, [self.machine.tables[GPU][one].mask for one in ids]), chosen)
+            self._switch()
 
     def _admit(self):
         pod = self.stored.pop(0)
@@ -256,6 +295,7 @@ class World:
 
     def _list(self):
         self.list = snapshot = self.machine.snapshot()
+        self.gpus.listed, self.gpus.granted = snapshot.device_states[GPU].in_use, frozenset()
         self._sleep(0.001)
         masks = {use.key: [snapshot.container_mask(one) for one in use.containers] for use in snapshot.pods}
         self.send(m.Listed(self.now, masks.keys(), holders(snapshot), masks))
@@ -281,7 +321,7 @@ class World:
                 self.send(m.Watched(unannounced=self._unannounced()))
                 self.send(m.StateRead(self.machine.state()))
             case ConfirmTopology():
-                self._deliver()
+                self._switch()
                 self.send(m.Confirmed())
             case m.Poll():
                 self._list()

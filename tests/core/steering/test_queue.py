@@ -39,6 +39,18 @@ def test_the_histories_reach_every_outcome():
     assert counts.keys() == {"steered", "denied", "other", "compared", "admitted", "gone", "overdue"}
 
 
+def test_the_gpu_of_a_pod_that_ends_does_not_draw_the_planned_pod_to_a_withheld_numa_node():
+    world = World(advance, trouble=False)
+    world._rush([(1, 1)])
+    world.play([])
+    [running] = world.machine.kubelet.pods.values()
+    world._rush([(1, 1)])
+    world._end(running)
+    world._admit()
+    [planned] = world.machine.kubelet.pods
+    assert set().union(*world.machine.homes(planned)) == {1}
+
+
 FAULTS = {
     "a busy pod meets the topology of the pods that it overtakes": (
         "self._expect_unplanned(entry.pod, why, by_gate=True)",
