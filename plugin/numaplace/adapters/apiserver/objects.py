@@ -110,10 +110,15 @@ class _ExtendedClaim(msgspec.Struct, rename="camel", frozen=True):
     request_mappings: tuple[_RequestMapping, ...] | None = None
 
 
+class _SecurityContext(msgspec.Struct):
+    privileged: bool | None = None
+
+
 class _Container(msgspec.Struct, rename="camel"):
     name: _Text
     resources: msgspec.Raw = _NOTHING
     restart_policy: str | None = None
+    security_context: _SecurityContext | None = None
 
 
 class _Spec(msgspec.Struct, rename="camel"):
@@ -122,6 +127,7 @@ class _Spec(msgspec.Struct, rename="camel"):
     resources: msgspec.Raw = _NOTHING
     overhead: msgspec.Raw = _NOTHING
     resource_claims: list[_PodClaim] | None = None
+    host_network: bool | None = None
 
 
 class _HostPath(msgspec.Struct):
@@ -274,6 +280,12 @@ class KnownPod:
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
                 claims=self._claims(spec),
+                host_network=bool(spec.host_network),
+                privileged=tuple(
+                    one.name
+                    for one in (*init, *own)
+                    if one.security_context and one.security_context.privileged
+                ),
             )
             if self.resizing is not None:
                 pod = _as_allocated(pod, self.resizing)

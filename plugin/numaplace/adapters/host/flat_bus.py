@@ -26,7 +26,7 @@ def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
         return False
     if {gpu[GPUDIRECT] for gpu in gpus} & {nic[GPUDIRECT] for nic in nics}:
         return False
-    if any(_has_real_root_port(roots, gpu) for gpu in gpus):
+    if any(has_real_root_port(roots, gpu) for gpu in gpus):
         return False
     return roots.topology_file is None or bool(topology_file_problems(roots))
 
@@ -35,7 +35,7 @@ def _sites(located: LocatedResources, kind: DeviceKind) -> set[Site]:
     return {site for there in located.values() if there.kind is kind for site in there.sites.values()}
 
 
-def _has_real_root_port(roots: HostRoots, site: Site) -> bool:
+def has_real_root_port(roots: HostRoots, site: Site) -> bool:
     if site[Level.PXB] == site[Level.CARD]:
         return False
     address = site[Level.PXB].rpartition("/")[2]

@@ -91,6 +91,7 @@ class Device:
     ``nodes`` are its NUMA nodes, ascending; empty means no topology (unknown or -1).
     ``group`` is what it shares hardware with: a VF's PF, a GPU partition's parent; empty means itself.
     ``pci_path`` is where it is, for a VF where its PF is; empty means not known.
+    ``address`` is its own PCI address, if its source states one apart from the id.
     """
 
     id: DeviceId
@@ -100,6 +101,7 @@ class Device:
     edits: ContainerEdits = NO_EDITS
     pci_path: PciPath = ()
     kind: DeviceKind = DeviceKind.OTHER
+    address: str = ""
 
     @property
     def mask(self) -> int:

@@ -88,7 +88,8 @@ class Pod:
     ``pod_level``: the pod itself has resources; ``pod_requests`` are those that it asks for, ``overhead``
     what its runtime needs beside the containers. ``annotations`` are those of numaplace only.
     ``created_seconds`` is Unix time, 0 if not known. ``qos`` follows from the containers' CPU and memory,
-    pod-level resources aside; managers look at it for each container.
+    pod-level resources aside; managers look at it for each container. ``privileged`` names the privileged
+    containers.
     """
 
     uid: PodUid
@@ -102,6 +103,8 @@ class Pod:
     annotations: Mapping[str, str] = field(default_factory=dict)
     created_seconds: int = field(default=0, compare=False)
     claims: tuple[ClaimRef, ...] = ()
+    host_network: bool = False
+    privileged: tuple[str, ...] = ()
     qos: QosClass = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:

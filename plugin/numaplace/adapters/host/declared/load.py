@@ -95,7 +95,8 @@ def _device(keys: Keys) -> Device:
         nodes=tuple(sorted(nodes)),
         group=keys.value("group", _QUOTED_TEXT, ""),
         kind=keys.value("kind", _KIND, DeviceKind.OTHER),
-        pci_path=_pci_path(keys),
+        address=(address := keys.value("pciAddress", PCI_ADDRESS, "").lower()),
+        pci_path=_pci_path(keys, address),
         healthy=keys.value("healthy", BOOL, default=True),
         edits=ContainerEdits(
             device_nodes=tuple(_device_nodes(keys)),
@@ -109,9 +110,8 @@ def _device(keys: Keys) -> Device:
     return device
 
 
-def _pci_path(keys: Keys) -> PciPath:
+def _pci_path(keys: Keys, address: str) -> PciPath:
     """Return the path; of a device whose address alone is given, only that."""
-    address = keys.value("pciAddress", PCI_ADDRESS, "").lower()
     path = keys.values("pciPath", PCI_NAME)
     if address and path:
         keys.problem("may not be set together with pciAddress", name="pciPath")

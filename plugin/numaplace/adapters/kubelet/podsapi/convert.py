@@ -109,6 +109,12 @@ def _pod_of(raw: bytes) -> Pod | None:
             created_seconds=meta.creation_timestamp.seconds,
             # The kubelet's own status drops the claims' names, and only the API server has their devices.
             claims=(ClaimRef(),) if spec.resource_claims else (),
+            host_network=spec.host_network,
+            privileged=tuple(
+                one.name
+                for one in (*spec.init_containers, *spec.containers)
+                if one.security_context.privileged
+            ),
         )
         status = message.status
         statuses = islice(chain(status.init_container_statuses, status.container_statuses), MAX_CONTAINERS)

@@ -50,7 +50,12 @@ def cards_of(
         place = places.place_of(address) if address else Place()
         healthy = not all(part.tainted for part in parts)
         device = Device(
-            DeviceId(id_), tuple(nodes[:1]), healthy=healthy, pci_path=place.path, kind=place.kind
+            DeviceId(id_),
+            tuple(nodes[:1]),
+            healthy=healthy,
+            pci_path=place.path,
+            kind=place.kind,
+            address=address,
         )
         cards |= dict.fromkeys((part.key for part in parts), Card(resource, device))
     return cards
