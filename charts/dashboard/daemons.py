@@ -322,13 +322,15 @@ KUBELET = Row(
             "Per 5 minutes: registrations by result (each kubelet restart causes one), restarted daemon "
             "tasks and configuration reloads. Also daemons that are not serving normally, by handover "
             "state, nodes without inotify, and nodes whose watchdog has killed a daemon within an hour. "
-            "All should be rare.",
+            "Also responses that lack a container's variables. All should be rare.",
             {
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_registrations_total{{{OURS}}}[5m]))",
                 "restarted {{task}}": "sum by (task) "
                 f"(increase(numaplace_task_restarts_total{{{HERE}}}[5m]))",
                 "reloads {{result}}": f"sum by (result) (increase(numaplace_reloads_total{{{HERE}}}[5m]))",
+                "variables omitted: {{reason}}": "sum by (reason) "
+                f"(increase(numaplace_variables_omitted_total{{{HERE}}}[5m]))",
                 "daemons {{state}}": f'sum by (state) (numaplace_handover_state{{{HERE},state!="serving"}})',
                 "nodes without inotify": without(by_node("numaplace_inotify_available")),
                 "nodes with a watchdog kill": "count(time() - "

@@ -23,6 +23,7 @@ from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
     HandoverState,
+    Omission,
     RegistrationResult,
     RejectionResult,
     ReloadResult,
@@ -152,6 +153,7 @@ def trouble(metrics: Metrics) -> None:
         metrics.nri.container(reason)
     metrics.podresources_call("List", "UNAVAILABLE")
     metrics.restarted("poller")
+    metrics.variables_omitted(Omission.DEVICE)
     metrics.reloaded(ReloadResult.REFUSED)
     metrics.cluster_watch_call("watch", "UNAVAILABLE")
     metrics.dra_call("resourceclaims", "get", "403")

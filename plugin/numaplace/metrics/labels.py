@@ -44,6 +44,16 @@ class VendorRegistrationResult(StrEnum):
     """It was malformed."""
 
 
+class Omission(StrEnum):
+    """Why a container may lack ``NUMAPLACE_GPU_*`` variables."""
+
+    CONTAINER = "container-unknown"
+    DEVICE = "device-unknown"
+    NOT_RELAYED = "not-relayed"
+    DEADLINE = "deadline"
+    ERROR = "error"
+
+
 class RegistrationResult(StrEnum):
     """How a registration with the kubelet went."""
 

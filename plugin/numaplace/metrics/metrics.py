@@ -22,6 +22,7 @@ from numaplace.metrics.labels import (
     Alignment,
     FallbackReason,
     HandoverState,
+    Omission,
     RegistrationResult,
     RejectionResult,
     ReloadResult,
@@ -63,6 +64,9 @@ class Metrics:
             "paired_containers",
             "Containers with GPUs and NICs, by the farthest of their pairs on the PCI bus.",
             "level",
+        )
+        self._variables_omitted = families.counter(
+            "variables_omitted", "Responses that lack NUMAPLACE_GPU_* variables.", "reason"
         )
         self._durations = families.histogram(
             "decision_duration_seconds", "Time from a request to its response.", "resource"
@@ -198,6 +202,9 @@ class Metrics:
 
     def aligned(self, resource: ResourceName, alignment: Alignment) -> None:
         self._alignments.at(resource, alignment).inc()
+
+    def variables_omitted(self, reason: Omission) -> None:
+        self._variables_omitted.at(reason).inc()
 
     def set_paired(self, counts: Mapping[Level, int]) -> None:
         """Set how many containers have their farthest pair at each level."""

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from numaplace import __version__
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
 from numaplace.adapters.kubelet.sockets import socket_prefix
+from numaplace.doctor.checks.variables import variables
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding
 from numaplace.metrics.labels import HandoverState
@@ -37,6 +38,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
         yield _ready(seen)
         yield from _handover(facts, seen)
         yield from _complaints(seen)
+        yield from variables(seen)
 
 
 def _silent(facts: Facts, seen: DaemonFact) -> Finding:

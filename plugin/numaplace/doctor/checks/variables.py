@@ -1,0 +1,27 @@
+"""Containers that started without some of their ``NUMAPLACE_GPU_*`` variables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from numaplace.doctor.facts import DaemonFact
+from numaplace.doctor.findings import Finding
+from numaplace.metrics.labels import Omission
+
+_ADVICE: Mapping[str, str] = {
+    Omission.CONTAINER: "the daemon needs PodResources, and pod specs from the API server or the Pods API",
+    Omission.DEVICE: "the daemon's log names the resource; see the limits in docs/variables.md",
+    Omission.NOT_RELAYED: "relay the plugins of all GPUs and NICs (docs/relay.md), or set nri.mode",
+    Omission.DEADLINE: "give the daemon more CPU, or raise deadline",
+}
+
+
+def variables(daemon: DaemonFact) -> Iterator[Finding]:
+    for sample in daemon.values("numaplace_variables_omitted_total"):
+        reason = sample.labels.get("reason", "")
+        yield Finding.warning(
+            "variables-omitted",
+            "some containers may lack NUMAPLACE_GPU_* variables",
+            f"{reason}: {sample.value:.0f} since the daemon started",
+            _ADVICE.get(reason, "see the daemon's log") + ". If no pod reads them, set variables: false",
+        )
