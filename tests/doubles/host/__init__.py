@@ -218,8 +218,10 @@ class FakeHost:
     def rdma(self, address: str) -> None:
         base, number = self.tree.pci(address), self._rdma_devices
         self._rdma_devices += 1
-        self.tree.directory(f"{base}/infiniband/mlx5_{number}")
-        self.tree.directory(f"{base}/infiniband_verbs/uverbs{number}")
+        self.tree.file(f"{base}/infiniband/mlx5_{number}/ports/1/state", "4: ACTIVE")
+        verbs = f"{base}/infiniband_verbs/uverbs{number}"
+        self.tree.link(f"{verbs}/device", base)
+        self.tree.link(f"sys/class/infiniband_verbs/uverbs{number}", verbs)
         for name in (f"umad{number}", f"issm{number}"):
             self.tree.directory(f"{base}/infiniband_mad/{name}")
         for name in (f"uverbs{number}", f"umad{number}", f"issm{number}", "rdma_cm"):
