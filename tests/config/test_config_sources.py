@@ -26,6 +26,7 @@ OTHER_VALUES = {
     "weights": "cpu=3",
     "preferClosestNUMANodes": "true",
     "followCPUs": "false",
+    "variables": "true",
     "maxAllowableNUMANodes": "9",
     "deadline": "50ms",
     "rescanInterval": "30s",

@@ -474,6 +474,7 @@ CARRIED = {
     "weights": "cpu=3",
     "preferClosestNUMANodes": True,
     "followCPUs": False,
+    "variables": True,
     "closeness": [[GPU, VF]],
     "maxAllowableNUMANodes": 9,
     "resources[].strategy": "none",

@@ -20,7 +20,7 @@ from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.document import numa_list, step_document
 from numaplace.simulate.simulator.explain import DecisionView, Explanation, Leftover, MaskView
-from numaplace.simulate.simulator.results import Steered
+from numaplace.simulate.simulator.results import ContainerResult, Steered
 
 MOST_ROWS = 24
 
@@ -143,7 +143,13 @@ def as_text(explanation: Explanation, *, colour: bool = False) -> str:
     if explanation.leftovers:
         parts.append("\n".join(map(_leftover_text, explanation.leftovers)))
     parts.append(steps_table([explanation.created], colour=colour))
+    parts.extend(_variables_text(one) for one in explanation.created.containers if one.variables)
     return "\n\n".join(parts)
+
+
+def _variables_text(container: ContainerResult) -> str:
+    lines = (f"  {name}={value}" for name, value in container.variables.items())
+    return "\n".join([f"Variables of container {container.name}:", *lines])
 
 
 def _shared(explanation: Explanation) -> Iterator[str]:

@@ -419,6 +419,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         Closeness,
         ClosenessReader("pairs of resources whose devices should share a PCIe switch"),
     ] = CLOSENESS_AUTO
+    variables: Annotated[
+        bool, Leaf(BOOL, "whether containers get NUMAPLACE_GPU_* variables with each GPU's CPUs and NICs")
+    ] = False
     max_allowable_numa_nodes: Annotated[int, Leaf(integer(8, 64), "maximum number of NUMA nodes")] = (
         msgspec.field(default=8, name="maxAllowableNUMANodes")
     )

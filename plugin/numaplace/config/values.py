@@ -53,7 +53,7 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
     def effective(config: Section) -> Section:
         if strategy is not None and is_null(config.entries.get("strategy")):
             config = _merged(config, Section(config.where, {"strategy": Scalar(top.place("goal"), strategy)}))
-        config = config if strategy is None else _with_attach(_with_fit_labels(config))
+        config = config if strategy is None else _with_variables(_with_attach(_with_fit_labels(config)))
         return _with_vendors(_with_gate(config, gate), vendors)
 
     yield "config", effective(common)
@@ -82,6 +82,12 @@ def _with_attach(config: Section) -> Section:
         return config
     section = Section(config.where, {"attach": Scalar(config.where, "true", "bool")})
     return _merged(config, Section(config.where, {"relay": section}))
+
+
+def _with_variables(config: Section) -> Section:
+    if not is_null(config.entries.get("variables")):
+        return config
+    return _merged(config, Section(config.where, {"variables": Scalar(config.where, "true", "bool")}))
 
 
 def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:

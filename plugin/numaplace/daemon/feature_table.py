@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from numaplace.daemon.features.pinning.feature import PinningFeature
     from numaplace.daemon.features.relay.feature import RelayFeature
     from numaplace.daemon.features.steering.feature import SteeringFeature
+    from numaplace.daemon.features.variables.feature import VariablesFeature
 
 _F = TypeVar("_F", bound=Feature)
 _IN = "numaplace.daemon.features"
@@ -42,10 +43,13 @@ class Row(Generic[_F]):
 
 
 CLAIMS: Row[ClaimTracker] = Row(f"{_IN}.dra.claims:ClaimTracker", api_server=True)
+VARIABLES: Row[VariablesFeature] = Row(
+    f"{_IN}.variables.feature:VariablesFeature", lambda config: config.variables, {"claims": CLAIMS}
+)
 PINNING: Row[PinningFeature] = Row(
     f"{_IN}.pinning.feature:PinningFeature",
     lambda config: config.nri.mode is not NriMode.OFF,
-    {"claims": CLAIMS},
+    {"claims": CLAIMS, "variables": VARIABLES},
 )
 STEERING: Row[SteeringFeature] = Row(f"{_IN}.steering.feature:SteeringFeature", needs={"pinning": PINNING})
 RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda config: config.has_relay)
@@ -53,6 +57,7 @@ RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda confi
 FEATURES: tuple[Row[Any], ...] = (
     RELAY,
     CLAIMS,
+    VARIABLES,
     PINNING,
     STEERING,
     Row(f"{_IN}.dra.report:ClaimsReport", needs={"tracker": CLAIMS}),

@@ -19,7 +19,7 @@ from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
 from numaplace.daemon.endpoints import NodeEndpoints
 from numaplace.daemon.explainer import Explainer, NodeAtMoment
 from numaplace.daemon.feature import NodeServices, Tasks
-from numaplace.daemon.feature_table import CLAIMS, PINNING, RELAY, STEERING, Features
+from numaplace.daemon.feature_table import CLAIMS, PINNING, RELAY, STEERING, VARIABLES, Features
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.features.steering.times import Times
@@ -159,6 +159,7 @@ class Node:
             checkpoint=self._kubelet.checkpoint,
             on_accepted=self._accepted,
             before_first=None if pinning is None else pinning.until_connected,
+            variables=self.features.get(VARIABLES),
         )
         self.endpoints = NodeEndpoints(self.services, self.features, self._plugins.handover)
         self.port: int | None = None

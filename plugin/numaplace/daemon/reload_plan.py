@@ -23,6 +23,7 @@ def fixed_parts(config: Config) -> tuple[object, ...]:
         _allocation_parts(config),
         config.poll_interval_seconds,
         config.has_relay,
+        config.variables,
     )
 
 

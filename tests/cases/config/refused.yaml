@@ -4,7 +4,7 @@
   text: |
     strategie: none
   problems:
-    - 'FILE:1: unknown key "strategie": expected one of strategy, weights, preferClosestNUMANodes, followCPUs, closeness, maxAllowableNUMANodes, deadline, rescanInterval, pollInterval, resources, relay, placement, nri, steering, gate, cluster, kubelet, host, http (did you mean "strategy"?)'
+    - 'FILE:1: unknown key "strategie": expected one of strategy, weights, preferClosestNUMANodes, followCPUs, closeness, variables, maxAllowableNUMANodes, deadline, rescanInterval, pollInterval, resources, relay, placement, nri, steering, gate, cluster, kubelet, host, http (did you mean "strategy"?)'
 - id: unknown key deep in a list
   text: |
     resources:

@@ -12,8 +12,15 @@ from collections.abc import Awaitable, Callable, Generator
 from google.protobuf.message import DecodeError
 
 from numaplace.adapters.nri.api import nri_pb2 as pb
-from numaplace.adapters.nri.convert import container_of, encode_created, encode_updates, pod_of, resources_of
-from numaplace.adapters.nri.plugin import SUBSCRIBED, Event, Observer, Plugin
+from numaplace.adapters.nri.convert import (
+    container_of,
+    encode_created,
+    encode_updates,
+    encode_variables,
+    pod_of,
+    resources_of,
+)
+from numaplace.adapters.nri.plugin import SUBSCRIBED, Environment, Event, Observer, Plugin
 from numaplace.adapters.nri.starting import RepeatedUpdates
 from numaplace.adapters.nri.ttrpc import FAILED_PRECONDITION, UNIMPLEMENTED, Call, StatusError
 from numaplace.adapters.nri.values import Container, ContainerState, Pod, Runtime
@@ -25,6 +32,8 @@ LONGEST_SECONDS = 1.0
 """An answer takes at most this long, and at most half of what the runtime allows."""
 SYNCHRONIZE_SHARE = 0.9
 """Synchronize gets nearly all that the runtime allows: without its list the connection is of no use."""
+ENVIRONMENT_SHARE = 0.4
+"""A new container's variables get this part of the plugin's time in addition, so they cannot make it late."""
 MAX_LISTED = 100_000
 """More pods and containers than any node has: a runtime that lists more does not stop."""
 
@@ -34,7 +43,8 @@ _NOTHING = b""
 class Answers:
     """The server's side of one connection."""
 
-    def __init__(self, plugin: Plugin, observer: Observer) -> None:
+    def __init__(self, plugin: Plugin, observer: Observer, *, environment: Environment | None = None) -> None:
+        self._environment = environment
         self._plugin = plugin
         self._observer = observer
         self.synchronized = asyncio.Event()
@@ -68,6 +78,7 @@ class Answers:
         began = clock()
         self.repeated.between_calls.clear()
         try:
+            variables = await self._variables(call)
             answer, outcome = await self._in_time(call, method)
         except PodRefusedError as error:
             self._observer.answered(call.method, "rejected", clock() - began)
@@ -78,7 +89,25 @@ class Answers:
         if call.method == "Synchronize" and outcome != "ok":
             # The plugin would take for free what others have. Only a new connection brings another list.
             raise PeerError(f"the list of containers was not processed: {outcome}", code="ABORTED")
-        return answer
+        return answer + variables
+
+    async def _variables(self, call: Call) -> bytes:
+        """Return the part of a response that sets a new container's variables."""
+        if self._environment is None or call.method != "CreateContainer":
+            return _NOTHING
+        try:
+            request = pb.ContainerRequest.FromString(call.payload)
+            variables = await self._environment.missing(
+                (request.pod.namespace, request.pod.name),
+                request.container.name,
+                uid=request.pod.uid,
+                env=(item.decode(errors="replace") for item in request.container.env),
+                limit_seconds=_limit_seconds(call) * ENVIRONMENT_SHARE,
+            )
+        except Exception as error:  # noqa: BLE001 - an error would fail the container
+            self._observer.failed(call.method, error)
+            return _NOTHING
+        return encode_variables(variables) if variables else _NOTHING
 
     async def _in_time(
         self, call: Call, method: Callable[[bytes], Awaitable[bytes | None]]

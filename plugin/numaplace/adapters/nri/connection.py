@@ -13,7 +13,7 @@ from numaplace.adapters.nri.answers import Answers
 from numaplace.adapters.nri.api import nri_pb2 as pb
 from numaplace.adapters.nri.convert import encode_updates
 from numaplace.adapters.nri.mux import PLUGIN_STREAM, RUNTIME_STREAM, Receiver, Sender, read_frames
-from numaplace.adapters.nri.plugin import Identity, Observer, Plugin
+from numaplace.adapters.nri.plugin import Environment, Identity, Observer, Plugin
 from numaplace.adapters.nri.starting import takes_unasked_updates
 from numaplace.adapters.nri.ttrpc import Client, Server
 from numaplace.adapters.nri.values import Update
@@ -40,7 +40,13 @@ class Pauses(Protocol):
 
 
 async def serve(
-    socket: Path, plugin: Plugin, identity: Identity, *, observer: Observer, pauses: Pauses
+    socket: Path,
+    plugin: Plugin,
+    identity: Identity,
+    *,
+    observer: Observer,
+    pauses: Pauses,
+    environment: Environment | None = None,
 ) -> NoReturn:
     """Keep the plugin connected to the runtime at ``socket``, until cancelled.
 
@@ -48,7 +54,7 @@ async def serve(
     ``Plugin.synchronize``, so nothing has to be remembered over a lost one.
     """
     while True:
-        session, tried = _Session(plugin, observer), _stamp(socket)
+        session, tried = _Session(plugin, observer, environment=environment), _stamp(socket)
         try:
             reason = await asyncio.create_task(session.run(socket, identity))
         except OSError as error:
@@ -78,9 +84,9 @@ def _stamp(socket: Path) -> tuple[int, int] | None:
 class _Session:
     """One connection, from the first byte to the last."""
 
-    def __init__(self, plugin: Plugin, observer: Observer) -> None:
+    def __init__(self, plugin: Plugin, observer: Observer, *, environment: Environment | None) -> None:
         self._plugin = plugin
-        self._answers = Answers(plugin, observer)
+        self._answers = Answers(plugin, observer, environment=environment)
 
     @property
     def synchronized(self) -> bool:

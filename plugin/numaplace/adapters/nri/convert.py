@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from numaplace.adapters.nri.api import nri_pb2 as pb
 from numaplace.adapters.nri.values import Adjustment, Container, Pod, Resources, Update
@@ -59,6 +59,12 @@ def encode_created(adjustment: Adjustment, updates: Iterable[Update]) -> bytes:
     for key, value in adjustment.annotations.items():
         adjust.annotations[key] = value
     return message.SerializeToString() + encode_updates(pb.CreateContainerResponse, updates)
+
+
+def encode_variables(variables: Mapping[str, str]) -> bytes:
+    """Return bytes to append to a response to CreateContainer: protobuf merges concatenated messages."""
+    env = [pb.KeyValue(key=name, value=value) for name, value in variables.items()]
+    return pb.CreateContainerResponse(adjust=pb.ContainerAdjustment(env=env)).SerializeToString()
 
 
 def encode_updates(message: type[_HasUpdates], updates: Iterable[Update]) -> bytes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Protocol
@@ -87,6 +87,19 @@ class Plugin(Protocol):
         Updates passed to ``push`` are sent at once if the runtime allows it, else with the next response.
         """
         del push
+
+
+class Environment(Protocol):
+    """Adds environment variables to new containers, whether or not the plugin changes them."""
+
+    async def missing(
+        self, key: tuple[str, str], name: str, *, uid: str, env: Iterable[str], limit_seconds: float
+    ) -> Mapping[str, str]:
+        """Return the variables to add to a container, in time. ``key`` is its pod's namespace and name.
+
+        ``env`` has its ``NAME=value`` items, including those from earlier plugins. None of these names may be
+        returned: the runtime fails a container if two plugins set one variable.
+        """
 
 
 class Observer(Protocol):

@@ -6,9 +6,11 @@ from collections.abc import Awaitable, Callable, Collection, Set
 from dataclasses import dataclass
 from typing import Protocol
 
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
@@ -42,6 +44,15 @@ class ResourceSteering(Protocol):
     def kubelet_lost(self) -> None: ...
 
 
+class Variables(Protocol):
+    """Tells containers their placement (``daemon.features.variables``)."""
+
+    async def added_to(
+        self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
+    ) -> pb.AllocateResponse:
+        """Return the reply with variables, before the grant is noted. Raises only the errors of the reply."""
+
+
 @dataclass(frozen=True, slots=True)
 class ResourceContext:
     """Shared by all resources of a node. ``clock`` is monotonic, in seconds.
@@ -63,6 +74,7 @@ class ResourceContext:
     checkpoint: Checkpoint | None = None
     on_accepted: Callable[[], None] = lambda: None
     before_first: Callable[[], Awaitable[None]] | None = None
+    variables: Variables | None = None
 
 
 @dataclass(frozen=True, slots=True)

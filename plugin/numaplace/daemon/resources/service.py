@@ -13,6 +13,7 @@ from numaplace.adapters.kubelet.plugin.devicelist import DeviceListBroadcaster, 
 from numaplace.adapters.kubelet.plugin.service import Prefer
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
+from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.call import Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
@@ -45,6 +46,7 @@ class ResourceService:
         self._node_state = context.node_state
         self._decider = context.decider
         self._steering = context.steering
+        self._variables = context.variables
 
     @property
     def settings(self) -> PlacementSettings:
@@ -148,8 +150,10 @@ class ResourceService:
 
         The list for the next admission leaves before the answer, if steering acts here.
         """
-        reply = await self._allocated(request)
-        ids = allocated_ids(request)
+        ids, allocation = allocated_ids(request), self._allocated(request)
+        if self._variables is not None:
+            allocation = self._variables.added_to(allocation, DeviceBlock(self.resource, tuple(ids)))
+        reply = await allocation
         if self.in_front:
             asyncio.get_running_loop().call_soon(self._node_state.granted, self.resource, ids)
         elif self._steering.acts:

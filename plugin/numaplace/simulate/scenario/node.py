@@ -31,6 +31,8 @@ _NUMACTL_LABELS = re.compile(r"^[ \t]*(node\b.*|[0-9]+:)", re.MULTILINE)
 """The title, the heading and the row labels of the distances."""
 _BYTES = re.compile(r"([0-9.]+) *([kKMGT])i?B")
 
+_RdmaNames = dict[tuple[ResourceName, DeviceId], str]
+
 
 def _parse_size(text: str) -> int:
     """Also take ``4095 MB`` of ``numactl`` and ``4193280 kB`` of ``meminfo``; their units are binary."""
@@ -49,9 +51,9 @@ def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
     topology = keys.mapping("cpuTopology")
     if topology is not None:
         groups = _read_cpu_groups(topology, nodes)
-    devices, notes = _read_devices(keys, [node.id for node in nodes])
+    devices, rdma_names, notes = _read_devices(keys, [node.id for node in nodes])
     keys.refuse_rest()
-    return Machine(nodes, distances, groups, devices), notes
+    return Machine(nodes, distances, groups, devices, rdma_names), notes
 
 
 def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
@@ -181,7 +183,8 @@ def _check_once(
 
 def _read_devices(
     keys: Keys, known: list[int]
-) -> tuple[dict[ResourceName, tuple[Device, ...]], tuple[str, ...]]:
+) -> tuple[dict[ResourceName, tuple[Device, ...]], _RdmaNames, tuple[str, ...]]:
+    rdma_names: _RdmaNames = {}
     found: dict[ResourceName, dict[DeviceId, Device]] = {}
     with_kind: set[ResourceName] = set()
     with_path: dict[ResourceName, Keys] = {}
@@ -197,7 +200,9 @@ def _read_devices(
             with_path.setdefault(resource, one)
         healthy = one.value("healthy", BOOL, default=True)
         of_resource = found.setdefault(resource, {})
-        for id_ in _read_ids(one, resource, nodes, taken=of_resource):
+        ids = tuple(_read_ids(one, resource, nodes, taken=of_resource))
+        rdma_names |= _read_rdma_names(one, resource, ids)
+        for id_ in ids:
             if id_ in of_resource:
                 one.problem(f'{resource} has a duplicate device "{id_}"', name="ids")
             of_resource[id_] = Device(id_, nodes, group, healthy, pci_path=path, kind=kind)
@@ -208,7 +213,18 @@ def _read_devices(
         for resource, entry in with_path.items()
         if resource not in with_kind
     )
-    return {resource: tuple(devices.values()) for resource, devices in found.items() if resource}, notes
+    return (
+        {resource: tuple(devices.values()) for resource, devices in found.items() if resource},
+        rdma_names,
+        notes,
+    )
+
+
+def _read_rdma_names(keys: Keys, resource: ResourceName, ids: tuple[DeviceId, ...]) -> _RdmaNames:
+    names = keys.values("rdmaNames", TEXT)
+    if names and len(names) != len(ids):
+        keys.problem(f"expected one name for each device ({len(ids)}), not {len(names)}", name="rdmaNames")
+    return {(resource, id_): name for id_, name in zip(ids, names, strict=False)}
 
 
 def read_nodes(keys: Keys, known: list[int]) -> tuple[int, ...]:
@@ -251,3 +267,4 @@ def _read_ids(
         while DeviceId(f"{prefix}-{number}") in taken:
             number += 1
         yield DeviceId(f"{prefix}-{number}")
+        number += 1

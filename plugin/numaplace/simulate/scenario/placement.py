@@ -28,6 +28,7 @@ TOP_LEVEL_KEYS = (
     "preferClosestNUMANodes",
     "followCPUs",
     "closeness",
+    "variables",
     "maxAllowableNUMANodes",
     "resources",
     "nri",
@@ -51,6 +52,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         return scenario
     if goal is not None:
         top_level.setdefault("strategy", goal)
+        top_level.setdefault("variables", True)
     config = Config(**top_level, placement=PlacementConfig(**nested))
     if not given:
         enforcement = _enforcement(config, scenario.kubelet.policy, gated=goal is not None)
@@ -67,6 +69,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         scenario,
         machine=replace(scenario.machine, devices=devices),
         placement=placement_settings(config),
+        variables=config.variables,
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
         attached=frozenset(attached).intersection(devices),

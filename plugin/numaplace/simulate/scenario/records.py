@@ -49,6 +49,7 @@ class Machine:
     distances: tuple[tuple[int, ...], ...] = ()
     cpu_groups: CpuGroups = field(default_factory=CpuGroups)
     devices: Mapping[ResourceName, tuple[Device, ...]] = field(default_factory=dict)
+    rdma_names: Mapping[tuple[ResourceName, DeviceId], str] = field(default_factory=dict)
 
     @property
     def ids(self) -> tuple[int, ...]:
@@ -151,6 +152,7 @@ class Scenario:
 
     ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
     ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
+    ``variables`` is the setting of that name.
     """
 
     machine: Machine
@@ -163,3 +165,4 @@ class Scenario:
     enforcement_place: str = ""
     attached: frozenset[ResourceName] = frozenset()
     notes: tuple[str, ...] = ()
+    variables: bool = False

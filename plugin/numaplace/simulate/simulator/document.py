@@ -133,4 +133,5 @@ def _container(container: ContainerResult) -> dict[str, Any]:
         },
         "pairs": pairs_document(container.pairs),
         **({"lacking": list(container.lacking)} if container.lacking else {}),
+        **({"variables": dict(container.variables)} if container.variables else {}),
     }

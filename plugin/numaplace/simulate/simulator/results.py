@@ -37,7 +37,8 @@ class ContainerResult:
     scores, ``rule`` what decided, ``candidates`` the merged hints that competed, by rising mask; under the
     Topology Manager's policy ``none`` they are the plugin's first placement, if it made one. ``pairs`` are
     those of its devices whose place on the PCI bus is known, whoever has chosen them. ``lacking`` says what
-    the container runs without, where numaplace gives CPUs and memory.
+    the container runs without, where numaplace gives CPUs and memory. ``variables`` are its
+    ``NUMAPLACE_GPU_*`` variables.
     """
 
     name: str
@@ -53,6 +54,7 @@ class ContainerResult:
     placements: Mapping[ResourceName, Placement] = field(default_factory=dict)
     pairs: tuple[Pair, ...] = ()
     lacking: tuple[str, ...] = ()
+    variables: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def numa_nodes(self) -> tuple[int, ...]:

@@ -33,6 +33,7 @@ from numaplace.simulate.simulator.results import (
 )
 from numaplace.simulate.simulator.shares import occupy
 from numaplace.simulate.simulator.steering import Publisher, Steering, Turns
+from numaplace.simulate.simulator.variables import simulated_variables
 
 Observer = Callable[[tuple[NodeUse, ...]], None]
 
@@ -69,6 +70,7 @@ class Simulator:
         managers = managers_for(scenario)
         self._observe = observe
         self._closeness = scenario.placement.closeness
+        self._machine, self._sets_variables = scenario.machine, scenario.variables
         self._other_answer = answer
         self._policy_merge = managers.merge
         self._pinning: PinningPlugin | None = None
@@ -215,10 +217,14 @@ class Simulator:
             devices=held.held_devices(pod.uid, name) if held else {},
             placements=placements,
             pairs=self._pairs(pod, name) if admitted else (),
+            variables=self._variables(pod, name) if admitted and self._sets_variables else {},
         )
         if decision is not None:
             return _decided(result, decision, self.node.topology.mask)
         return _placed(result)
+
+    def _variables(self, pod: Pod, container: str) -> dict[str, str]:
+        return simulated_variables(self._machine, self.node.devices.held(pod.uid, container))
 
     def _pairs(self, pod: Pod, container: str) -> tuple[Pair, ...]:
         held = self.node.devices.held(pod.uid, container)

@@ -12,7 +12,7 @@ from typing import Protocol
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.nri.connection import serve
-from numaplace.adapters.nri.plugin import Identity, Plugin
+from numaplace.adapters.nri.plugin import Environment, Identity, Plugin
 from numaplace.api.nri import CpuPool, NriContainer, NriStatus
 from numaplace.api.state import InactiveFeature
 from numaplace.config.schema import NriMode
@@ -59,8 +59,11 @@ class Pinner(Plugin, Protocol):
 class PinningFeature(Feature):
     """Runs the NRI plugin of ``nri.mode`` while the node is served. ``claims`` locates DRA's devices."""
 
-    def __init__(self, services: NodeServices, *, claims: ClaimSource | None) -> None:
+    def __init__(
+        self, services: NodeServices, *, claims: ClaimSource | None, variables: Environment | None
+    ) -> None:
         super().__init__(services)
+        self._variables = variables
         self._config = services.config()
         self._report = NriReport(
             services.log, services.metrics.nri, clock=services.clock, send=services.send_event
@@ -150,7 +153,14 @@ class PinningFeature(Feature):
             pinned_by, changed = self._others_pin(), 0
             async with asyncio.TaskGroup() as group:
                 connection = group.create_task(
-                    serve(self._config.nri.socket, plugin, IDENTITY, observer=self._report, pauses=pauses)
+                    serve(
+                        self._config.nri.socket,
+                        plugin,
+                        IDENTITY,
+                        observer=self._report,
+                        pauses=pauses,
+                        environment=self._variables,
+                    )
                 )
                 while changed < 2:
                     await asyncio.sleep(KUBELET_SECONDS)

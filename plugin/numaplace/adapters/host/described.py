@@ -1,0 +1,86 @@
+"""Reads the PCI address, position and RDMA names of GPUs and NICs for the variables. Never raises."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from functools import cache
+
+from numaplace.adapters.host.files import exists, link_name, names_in, read_text
+from numaplace.adapters.host.flat_bus import has_real_root_port
+from numaplace.adapters.host.functions_by_id import by_any_rule
+from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES, read_numa_node
+from numaplace.adapters.host.places import PciPlaces
+from numaplace.adapters.host.roots import HostRoots
+from numaplace.core.model.names import DeviceId
+from numaplace.core.model.pci import site_of
+from numaplace.core.variables.function import Function
+
+_VERBS = "class/infiniband_verbs"
+
+
+class HostFunctions:
+    """One reading of the host, which has these ``numa_nodes``. A topology file counts."""
+
+    def __init__(self, roots: HostRoots, numa_nodes: Collection[int]) -> None:
+        self._roots = roots
+        self._numa_nodes = numa_nodes
+        self._places = PciPlaces(roots)
+        self._places.refresh()
+
+    def completed(self, stated: Collection[Function]) -> list[Function]:
+        """Return the devices with the host's facts. Their own records count where the host has none."""
+        ids = [DeviceId(one.id) for one in stated if one.id != one.address]
+        # The rules read the files of every GPU, which VFs do not need.
+        addresses = dict(by_any_rule(self._roots, ids)) if ids else {}
+        function_at = cache(self._function_at)
+        completed = []
+        for one in stated:
+            address = addresses.get(DeviceId(one.id), one.address)
+            found = function_at(address) if address else one
+            completed.append(
+                replace(found, id=one.id, path=one.path or found.path, nodes=found.nodes or one.nodes)
+            )
+        return completed
+
+    def rdma_nics(self, names: Iterable[str]) -> list[Function]:
+        """Return the NICs behind verbs devices (``uverbs0``) or PCI addresses, unless their link is down."""
+        addresses = {name if PCI_ADDRESS.fullmatch(name) else self._behind(name) for name in names}
+        nics = (self._function_at(address) for address in addresses if PCI_ADDRESS.fullmatch(address))
+        return [nic for nic in nics if nic.rdma_names and not self._is_down(nic)]
+
+    def host_rdma_nics(self) -> list[Function]:
+        """Return the RDMA NICs of the host's network. VFs are left out, because they are meant for pods."""
+        verbs = f"{self._roots.sysfs}/{_VERBS}"
+        return self.rdma_nics(name for name in self.verbs() if not exists(f"{verbs}/{name}/device/physfn"))
+
+    def verbs(self) -> list[str]:
+        """Return the names of the host's verbs devices."""
+        return [name for name in names_in(self._roots.sysfs / _VERBS) if name.startswith("uverbs")]
+
+    def _behind(self, verbs: str) -> str:
+        return os.path.basename(os.path.realpath(f"{self._roots.sysfs}/{_VERBS}/{verbs}/device"))
+
+    def _function_at(self, address: str) -> Function:
+        directory = self._directory(address)
+        node = self._places.node_of(address, read_numa_node(self._roots.sysfs, address))
+        path = self._places.path_of(address, physfn=link_name(f"{directory}/physfn"))
+        return Function(
+            id=address,
+            address=address,
+            path=path,
+            nodes=(node,) if node is not None and node in self._numa_nodes else (),
+            has_rdma=exists(f"{directory}/infiniband_verbs"),
+            rdma_names=names_in(f"{directory}/infiniband"),
+            has_real_root_port=has_real_root_port(self._roots, site_of(path, 0)),
+        )
+
+    def _is_down(self, nic: Function) -> bool:
+        """Return whether no port is active. A state reads like ``4: ACTIVE`` or ``1: DOWN``."""
+        directories = [f"{self._directory(nic.address)}/infiniband/{name}/ports" for name in nic.rdma_names]
+        states = [read_text(f"{ports}/{port}/state") for ports in directories for port in names_in(ports)]
+        return not any("ACTIVE" in state for state in states)
+
+    def _directory(self, address: str) -> str:
+        return f"{self._roots.sysfs}/{PCI_DEVICES}/{address}"

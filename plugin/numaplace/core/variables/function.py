@@ -1,0 +1,57 @@
+"""A GPU or NIC as the variables describe it."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from numaplace.core.model.device import Device, natural_key
+from numaplace.core.model.mask import mask_of
+from numaplace.core.model.pci import DeviceKind, PciPath, Site, site_of
+
+_ADDRESS = re.compile(r"([0-9a-f]{4,8}:)?[0-9a-f]{2}:[01][0-9a-f]\.[0-7]")
+
+
+@dataclass(frozen=True, slots=True)
+class Function:
+    """A device and its PCI function. An empty field is unknown.
+
+    For a VF, ``address`` is its own, and ``path`` leads to its PF: NICs with one path share a port.
+    A NIC may have ``has_rdma`` without ``rdma_names``, because a pod's network namespace can hide the names.
+    ``has_real_root_port`` is false on the flat bus of a virtual machine.
+    """
+
+    id: str
+    address: str = ""
+    path: PciPath = ()
+    nodes: tuple[int, ...] = ()
+    has_rdma: bool = False
+    rdma_names: tuple[str, ...] = ()
+    has_real_root_port: bool = True
+
+    @property
+    def mask(self) -> int:
+        return mask_of(self.nodes)
+
+    @property
+    def site(self) -> Site:
+        return site_of(self.path, self.mask)
+
+
+def pci_order(function: Function) -> tuple[object, ...]:
+    """Return the key for ascending PCI addresses, with unknown ones last. A longer domain is larger."""
+    return not function.address, len(function.address), function.address, natural_key(function.id)
+
+
+def as_stated(device: Device, kind: DeviceKind) -> Function:
+    """Return the function of a device by its own record, as from a scenario or a file of declared devices.
+
+    The end of a NIC's path may be the address of its PF, so only a GPU takes its address from there.
+    """
+    names = (device.address, device.id, *(device.pci_path[-1:] if kind is DeviceKind.GPU else ()))
+    match = next(filter(None, map(_ADDRESS.fullmatch, names)), None)
+    # lspci omits the domain 0.
+    address = "" if match is None else match[0] if match[1] else f"0000:{match[0]}"
+    return Function(
+        device.id, address, device.pci_path, device.nodes, has_real_root_port=len(device.pci_path) > 2
+    )

@@ -1,0 +1,94 @@
+"""Divides a container's NICs among its GPUs.
+
+``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
+GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if the container has no nearer one, and all NICs
+within reach of GPUDirect RDMA are near. A GPU only gets near NICs, so it shares a port rather than lose
+GPUDirect RDMA.
+
+For example, two GPUs and four ports are below one switch. Each GPU first takes a port of its own, and then
+one of the two that are left. With a single port below that switch, both GPUs get that port.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+from numaplace.core.model.pci import GPUDIRECT, Level, PciPath, level_between
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.gpu_nics import numa_distance
+from numaplace.core.variables.function import Function, pci_order
+
+_Near = Mapping[Function, Mapping[Function, Level]]
+"""The near NICs of each GPU in the order of their addresses, with their levels."""
+
+
+def one_per_port(nics: Iterable[Function]) -> list[Function]:
+    """Return the first function of each port, which is the PF if that is among them."""
+    by_port: dict[PciPath, Function] = {}
+    for nic in sorted(nics, key=pci_order):
+        by_port.setdefault(nic.path, nic)
+    return list(by_port.values())
+
+
+def nics_of_gpus(
+    topology: NumaTopology, gpus: Sequence[Function], nics: Iterable[Function]
+) -> list[list[Function]]:
+    """Return the NICs of each GPU, in the order of their addresses. NICs with RDMA exclude those without."""
+    ordered = sorted(nics, key=pci_order)
+    if not ordered or not all(nic.path for nic in ordered):
+        # A NIC without a position may be the nearest.
+        return [[] for _ in gpus]
+    usable = [nic for nic in ordered if nic.has_rdma] or ordered
+    near = {gpu: _near(topology, gpu, usable) for gpu in gpus if gpu.path}
+    divided = _divide({gpu: levels for gpu, levels in near.items() if _is_position_known(gpu, levels)})
+    return [sorted(divided.get(gpu, near.get(gpu, ())), key=pci_order) for gpu in gpus]
+
+
+def _is_position_known(gpu: Function, levels: Mapping[Function, Level]) -> bool:
+    """Return false if a flat bus may hide the GPU's switch. Any choice among near NICs is then a guess."""
+    return gpu.has_real_root_port or min(levels.values()) <= GPUDIRECT
+
+
+def _near(topology: NumaTopology, gpu: Function, nics: Sequence[Function]) -> dict[Function, Level]:
+    site = gpu.site
+    levels = {nic: level_between(site, nic.site) for nic in nics}
+    reach = max(min(levels.values()), GPUDIRECT)
+    if reach is not Level.SYS:
+        return {nic: level for nic, level in levels.items() if level <= reach}
+    distances = {nic: numa_distance(topology, gpu.mask, nic.mask) for nic in nics}
+    least = min(distances.values())
+    return {nic: Level.SYS for nic in nics if distances[nic] == least}
+
+
+def _divide(near: _Near) -> dict[Function, list[Function]]:
+    """Give each GPU its first NIC, and each remaining NIC to a GPU whose first one is no nearer."""
+    first = _first_nics(near)
+    given = {gpu: [first[gpu]] for gpu in near}
+    remaining = {nic for levels in near.values() for nic in levels}.difference(first.values())
+    for nic in sorted(remaining, key=pci_order):
+        # A further VF of a port goes to the GPU that uses this port already.
+        ranks = {
+            gpu: (levels[nic], all(own.path != nic.path for own in given[gpu]), len(given[gpu]))
+            for gpu, levels in near.items()
+            if nic in levels and levels[nic] <= levels[first[gpu]]
+        }
+        if ranks:
+            given[min(ranks, key=ranks.__getitem__)].append(nic)
+    return given
+
+
+def _first_nics(near: _Near) -> dict[Function, Function]:
+    """Give each GPU the nearest NIC on a least used port.
+
+    The areas of a PCI tree are nested, so the most ports are used if GPUs with few near NICs choose first.
+    """
+    port_users: Counter[PciPath] = Counter()
+    nic_users: Counter[Function] = Counter()
+    first = {}
+    for gpu in sorted(near, key=lambda gpu: (len(near[gpu]), min(near[gpu].values()))):
+        ranks = {nic: (port_users[nic.path], level, nic_users[nic]) for nic, level in near[gpu].items()}
+        nic = first[gpu] = min(ranks, key=ranks.__getitem__)
+        port_users[nic.path] += 1
+        nic_users[nic] += 1
+    return first

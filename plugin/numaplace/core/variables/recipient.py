@@ -1,0 +1,76 @@
+"""Finds the container that an Allocate call is for, because the call does not name it.
+
+``core.state.attribution`` returns the probable container, which is enough for a preference. A variable must
+be true, so this module returns every container that is possible, and the caller needs exactly one.
+
+The kubelet allocates a pod's containers in order (``allocateAlignedResources``), and a List shows each of a
+container's resources as soon as its Allocate has returned (``allocateContainerResources``). So within a pod,
+a call is for the first container that requests the resource and does not hold it. An admitted pod has no such
+container. A List omits init containers, so their devices must come from elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from numaplace.core.model.names import PodKey, ResourceName
+from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.podresources import DeviceBlock, PodUse
+from numaplace.core.state.admission import last_touched
+from numaplace.core.state.list_change import Entries
+
+Unlisted = Mapping[tuple[str, str], Sequence[DeviceBlock]]
+"""The devices of containers that a List omits, by their pod's UID and their name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recipient:
+    """A container, and the devices that it has from device plugins so far."""
+
+    pod: Pod
+    container: Container
+    devices: Sequence[DeviceBlock]
+    is_listed: bool = True
+
+
+def possible_recipients(
+    resource: ResourceName,
+    entries: Entries,
+    *,
+    specs: Mapping[PodKey, Pod],
+    admitted: Collection[PodKey],
+    unlisted: Unlisted,
+) -> Iterator[Recipient]:
+    """Yield the next container to get the resource in each listed pod with a spec.
+
+    Pods that count as ``admitted`` are searched too, except for their init containers: a pod that is
+    recreated between two Lists can pass for its predecessor.
+    """
+    for key, uses in entries.items():
+        pod = specs.get(key)
+        if pod is None or not any(container.limits.get(resource) for container in pod.in_order):
+            continue
+        for use in uses:
+            for one in _remaining(pod, use, unlisted):
+                holds = any(block.resource == resource for block in one.devices)
+                is_over = key in admitted and not one.is_listed
+                if one.container.limits.get(resource) and not holds and not is_over:
+                    yield one
+                    break
+
+
+def _remaining(pod: Pod, use: PodUse, unlisted: Unlisted) -> Iterator[Recipient]:
+    """Yield the containers from the last one that is listed with any resource. Earlier ones are complete."""
+    listed = {container.name: container.devices for container in use.containers}
+    names = [container.name for container in pod.in_order]
+    if not listed.keys() <= set(names):
+        # The spec is that of another pod with this name.
+        return
+    last = last_touched(use)
+    start = names.index(use.containers[last].name) if last >= 0 else 0
+    for container in pod.in_order[start:]:
+        if container.name in listed:
+            yield Recipient(pod, container, listed[container.name])
+        else:
+            yield Recipient(pod, container, unlisted.get((pod.uid, container.name), ()), is_listed=False)

@@ -1,0 +1,88 @@
+"""The variables of a container with given GPUs and NICs. docs/variables.md defines their format."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from functools import lru_cache
+
+from numaplace.core.model.ranges import ranges
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.variables.function import Function, pci_order
+from numaplace.core.variables.nics import nics_of_gpus
+
+IDS = "NUMAPLACE_GPU_IDS"
+PCI = "NUMAPLACE_GPU_PCI"
+NUMA = "NUMAPLACE_GPU_NUMA"
+CPUS = "NUMAPLACE_GPU_CPUS"
+NIC_PCI = "NUMAPLACE_GPU_NIC_PCI"
+NIC_RDMA = "NUMAPLACE_GPU_NIC_RDMA"
+NAMES = frozenset({IDS, PCI, NUMA, CPUS, NIC_PCI, NIC_RDMA})
+
+UNKNOWN = "-"
+
+MAX_DEVICES = 256
+"""More GPUs or NICs than any container has. Some plugins list a device for each MiB of a GPU's memory."""
+MAX_VALUE_LENGTH = 32 * 1024
+"""Linux starts no program with a variable above 128 KiB (``MAX_ARG_STRLEN``)."""
+
+_SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
+# The time slices of NVIDIA's, GKE's and Intel's plugins. Partitions are not among them, because a program
+# sees each partition as a GPU.
+_TIME_SLICE = re.compile(r"(.+)::\d+|(.+)/vgpu\d+|(card\d+)-\d+")
+# The shares of HAMi's and Aliyun's plugins. Their schedulers choose the GPU, whichever id the kubelet takes.
+_BOOKED_ELSEWHERE = re.compile(r"GPU-[0-9a-f-]{36}(-_)?-\d+")
+
+
+def variables_of(
+    topology: NumaTopology, gpus: Collection[Function], nics: Collection[Function] = ()
+) -> dict[str, str]:
+    """Return the variables that have a known entry; none if the ids say nothing about the GPUs' positions."""
+    if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
+        return {}
+    if any(_BOOKED_ELSEWHERE.fullmatch(gpu.id) for gpu in gpus):
+        return {}
+    slices = _by_gpu(gpus)
+    distinct = [same[0] for same in slices]
+    nodes = [_numa_nodes(topology, gpu) for gpu in distinct]
+    entries = {
+        IDS: [_entry([one.id for one in same]) for same in slices],
+        PCI: [gpu.address for gpu in distinct],
+        NUMA: [",".join(map(str, own)) for own in nodes],
+        CPUS: [_cpu_list(*[topology.cpus.get(node, frozenset()) for node in own]) for own in nodes],
+    }
+    if 0 < len(nics) <= MAX_DEVICES:
+        matched = nics_of_gpus(topology, distinct, nics)
+        entries[NIC_PCI] = [_entry([nic.address for nic in own]) for own in matched]
+        entries[NIC_RDMA] = [
+            _entry([name for nic in own for name in nic.rdma_names or ("",)]) for own in matched
+        ]
+    values = {
+        name: " ".join([entry or UNKNOWN for entry in each]) for name, each in entries.items() if any(each)
+    }
+    return {name: value for name, value in values.items() if len(value) <= MAX_VALUE_LENGTH}
+
+
+def _by_gpu(devices: Iterable[Function]) -> list[list[Function]]:
+    """Return the devices in the order of the entries, with the time slices of each GPU together."""
+    found: dict[str, list[Function]] = {}
+    for device in sorted(devices, key=pci_order):
+        match = _TIME_SLICE.fullmatch(device.id)
+        gpu = (match[1] or match[2] or match[3]) if match else device.id
+        found.setdefault(f"{device.address} {gpu}", []).append(device)
+    return list(found.values())
+
+
+def _numa_nodes(topology: NumaTopology, gpu: Function) -> tuple[int, ...]:
+    """Return the GPU's NUMA nodes. Firmware often states none on a machine that has only one."""
+    return gpu.nodes or (topology.nodes if len(topology.nodes) == 1 else ())
+
+
+@lru_cache(maxsize=64)
+def _cpu_list(*cpus: frozenset[int]) -> str:
+    return ranges(frozenset[int]().union(*cpus))
+
+
+def _entry(values: Collection[str]) -> str:
+    """Join the values; empty if one of them is unknown, or would need quotes in a shell."""
+    return ",".join(values) if all(map(_SAFE.fullmatch, values)) else ""

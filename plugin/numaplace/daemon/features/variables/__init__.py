@@ -1,0 +1,1 @@
+"""Gives containers the ``NUMAPLACE_GPU_*`` variables, through Allocate and NRI."""

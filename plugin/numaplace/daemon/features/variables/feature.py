@@ -1,0 +1,225 @@
+"""Adds the variables to Allocate's responses, and completes them through NRI.
+
+The kubelet calls Allocate for a container's resources in random order. If several responses have a variable,
+a random one wins at each start of the container (``deviceRunContainerOptions``). So a later response cannot
+correct an earlier one, and a response has only final values: the GPUs' variables once all GPUs are known, and
+the NICs' variables once all NICs are known too.
+
+For example, a container requests GPUs and VFs. If the GPUs come first, their response has the GPUs'
+variables, and the VFs' response has all. If the VFs come first, their response has none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Collection, Iterable, Mapping
+from functools import partial
+
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.config.schema import NriMode
+from numaplace.core.managers.amounts import is_device
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.names import DeviceId, PodKey, ResourceName
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.podresources import DeviceBlock, ids_by_resource
+from numaplace.core.state.claims import NO_API_SERVER
+from numaplace.core.state.gpu_nics import kind_of
+from numaplace.core.state.node_state import NodeState
+from numaplace.core.variables.function import Function
+from numaplace.core.variables.recipient import Recipient
+from numaplace.core.variables.values import IDS, NAMES, NIC_PCI, variables_of
+from numaplace.daemon.feature import Feature, NodeServices
+from numaplace.daemon.features.variables.hardware import Hardware, Held
+from numaplace.daemon.features.variables.omission import OmittedError
+from numaplace.daemon.features.variables.recipients import Recipients
+from numaplace.daemon.preference.decider import ClaimSource
+from numaplace.metrics.labels import Omission
+from numaplace.util.errors import PeerError
+from numaplace.util.threads import in_thread
+
+LEAST_LIMIT_SECONDS = 0.5
+"""The time limit in Allocate, unless ``deadline`` is longer. The work usually takes a few milliseconds."""
+
+_OMITTED = "a container may lack NUMAPLACE_GPU_* variables"
+
+Found = dict[str, str]
+"""The variables that are certain so far. A search adds to them, so that they outlast its failure."""
+
+
+class VariablesFeature(Feature):
+    """``claims`` locates DRA's devices. No failure here reaches the kubelet or the container runtime."""
+
+    def __init__(self, services: NodeServices, *, claims: ClaimSource | None) -> None:
+        super().__init__(services)
+        self._claims = claims
+        self._recipients = Recipients(services)
+        self._hardware = Hardware(services)
+        self._set_by_plugins: set[str] = set()
+
+    def after_list(self, state: NodeState) -> None:
+        self._recipients.forget_ended()
+
+    async def added_to(
+        self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
+    ) -> pb.AllocateResponse:
+        """Return the plugin's reply to Allocate with the variables. The plugin's own variables stay."""
+        kind = kind_of(call.resource, kinds_of(self.services.state.now.located))
+        if kind is DeviceKind.OTHER or not call.ids:
+            return await allocation
+        if kind is DeviceKind.GPU:
+            # GPUs are known by their ids, so the search can run while a vendor plugin works.
+            search = asyncio.create_task(self._search(call))
+            try:
+                reply, found = await allocation, await search
+            finally:
+                search.cancel()
+        else:
+            reply = await allocation
+            self._hardware.note_reply(call, reply)
+            found = await self._search(call)
+        for response in reply.container_responses:
+            envs = response.envs
+            # Another resource's response would compete with the plugin's, so such a name is left to it.
+            self._set_by_plugins.update(NAMES.intersection(envs))
+            for name in found.keys() - self._set_by_plugins:
+                envs[name] = found[name]
+        return reply
+
+    async def missing(
+        self, key: PodKey, name: str, *, uid: str, env: Iterable[str], limit_seconds: float
+    ) -> Mapping[str, str]:
+        """Return the variables that a container lacks at its creation. ``env`` has ``NAME=value`` items."""
+        pod = self.services.pods.specs.pods.get(key)
+        if pod is None or pod.uid != uid:
+            return {}
+        container = next((one for one in pod.in_order if one.name == name), None)
+        if container is None or not (pod.claims or self._of_kind(DeviceKind.GPU, container.limits)):
+            return {}
+        present = dict(item.partition("=")[::2] for item in env)
+        if IDS in present and NIC_PCI in present:
+            return {}
+        found: Found = {}
+        await self._guarded(self._at_creation(found, pod, container), limit_seconds, pod="/".join(key))
+        if IDS in present and present[IDS] != found.get(IDS):
+            # Further entries would not line up with those that the container has.
+            return {}
+        return {variable: value for variable, value in found.items() if variable not in present}
+
+    @property
+    def _limit_seconds(self) -> float:
+        return max(LEAST_LIMIT_SECONDS, self.services.config().deadline_seconds)
+
+    async def _guarded(self, search: Awaitable[None], limit_seconds: float, **subject: str) -> None:
+        """Run a search within the time limit. Count and log any failure."""
+        try:
+            async with asyncio.timeout(limit_seconds):
+                await search
+        except OmittedError as error:
+            self._omitted(error.reason, str(error), subject)
+        except TimeoutError:
+            self._omitted(Omission.DEADLINE, f"not done within {limit_seconds:g} s", subject)
+        except PeerError as error:
+            self._omitted(Omission.ERROR, str(error), subject)
+        except Exception as error:  # noqa: BLE001 - an error would fail the pod
+            self.services.metrics.variables_omitted(Omission.ERROR)
+            self.services.log.error(_OMITTED, exc=error, reason=Omission.ERROR, **subject)
+
+    def _omitted(self, reason: Omission, detail: str, subject: Mapping[str, str]) -> None:
+        self.services.metrics.variables_omitted(reason)
+        self.services.log.info(_OMITTED, reason=reason, detail=detail, **subject)
+
+    async def _search(self, call: DeviceBlock) -> Found:
+        # gRPC sends a call in a task of its own. The call to the vendor plugin leaves first.
+        await asyncio.sleep(0)
+        found: Found = {}
+        await self._guarded(self._for_call(found, call), self._limit_seconds, resource=call.resource)
+        return found
+
+    async def _for_call(self, found: Found, call: DeviceBlock) -> None:
+        kinds = kinds_of(self.services.state.now.located)
+        gpu_resources = [name for name in kinds if kinds[name] is DeviceKind.GPU]
+        if not gpu_resources:
+            return
+        if gpu_resources == [call.resource]:
+            # These are all GPUs of the container, whichever container it is.
+            await self._add_gpus(found, {call.resource: call.ids})
+            if DeviceKind.NIC not in kinds.values() and not self._hardware.has_rdma:
+                return
+        recipient = await self._recipients.of_call(call, limit_seconds=self._limit_seconds)
+        state = self.services.state.now
+        try:
+            await self._add_all(found, recipient, coming=state.devices.keys() - state.elsewhere)
+        except OmittedError as error:
+            # NRI sees the devices of all plugins, and adds the rest at the container's creation.
+            if error.reason is not Omission.NOT_RELAYED or self.services.config().nri.mode is NriMode.OFF:
+                raise
+
+    async def _at_creation(self, found: Found, pod: Pod, container: Container) -> None:
+        written = await self._recipients.checkpoint() or {}
+        recipient = Recipient(pod, container, written.get((pod.uid, container.name), ()))
+        await self._add_all(found, recipient, coming=())
+
+    async def _add_all(self, found: Found, recipient: Recipient, *, coming: Collection[ResourceName]) -> None:
+        """Add the variables that are final. Allocate calls for ``coming`` resources will reach numaplace."""
+        devices = await self._devices_of(recipient)
+        gpu_ids = {name: devices[name] for name in self._of_kind(DeviceKind.GPU, devices)}
+        nic_ids = {name: devices[name] for name in self._of_kind(DeviceKind.NIC, devices)}
+        if not gpu_ids:
+            return
+        gpus = await self._add_gpus(found, gpu_ids) if all(gpu_ids.values()) else []
+        pending = [name for name in (*gpu_ids, *nic_ids) if not devices[name]]
+        if any(name in coming for name in pending):
+            return
+        for name in pending:
+            if name in gpu_ids or not self._hardware.can_request(name):
+                raise OmittedError(Omission.NOT_RELAYED, f"the container's devices of {name} are unknown")
+        pod = recipient.pod
+        if pod.host_network and not nic_ids:
+            nics = await self._hardware.host_nics(privileged=recipient.container.name in pod.privileged)
+        else:
+            nics = await self._hardware.nics(nic_ids)
+        if nics:
+            # The work grows with the product of GPUs and NICs.
+            matching = partial(variables_of, self.services.state.now.topology, gpus, nics)
+            found.update(await in_thread(matching, name="variables"))
+
+    async def _add_gpus(self, found: Found, held: Held) -> list[Function]:
+        gpus = await self._hardware.gpus(held)
+        variables = variables_of(self.services.state.now.topology, gpus)
+        if not variables:
+            raise OmittedError(Omission.DEVICE, f"the GPUs of {', '.join(held)} cannot be located")
+        found.update(variables)
+        return gpus
+
+    async def _devices_of(self, recipient: Recipient) -> Held:
+        """Return the container's allocated and claimed ids. A resource that is still to come has none."""
+        held = ids_by_resource((*recipient.devices, *await self._claimed(recipient)))
+        limits = recipient.container.limits
+        requested = [name for name in limits if limits[name] and is_device(name)]
+        paired = {*self._of_kind(DeviceKind.GPU, requested), *self._of_kind(DeviceKind.NIC, requested)}
+        if not paired <= self._resources_with_capacity():
+            # Either its plugin has just registered, or it is an extended resource without devices.
+            await self.services.poller.live_with_capacity(timeout_seconds=self._limit_seconds)
+        return {name: set[DeviceId]() for name in sorted(paired & self._resources_with_capacity())} | held
+
+    def _resources_with_capacity(self) -> set[ResourceName]:
+        state = self.services.state.now
+        allocatable = state.observation.allocatable.devices if state.observation else ()
+        return {*state.devices, *state.claims.devices, *(block.resource for block in allocatable)}
+
+    async def _claimed(self, recipient: Recipient) -> tuple[DeviceBlock, ...]:
+        pod = recipient.pod
+        if not pod.claims:
+            return ()
+        if self._claims is not None:
+            await self._claims.arrived([pod.key], timeout_seconds=self._limit_seconds)
+        claims = self.services.state.now.claims.pods.get(pod.key)
+        if claims is None or claims.uid != pod.uid or claims.problem:
+            problem = (claims and claims.problem) or NO_API_SERVER
+            raise OmittedError(Omission.DEVICE, f"claimed devices cannot be located: {problem}")
+        return claims.containers.get(recipient.container.name, ())
+
+    def _of_kind(self, kind: DeviceKind, resources: Iterable[ResourceName]) -> list[ResourceName]:
+        kinds = kinds_of(self.services.state.now.located)
+        return [name for name in resources if is_device(name) and kind_of(name, kinds) is kind]

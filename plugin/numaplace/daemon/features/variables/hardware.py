@@ -1,0 +1,123 @@
+"""Turns a container's device ids into GPUs and NICs. The host is read in threads."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from typing import TypeVar
+
+from numaplace.adapters.host.described import HostFunctions
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.config.accept import accepted
+from numaplace.core.model.device import Device
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.podresources import DeviceBlock
+from numaplace.core.variables.function import Function, as_stated
+from numaplace.core.variables.nics import one_per_port
+from numaplace.core.variables.values import MAX_DEVICES
+from numaplace.daemon.feature import NodeServices
+from numaplace.daemon.features.variables.omission import OmittedError
+from numaplace.daemon.features.variables.shared_rdma import is_shared, rdma_devices_in, request_rdma_devices
+from numaplace.daemon.resources.sources import roots_of
+from numaplace.metrics.labels import Omission
+from numaplace.util.threads import in_thread
+
+MAX_READ_AHEAD = 1024
+"""A resource with at most this many GPU devices is read whole, which saves the next pods a reading."""
+
+Held = Mapping[ResourceName, Collection[DeviceId]]
+
+_T = TypeVar("_T")
+
+
+class Hardware:
+    """GPUs are remembered for ``rescanInterval``. NICs are read each time: their names and links change."""
+
+    def __init__(self, services: NodeServices) -> None:
+        self._services = services
+        self._roots = roots_of(services.config().host)
+        self._gpus: dict[ResourceName, Mapping[str, Function]] = {}
+        self._gpus_expire_at = -math.inf
+        self._responses: dict[ResourceName, tuple[frozenset[DeviceId], list[str]]] = {}
+        self.has_rdma = False
+        """Whether the host had any RDMA device when GPUs were last read."""
+
+    def note_reply(self, call: DeviceBlock, reply: pb.AllocateResponse) -> None:
+        """Remember the RDMA devices in a NIC resource's latest response, in case its ids name no NIC."""
+        self._responses[call.resource] = frozenset(call.ids), rdma_devices_in(reply)
+
+    async def gpus(self, held: Held) -> list[Function]:
+        _check_number(held)
+        if (now := self._services.clock()) > self._gpus_expire_at:
+            self._gpus, self._gpus_expire_at = {}, now + self._services.config().rescan_interval_seconds
+        found = []
+        for resource, ids in held.items():
+            known = self._gpus.get(resource, {})
+            if not all(id_ in known for id_ in ids):
+                known = self._gpus[resource] = await self._read_gpus(resource, ids)
+            found += [known[id_] for id_ in ids]
+        return found
+
+    async def nics(self, held: Held) -> list[Function]:
+        """Return the NICs of all resources; ``OmittedError`` if some are unknown, since they may be nearer.
+
+        A shared resource needs no ids.
+        """
+        _check_number(held)
+        found = [nic for resource, ids in held.items() for nic in await self._nics_of(resource, ids)]
+        return list({nic.address: nic for nic in found}.values())
+
+    async def host_nics(self, *, privileged: bool) -> list[Function]:
+        """Return the NICs of the host's network. Only a privileged container can open their RDMA devices."""
+        nics = await self._read(HostFunctions.host_rdma_nics)
+        return nics if privileged else [replace(nic, rdma_names=()) for nic in nics]
+
+    def can_request(self, resource: ResourceName) -> bool:
+        """Return whether the resource is the RDMA shared plugin's, and numaplace may call that plugin."""
+        excluded = accepted(self._services.config().relay.exclude, resource)
+        return not excluded and is_shared(resource, self._services.state.now)
+
+    async def _read_gpus(self, resource: ResourceName, ids: Collection[DeviceId]) -> Mapping[str, Function]:
+        others = self._services.state.now.devices.get(resource, {})
+        wanted = {*ids, *(others if len(others) <= MAX_READ_AHEAD else ())}
+        stated = self._stated(resource, wanted, DeviceKind.GPU)
+        gpus, self.has_rdma = await self._read(lambda host: (host.completed(stated), bool(host.verbs())))
+        return {gpu.id: gpu for gpu in gpus}
+
+    async def _nics_of(self, resource: ResourceName, ids: Collection[DeviceId]) -> list[Function]:
+        stated = self._stated(resource, ids, DeviceKind.NIC)
+        nics = await self._read(lambda host: host.completed(stated))
+        if nics and all(nic.address and nic.path for nic in nics):
+            return nics
+        names = await self._rdma_devices(resource, ids)
+        if shared := await self._read(lambda host: host.rdma_nics(names)):
+            return one_per_port(shared)
+        raise OmittedError(Omission.DEVICE, f"the NICs of {resource} cannot be located, or are all down")
+
+    async def _rdma_devices(self, resource: ResourceName, ids: Collection[DeviceId]) -> list[str]:
+        allocated, names = self._responses.get(resource, (None, []))
+        if allocated == frozenset(ids):
+            return names
+        directory = self._services.config().kubelet.device_plugin_directory
+        return await request_rdma_devices(resource, directory) if self.can_request(resource) else []
+
+    def _stated(self, resource: ResourceName, ids: Collection[DeviceId], kind: DeviceKind) -> list[Function]:
+        """Return the devices as their source, their DRA driver or the kubelet describes them."""
+        state = self._services.state.now
+        records = state.devices.get(resource) or state.claims.devices.get(resource)
+        if records is None:
+            ports = state.located[resource].by_port(frozenset(ids)) if resource in state.located else {}
+            records = {id_: Device(id_, nodes_of(port.mask)) for port in ports for id_ in ports[port]}
+        return [as_stated(records.get(id_) or Device(id_), kind) for id_ in ids]
+
+    async def _read(self, read: Callable[[HostFunctions], _T]) -> _T:
+        numa_nodes = self._services.state.now.topology.nodes
+        return await in_thread(lambda: read(HostFunctions(self._roots, numa_nodes)), name="variables")
+
+
+def _check_number(held: Held) -> None:
+    if sum(map(len, held.values())) > MAX_DEVICES:
+        raise OmittedError(Omission.DEVICE, f"more than {MAX_DEVICES} devices of {', '.join(held)}")

@@ -1,0 +1,50 @@
+"""Finds the NICs behind a resource of the RDMA shared device plugin (Mellanox/k8s-rdma-shared-dev-plugin).
+
+Its ids are only the numbers from 0, and each of them gives a container all NICs of the resource. These NICs
+appear nowhere but in its response to Allocate, which the kubelet may request after the GPUs'. The plugin's
+Allocate keeps no state and ignores the ids (``resourceServer.Allocate``), so numaplace calls it without any
+id. Whatever a plugin returns for no device, it does not reserve for one container.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from pathlib import Path
+
+from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import DevicePluginStub
+from numaplace.adapters.kubelet.channel import answer_of, open_channel
+from numaplace.core.model.names import ResourceName
+from numaplace.core.state.node_state import NodeState
+from numaplace.util.errors import InputError, PeerError
+
+_VERBS = re.compile(r"/dev/infiniband/(uverbs[0-9]{1,5})")
+_CDI_DEVICE = re.compile(r"nvidia\.com/net-rdma=([0-9a-f:.]{12,16})")
+
+
+def is_shared(resource: ResourceName, state: NodeState) -> bool:
+    """Return whether a NIC resource has the plugin's devices: the numbers from 0, without NUMA nodes."""
+    allocatable = state.observation.allocatable.devices if state.observation else ()
+    blocks = [block for block in allocatable if block.resource == resource]
+    ids = {str(id_) for block in blocks for id_ in block.ids}
+    return "0" in ids and ids == set(map(str, range(len(ids)))) and not any(block.nodes for block in blocks)
+
+
+def rdma_devices_in(reply: pb.AllocateResponse) -> list[str]:
+    """Return the verbs devices that a container gets, or the PCI addresses if the plugin uses CDI."""
+    response = next(iter(reply.container_responses), pb.ContainerAllocateResponse())
+    verbs = (_VERBS.fullmatch(device.host_path) for device in response.devices)
+    cdi = (*response.annotations.values(), *(device.name for device in response.cdi_devices))
+    return [match[1] for match in verbs if match] + _CDI_DEVICE.findall(",".join(cdi))
+
+
+async def request_rdma_devices(resource: ResourceName, plugin_directory: Path) -> list[str]:
+    """Return ``rdma_devices_in`` the plugin's response; empty without one. The caller limits the time."""
+    request = pb.AllocateRequest(container_requests=[pb.ContainerAllocateRequest()])
+    for directory in (plugin_directory.parent / "plugins_registry", plugin_directory):
+        with suppress(InputError, PeerError):
+            async with open_channel(directory / f"{resource.rpartition('/')[2]}.sock") as channel:
+                reply = await answer_of(DevicePluginStub(channel).Allocate(request), what="Allocate")
+            return rdma_devices_in(reply)
+    return []
