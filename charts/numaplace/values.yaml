@@ -3,6 +3,7 @@
 # observe, pack or spread. pack keeps whole NUMA nodes free for large pods, spread balances their load, and observe
 # turns nothing on; other values, such as relay.vendors, still apply. pack and spread fill in config.strategy,
 # config.relay.attach, config.cluster.fitLabels, gate.enabled, gate.marker and gate.injectMarker where these are unset.
+# They also turn on config.variables, unless it is false.
 # Before Kubernetes 1.37, under the Topology Manager policy none, they also need relay.vendors, config.resources or
 # config.nri.mode.
 goal: ""

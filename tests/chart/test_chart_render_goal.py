@@ -41,6 +41,19 @@ def notes(values: dict[str, Any], directory: Path, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize(
+    ("values", "on"),
+    [
+        ({"goal": "observe"}, False),
+        ({"goal": "pack"}, True),
+        ({"goal": "pack", "config": {"variables": False}}, False),
+    ],
+    ids=str,
+)
+def test_a_goal_turns_the_variables_on(values, on, tmp_path):
+    assert load(render(IMAGE | values, tmp_path).one("ConfigMap"), tmp_path).config.variables is on
+
+
+@pytest.mark.parametrize(
     ("values", "strategy", "gate", "marker"),
     [
         ({"goal": "observe"}, "none", False, False),
