@@ -36,6 +36,8 @@
 - {command: numaplace simulate node.yaml, test: "tests/demo/emulator/test_emulator_scenario.py"}
 - command: numaplace explain docs/examples/scenario.yaml --pod infer
   run: {exit: 0, prints: "Pod infer: admitted"}
+- command: numaplace explain docs/examples/scenario-variables.yaml
+  run: {exit: 0, prints: "Variables of container main:"}
 - command: numaplace explain docs/examples/scenario.yaml
   run: {exit: 0, prints: "Pod late: rejected"}
 - {command: numaplace config convert sriovdp-config.yaml >config.yaml, test: "tests/cli/test_cli_convert.py"}
