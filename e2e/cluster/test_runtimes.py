@@ -9,6 +9,7 @@ order.
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import random
 import time
@@ -23,10 +24,12 @@ from typing import TYPE_CHECKING
 import grpc
 import pytest
 from cluster.large_node import RUNTIMES, TOPOLOGY, LargeNode, is_connected, large_node
+from expected_variables import expected, ours
 from harness.daemon import Daemon
 from harness.emulated import EmulatedKubelet, emulated_kubelet
-from harness.hardware import VF
+from harness.hardware import NVIDIA, SOURCES, VF
 from harness.waiters import until
+from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator import ContainerSpec, EmulatedNode, PodSpec
@@ -148,7 +151,9 @@ def running(request: pytest.FixtureRequest) -> Iterator[Node]:
             "podResourcesSocket": str(kubelet.pod_resources),
             "podsSocket": str(kubelet.pods_api),
         }
-        daemon = large.daemon(sockets, nri={"mode": "exclusive"})
+        resources = [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]
+        config = large.configuration(sockets, nri={"mode": "exclusive"})
+        daemon = Daemon(large.folder / "numaplace", config | {"resources": resources, "variables": True})
         stack.callback(daemon.kill)
         daemon.start()
         found = Node(large, large.cri(), kubelet, daemon)
@@ -163,6 +168,28 @@ def node(running: Node) -> Iterator[Node]:
     yield running
     for one in list(running.containers):
         running.end(one)
+
+
+def test_a_container_gets_its_missing_variables_together_with_its_cpus(node: Node) -> None:
+    """The runtime gets none of Allocate's variables here, so all must come through NRI."""
+    node.kubelet.wait_for_devices(NVIDIA, node.large.hardware.count(NVIDIA))
+    pod = PodSpec("default", "gpus", (ContainerSpec("main", {NVIDIA: 2}, cpus=2, memory_bytes=64 << 20),))
+    admission = node.kubelet.admit_spec(pod)
+    gpus = admission.containers["main"][NVIDIA]
+    entry = {
+        "PodUID": admission.uid,
+        "ContainerName": "main",
+        "ResourceName": NVIDIA,
+        "DeviceIDs": {"-1": gpus},
+    }
+    checkpoint = node.kubelet.device_plugins / CHECKPOINT
+    checkpoint.write_text(json.dumps({"Data": {"PodDeviceEntries": [entry]}}))
+    sandbox = node.cri.run_pod(pod.name, admission.uid, guaranteed=True)
+    made = node.cri.run_container(sandbox, "main", cpus=2)
+    node.containers.append(Running(made, pod, sandbox, 2, None))
+    checkpoint.unlink()
+    assert ours(node.cri.env(made)) == expected(node.large.hardware.root, gpus)
+    assert len(node.large.first_cpus(made)) == 2
 
 
 @dataclass

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -105,6 +106,12 @@ class CriClient:
             )
             for container in sorted(found, key=lambda container: container.created_at)
         }
+
+    def env(self, container: str) -> dict[str, str]:
+        """Return the variables in a container's OCI spec."""
+        request = pb.ContainerStatusRequest(container_id=container, verbose=True)
+        info = json.loads(self._runtime.ContainerStatus(request, timeout=LIMIT_SECONDS).info["info"])
+        return dict(item.split("=", 1) for item in info["runtimeSpec"]["process"]["env"])
 
     def resize(self, container: str, *, cpus: int) -> None:
         """Change the whole CPUs of a running container, as the kubelet resizes in place."""
