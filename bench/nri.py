@@ -239,5 +239,6 @@ def _node(folder: Path, stack: contextlib.ExitStack) -> dict[str, object]:
             "procfs": str(host.roots.procfs),
             "deviceInfoDirectory": str(folder / "devinfo"),
         },
+        "variables": True,
         "nri": {"mode": "exclusive", "socket": str(folder / "nri.sock")},
     }

@@ -118,6 +118,7 @@ def _peers(folder: Path) -> Iterator[_Peers]:
         kubelet.fact()
         config = {
             "strategy": "least-allocated",
+            "variables": True,
             "resources": [{"name": RESOURCE, "relay": {}}],
             "relay": {"directory": str(directory)},
             "host": {"sysfs": str(host.roots.sysfs)},
