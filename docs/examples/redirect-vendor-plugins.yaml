@@ -1,4 +1,4 @@
-# Makes vendors' device plugins register with numaplace, on labelled nodes only (docs/relay.md, "Redirect").
+# Makes vendors' device plugins register with numaplace, on labelled nodes only (docs/older-clusters.md).
 # The API server changes the hostPaths of each new plugin pod, so DaemonSets and operators stay as they are.
 # helm uninstall does not remove it: with the chart, prefer its value relay.vendors.
 # Needs Kubernetes 1.36 or newer. Applying this file changes nothing until a node has both labels of a binding below:

@@ -1,4 +1,4 @@
-# Splits a device plugin's DaemonSet in two (docs/relay.md, "Without the admission policy"): the original leaves the
+# Splits a device plugin's DaemonSet in two (docs/older-clusters.md, "Without the admission policy"): the original leaves the
 # nodes with numaplace.io/enabled=true, and a copy, NAME-numaplace, runs there and registers with numaplace.
 #
 #   kubectl -n NAMESPACE get daemonset NAME -o json | jq -f split-daemonset.jq | kubectl apply -f -

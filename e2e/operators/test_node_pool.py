@@ -1,4 +1,4 @@
-"""The recipes of docs/relay.md, "Redirect": one node is redirected, and the others keep their plugins."""
+"""The recipes of docs/older-clusters.md: one node is redirected, and the others keep their plugins."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def wait_for(site: Site, *, redirected: set[str]) -> None:
 
 def documented(section: str) -> list[str]:
     """Return the commands of a section's first shell block."""
-    text = (REPOSITORY / "docs/relay.md").read_text().partition(f"### {section}\n")[2]
+    text = (REPOSITORY / "docs/older-clusters.md").read_text().partition(f"### {section}\n")[2]
     return text.partition("```sh\n")[2].partition("```")[0].replace("|\n", "|").splitlines()
 
 

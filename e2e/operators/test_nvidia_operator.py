@@ -58,7 +58,7 @@ def test_the_policy_redirects_one_node(site: Site, controller: Controller) -> No
 
 
 def test_the_plugin_is_told_where_to_register(site: Site, controller: Controller) -> None:
-    text = (REPOSITORY / "docs/gpu-operator.md").read_text()
+    text = (REPOSITORY / "docs/older-clusters.md").read_text()
     shown = re.search(r"change the ClusterPolicy:\n\n```yaml\n(.*?)```", text, re.DOTALL)
     assert shown is not None
     with site.running(controller):
@@ -73,7 +73,7 @@ def test_the_plugin_is_told_where_to_register(site: Site, controller: Controller
 
 
 def test_a_changed_daemon_set_lasts_until_the_policy_changes(site: Site, controller: Controller) -> None:
-    """That is why docs/gpu-operator.md has the ClusterPolicy changed."""
+    """That is why docs/older-clusters.md has the ClusterPolicy changed."""
     container = ("--containers", "nvidia-device-plugin")
     site.run("kubectl", "-n", NAMESPACE, "set", "env", f"ds/{PLUGIN}", "BY_HAND=1", *container)
     with site.running(controller):

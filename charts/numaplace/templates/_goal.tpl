@@ -88,7 +88,7 @@ type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $c
 {{- end }}
 {{- if and (.Values.relay).vendors (ne (toString .Values.relay.redirect) "false") (not (include "numaplace.policyApi" .)) }}
 - relay.vendors: redirects no plugin, since Kubernetes {{ .Capabilities.KubeVersion.Version }} lacks MutatingAdmissionPolicy.
-  Redirect the plugins yourself (docs/relay.md), and set relay.redirect to false.
+  Redirect the plugins yourself (docs/older-clusters.md), and set relay.redirect to false.
 {{- end }}
 {{- if and (has "sriov" ((.Values.relay).vendors | default list)) (not $goal) (not (include "numaplace.attach" .Values.config)) (not (include "numaplace.accept" .Values.config | fromJsonArray)) }}
 - relay.vendors: sriov relays only openshift.io/* and intel.com/*. The plugin's VFs with another prefix, such as
