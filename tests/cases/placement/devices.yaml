@@ -62,3 +62,46 @@
   free: [g1, g2, g3, g4, g5]
   size: 1
   expect: [g1]
+- id: bond-cni-3-spread-vfs-take-the-emptiest-distinct-ports
+  resource: intel.com/sriov
+  strategy: least-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, b1, b2, c1, c2, c3]
+  size: 2
+  expect: [b1, c1]
+- id: a-bond-takes-the-last-vf-of-a-port
+  resource: intel.com/sriov
+  strategy: least-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, a2, a3, b3]
+  size: 2
+  expect: [a1, b3]
+- id: more-vfs-than-ports-are-spread-evenly
+  resource: intel.com/sriov
+  strategy: least-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, a2, a3, b1, b2, b3]
+  size: 4
+  expect: [a1, a2, b1, b2]
+- id: a-bond-avoids-the-port-of-a-reused-vf
+  resource: intel.com/sriov
+  strategy: least-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, a2, a3, b1]
+  must_include: [a2]
+  size: 2
+  expect: [a2, b1]
+- id: packed-vfs-stay-on-one-port
+  resource: intel.com/sriov
+  strategy: most-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, a2, b1, b2]
+  size: 2
+  expect: [a1, a2]
+- id: spread-partitions-stay-on-one-gpu
+  resource: amd.com/gpu
+  strategy: least-allocated
+  groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
+  free: [a1, a2, b1, b2]
+  size: 2
+  expect: [a1, a2]

@@ -28,6 +28,7 @@ def test_devices_inside_the_mask(case):
         nodes=[0],
         taken=musts,
         freed_at=case.get("freed_at", {}),
+        own=locate(case.get("resource", "example.com/card"), devices),
     )
     assert sorted([*musts, *picked.ids]) == case["expect"]
 
@@ -51,7 +52,7 @@ def test_many_devices_without_a_group_stay_cheap():
 
 @pytest.mark.parametrize(
     ("strategy", "expected"),
-    [(Strategy.MOST_ALLOCATED, ["a0", "a1", "b0"]), (Strategy.LEAST_ALLOCATED, ["b0", "b1", "b2"])],
+    [(Strategy.MOST_ALLOCATED, ["a0", "a1", "b0"]), (Strategy.LEAST_ALLOCATED, ["b0", "a0", "b1"])],
 )
 def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_device(strategy, expected):
     devices = [
@@ -65,5 +66,20 @@ def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_devic
     spare = dict.fromkeys(own.at, 1)
     picked = pick_devices(
         index.rank, 3, index=index, strategy=strategy, nodes=[0], freed_at={}, own=own, spare=spare
+    )
+    assert picked.ids == expected
+
+
+@pytest.mark.parametrize(("count", "expected"), [(2, ["b0", "c0"]), (3, ["b0", "c0", "a0"])])
+def test_a_bond_takes_the_port_of_a_free_gpu_only_if_it_has_all_others(count, expected):
+    devices = [
+        Device(f"{port}{i}", (0,), port, pci_path=(f"pci-{port}", "root", "switch", "port", port))
+        for port in "abc"
+        for i in range(2)
+    ]
+    index, own = index_devices(devices), locate("intel.com/vf", devices)
+    spread, spare = Strategy.LEAST_ALLOCATED, {own.sites["a0"]: 2}
+    picked = pick_devices(
+        index.rank, count, index=index, strategy=spread, nodes=[0], freed_at={}, own=own, spare=spare
     )
     assert picked.ids == expected

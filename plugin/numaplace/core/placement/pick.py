@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
@@ -9,7 +10,7 @@ from math import inf
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, Strategy
-from numaplace.core.model.pci import Site
+from numaplace.core.model.pci import NOWHERE, DeviceKind, Site
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.reasons import Near
 from numaplace.core.placement.sparing import Sites, Sparing
@@ -35,7 +36,7 @@ def pick_devices(
     index: DeviceIndex,
     strategy: Strategy,
     nodes: Sequence[int],
-    taken: Iterable[DeviceId] = (),
+    taken: Collection[DeviceId] = (),
     freed_at: Mapping[DeviceId, float],
     own: Located = NOT_LOCATED,
     spare: Sites | None = None,
@@ -44,17 +45,20 @@ def pick_devices(
 
     ``offered`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
     order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
-    has already: their groups are used first. ``freed_at`` holds seconds; an id that was never freed counts as
-    freed longest ago. Pairs with the free partners at ``spare`` are left to other containers.
+    has already. ``freed_at`` holds seconds; an id that was never freed counts as freed longest ago. Pairs
+    with the free partners at ``spare`` are left to other containers.
     """
     groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at)
+    has_several_vfs = own.kind is DeviceKind.NIC and index.grouped and count + len(taken) > 1
     chosen: list[DeviceId] = []
     near: Near | None = None
     for pool in _pools(frozenset(offered), index, nodes):
         need = min(count - len(chosen), len(pool))
         if not need:
             continue
-        if spare is None or need == len(pool):
+        if has_several_vfs and strategy is Strategy.LEAST_ALLOCATED:
+            picked = _pick_distinct_ports(pool, need, taken=taken, own=own, spare=spare or {}, groups=groups)
+        elif spare is None or need == len(pool):
             picked = Picked(groups.take(pool, need), pool if need < len(pool) else frozenset())
         else:
             picked = _pick_sparing(own.by_port(pool), need, spare=spare, groups=groups)
@@ -172,6 +176,28 @@ class _Groups:
             )
             for name, ids in self.split(pool).items()
         )
+
+
+def _pick_distinct_ports(
+    pool: Ids, count: int, *, taken: Iterable[DeviceId], own: Located, spare: Sites, groups: _Groups
+) -> Picked:
+    """Pick one VF of each port, then a second one of each, and so on.
+
+    Several VFs of one pool usually form a bond, which survives a failed link only on distinct ports. That
+    matters more than the pairs that are left for later containers, so those only decide between the ports of
+    one round, before the number of free VFs does.
+    """
+    ports = groups.split(pool)
+    held = Counter(groups.index.group.get(one, one) for one in taken)
+    sparing = Sparing(Counter(own.sites.get(one, NOWHERE) for one in pool), spare)
+    ranks: dict[DeviceId, tuple[int, int, int]] = {}
+    for name, ids in ports.items():
+        for earlier, device in enumerate(ids[:count]):
+            cost = sparing.cost_after(own.sites.get(device, NOWHERE), earlier)
+            ranks[device] = (held[name] + earlier, cost, earlier - len(ids))
+    chosen = sorted(ranks, key=ranks.__getitem__)[:count]
+    last_port = frozenset(ports[groups.index.group.get(chosen[-1], chosen[-1])])
+    return Picked(chosen, NO_IDS if last_port.issubset(chosen) else last_port)
 
 
 def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, spare: Sites, groups: _Groups) -> Picked:

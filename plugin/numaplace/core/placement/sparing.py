@@ -28,16 +28,20 @@ class Sparing:
         least = min(cost for cost, _ in costs.values())
         return {site: lasting for site, (cost, lasting) in costs.items() if cost == least}
 
+    def cost_after(self, site: Site, taken: int) -> int:
+        """Return the cost of a device at the site, once ``taken`` more devices are gone from there."""
+        return self._cost(site, taken)[0]
+
     def take(self, site: Site, count: int) -> None:
         for area in _areas(site):
             self._left[area] -= count
 
-    def _cost(self, site: Site) -> tuple[int, float]:
+    def _cost(self, site: Site, taken: int = 0) -> tuple[int, float]:
         # A device costs a pair once its area has no more devices than free partners.
         cost, lasting = 0, inf
         for area in _areas(site):
             if partners := self._partners.get(area):
-                surplus = self._left[area] - partners
+                surplus = self._left[area] - taken - partners
                 if surplus > 0:
                     lasting = min(lasting, surplus)
                 else:
