@@ -62,6 +62,12 @@ def test_a_pair_that_numaplace_serves_nothing_of_is_warned_about(tmp_path: Path)
         ("intel.com/sriov_vf", "nic"),
         ("rdma/hca_shared_devices_a", "nic"),
         ("nvidia.com/rdma_vf", "nic"),
+        ("habana.ai/gaudi", "gpu"),
+        ("aws.amazon.com/neuron", "gpu"),
+        ("nvidia.com/rail0", "nic"),
+        ("nvidia.com/ibp26s0", "nic"),
+        ("mellanox.com/ib", "nic"),
+        ("ibm.com/spyre_pf", "other"),
         ("example.com/widget", "other"),
     ],
 )

@@ -122,7 +122,7 @@ spec:
             name.matches("^[^/]{1,226}/") && !name.contains("kubernetes.io/"))
           .map(name, (
             name.matches("(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)") ? "0" :
-            name.matches("(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib|efa|roce|infiniband|rail)") ? "2" :
+            name.matches("(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib([^m]|$)|efa|roce|infiniband|rail)") ? "2" :
             name.matches("^(nvidia|amd)[.]com/") ? "1" : "3") + name)
     - name: devices
       expression: >-

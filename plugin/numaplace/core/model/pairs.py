@@ -10,22 +10,22 @@ from numaplace.core.model.names import ResourceName
 from numaplace.core.model.pci import DeviceKind
 
 _PARTNER = {DeviceKind.GPU: DeviceKind.NIC, DeviceKind.NIC: DeviceKind.GPU}
-_WORDS = {
-    DeviceKind.GPU: frozenset({"gpu", "pgpu", "vgpu", "mig", "i915", "xe"}),
-    DeviceKind.NIC: frozenset(
-        {"vf", "nic", "nics", "mlnxnics", "sriov", "netdevice", "rdma", "hca", "ib"}
-        | {"efa", "erdma", "roce", "infiniband"}
-    ),
-}
+
+# The chart's admission policy sees only a resource's name. It repeats these patterns, which are valid in CEL.
+GPU_NAME = "(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)"
+NIC_NAME = (
+    "(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib([^m]|$)|efa|roce|infiniband|rail)"
+)
+"""Matches the start of a word, as in ``rail0`` and ``ibp26s0``, but not ``ibm.com``."""
 
 
 def usual_kind(resource: ResourceName) -> DeviceKind:
-    """Return what the devices of a resource with such a name usually are."""
+    """Return the kind that a resource's name suggests. It is the fallback if the PCI class is not known."""
     for text in (resource.rpartition("/")[2], resource):
-        words = frozenset(re.split(r"[^a-z0-9]+", text.lower()))
-        for kind, usual in _WORDS.items():
-            if words & usual:
-                return kind
+        if re.search(GPU_NAME, text):
+            return DeviceKind.GPU
+        if re.search(NIC_NAME, text):
+            return DeviceKind.NIC
     return DeviceKind.OTHER
 
 

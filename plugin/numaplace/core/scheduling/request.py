@@ -8,16 +8,15 @@ from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName, is_memory
+from numaplace.core.model.pairs import GPU_NAME, NIC_NAME
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import COMPUTE, MAX_DEVICES, MIB, UNLIMITED, WITHOUT_HARDWARE, has_labels
 
 MAX_POD_RESOURCES = 5
 """GPUs and four rails. The size of the affinity grows with the square of this number."""
 
-# An admission policy sees only a resource's name. These patterns are valid in CEL too.
-GPU_NAME = "(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)"
-NIC_NAME = "(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib|efa|roce|infiniband|rail)"
 GPU_VENDOR = "^(nvidia|amd)[.]com/"
+"""The other resources of these vendors are likely GPUs. That is enough to sort them, but not to pair them."""
 
 
 @dataclass(frozen=True, slots=True)
