@@ -63,7 +63,7 @@ def test_devices_that_share_hardware_are_together():
     path = ("pci0000:15", "0000:15:01.0", "0000:16:00.0")
     places = {DeviceId(id_): Place(path, DeviceKind.NIC) for id_ in ("x", "y")}
     allocatable = Allocatable(devices=(block("x", "y", "z", nodes=(0,)),))
-    found = scenario_of(replace(NODE, view=view(allocatable), places=places))
+    found = scenario_of(replace(NODE, view=view(allocatable), places={A: places}))
     (shared, alone) = found.document["node"]["devices"]
     assert (shared["ids"], shared["group"], shared["pciPath"]) == (["x", "y"], "0000:16:00.0", list(path))
     assert (shared["kind"], alone["ids"]) == ("nic", ["z"])

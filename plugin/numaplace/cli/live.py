@@ -15,11 +15,12 @@ from numaplace.adapters.apiserver.configz import fetch_kubelet_version
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.adapters.apiserver.listing import fetch_pods
 from numaplace.adapters.host.cpu_topology import read_cpu_topology
-from numaplace.adapters.host.functions_by_id import find_places
+from numaplace.adapters.host.functions_by_id import places_by_resource
 from numaplace.adapters.host.memory import read_memory
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.kubelet.config.running_version import running_version
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_sockets import served_for_kubevirt
 from numaplace.adapters.kubelet.podsapi.client import PodsApi
 from numaplace.api.steering import Steering
 from numaplace.cli.console import Console
@@ -73,13 +74,14 @@ class _Reader:
                 kubelet = replace(kubelet, document=running.document, source=running.sources[0], problem="")
         if not kubelet.version or not specs:
             kubelet, specs = await self._server(kubelet, specs)
-        ids = {id_ for name in view.snapshot.device_states for id_ in view.snapshot.devices(name)}
+        ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
+        kubevirt = served_for_kubevirt(ids, (config.kubelet.device_plugin_directory, config.relay.directory))
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
         return LiveNode(
             view=replace(view, machine_memory=read_memory(sysfs, view.topology.nodes)),
             cpu_topology=read_cpu_topology(sysfs, procfs=config.host.procfs),
             specs={pod.key: pod for pod in specs},
-            places=find_places(roots, ids),
+            places=places_by_resource(roots, ids, kubevirt=kubevirt),
             kubelet=kubelet,
             config=config if known else None,
         )

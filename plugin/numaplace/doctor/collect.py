@@ -16,7 +16,6 @@ from asyncinotify import Inotify
 
 from numaplace.adapters.host.cpu_topology import read_cpu_topology
 from numaplace.adapters.host.files import names_in, read_int, read_text
-from numaplace.adapters.host.functions_by_id import find_places
 from numaplace.adapters.host.host import read_topology
 from numaplace.adapters.host.machine import read_machine
 from numaplace.adapters.host.memory import read_memory
@@ -100,14 +99,9 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
     roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
     device_info = config.host.device_info_directory
     pod_resources = await _pod_resources(options)
-    ids = (
-        {id_ for block in pod_resources.capacity.devices for id_ in block.ids}
-        if pod_resources.capacity
-        else set()
-    )
     kubelet, differing = await _kubelet(options, env)
-    places = await in_thread(partial(find_places, roots, ids), name="PCI paths")
-    positions = partial(read_positions, roots, pod_resources.capacity, places=places, topology=topology)
+    directories = (config.kubelet.device_plugin_directory, config.relay.directory)
+    positions = partial(read_positions, roots, pod_resources.capacity, directories, topology=topology)
     return Facts(
         config=config,
         config_warnings=options.config_warnings,
@@ -137,7 +131,6 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         if config.nri.mode is not NriMode.OFF
         else None,
         nri_socket=kind_of(config.nri.socket),
-        places=places,
         positions=await in_thread(positions, name="device positions"),
         topology_file_problems=await in_thread(partial(topology_file_problems, roots), name="topology file"),
         device_info_error="" if device_info is None else why_not_writable(device_info),

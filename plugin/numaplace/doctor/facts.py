@@ -8,7 +8,6 @@ from enum import StrEnum
 from pathlib import Path
 
 from numaplace.adapters.host.machine import Machine
-from numaplace.adapters.host.places import Place
 from numaplace.adapters.host.scan import Scan
 from numaplace.adapters.kubelet.config.distributions import Distribution
 from numaplace.adapters.kubelet.config.read import KubeletFact
@@ -21,6 +20,7 @@ from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
 from numaplace.core.managers.cpu.topology import CpuTopology
+from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import Amounts, DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.core.model.topology import NumaTopology
@@ -150,13 +150,14 @@ class LimitsFact:
 
 @dataclass(frozen=True, slots=True)
 class PositionsFact:
-    """What is unknown about the positions of the kubelet's allocatable GPUs and NICs.
+    """The positions of the kubelet's allocatable devices, and what is unknown about those of GPUs and NICs.
 
     ``without_numa_node`` has the value of ``numaFrom`` that would help each resource; empty if none would.
     """
 
     flat_bus: bool = False
     without_numa_node: Mapping[ResourceName, str] = field(default_factory=dict)
+    located: LocatedResources = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,8 +196,6 @@ class Facts:
     nri_socket: PathKind = PathKind.MISSING
     machine: Machine | None = None
     """The CPUs and memory that pods can use; read only with ``nri.mode``."""
-    places: Mapping[DeviceId, Place] = field(default_factory=dict)
-    """The PCI paths of the kubelet's allocatable devices, as far as their ids lead to one."""
     positions: PositionsFact = field(default_factory=PositionsFact)
     topology_file_problems: tuple[str, ...] = ()
     device_info_error: str = ""

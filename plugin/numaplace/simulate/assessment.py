@@ -16,11 +16,12 @@ from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.api.state import Plugins, State
 from numaplace.config.accept import accepted
 from numaplace.config.values import VENDORS
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.names import CPU, PodKey, ResourceName, Strategy
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse
+from numaplace.core.state.gpu_nics import kind_of
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView
@@ -43,7 +44,8 @@ class NodeKind:
     """Nodes of one kind allow the same settings.
 
     ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
-    device plugins with NUMA topology. ``unlocated_gpus`` is true if there are GPUs without it.
+    device plugins with NUMA topology. ``has_gpus`` is true if some of them are GPUs, and ``unlocated_gpus``
+    if there are GPUs without topology.
 
     ``old_kubelet`` is true if there are resources, and the kubelet is not known to allow the attached relay.
     ``foreign`` are the resources whose devices numaplace would not choose with the recommended values.
@@ -52,6 +54,7 @@ class NodeKind:
     policy: str
     static_cpus: bool
     resources: tuple[ResourceName, ...]
+    has_gpus: bool
     unlocated_gpus: bool
     old_kubelet: bool
     foreign: tuple[ResourceName, ...] = ()
@@ -71,6 +74,7 @@ class NodeKind:
             policy=str(PolicyName.NONE) if view.nri else policy,
             static_cpus=bool(view.allocatable.cpus) and not view.nri,
             resources=resources,
+            has_gpus=any(kind_of(name, kinds_of(view.located)) is DeviceKind.GPU for name in resources),
             unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
             old_kubelet=bool(resources) and not plugins.attachable,
         )
@@ -175,7 +179,10 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         view=replace(view, snapshot=replace(view.snapshot, pods=tuple(pods.values()))),
         cpu_topology=view.cpu_policy.topology if view.cpu_policy else None,
         specs=specs,
-        places={d.id: Place(d.pci_path, d.kind) for known in view.devices.values() for d in known.values()},
+        places={
+            name: {one.id: Place(one.pci_path, one.kind) for one in known.values()}
+            for name, known in view.devices.items()
+        },
         kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),
     )
     scenario = scenario_of(live).parsed()
@@ -207,7 +214,7 @@ def recommended(
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:
         return None
-    packs = kind.unlocated_gpus or any(usual_kind(name) is DeviceKind.GPU for name in kind.resources)
+    packs = kind.unlocated_gpus or kind.has_gpus
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from doubles.host import FakeHost
-from numaplace.adapters.host.functions_by_id import find_places
+from numaplace.adapters.host.functions_by_id import find_places, places_by_resource
 from numaplace.adapters.host.places import PciPlaces, Place, topology_file_problems
 from numaplace.adapters.host.topology_file import load_topology_file
 from numaplace.adapters.host.vendor_numa import topology_file_lookup
@@ -222,6 +222,29 @@ def test_shares_and_partitions_have_the_path_of_their_gpu(host):
         "amdgpu_xcp.0": "0000:c2:00.0",
     }
     assert {place.kind for place in found.values()} == {DeviceKind.GPU}
+
+
+def test_only_kubevirts_numbers_are_iommu_groups(host):
+    audio, bridge, other, vgpu = (
+        "0000:18:00.1",
+        "0000:17:00.0",
+        "0000:28:00.0",
+        "c0ffee00-0000-4000-8000-00000000000a",
+    )
+    for address, pci_class in ((GPU, "030200"), (audio, "040300"), (bridge, "060400"), (other, "030200")):
+        host.pci(address, vendor="10de", device="2330", pci_class=pci_class)
+    host.tree.link(f"sys/bus/mdev/devices/{vgpu}", host.tree.directory(f"{host.tree.pci(other)}/{vgpu}"))
+    groups = {"1": [bridge, GPU, audio], "2": [GPU, other], "3": [vgpu], "4": [bridge]}
+    for group, members in groups.items():
+        for name in members:
+            host.tree.directory(f"sys/kernel/iommu_groups/{group}/devices/{name}")
+    ids = {"nvidia.com/GH100": [*groups, "5", "1/../1", other, vgpu], "rdma/shared": [*groups]}
+    found = places_by_resource(host.roots, ids, kubevirt=["nvidia.com/GH100"])
+    assert found["rdma/shared"] == {}
+    assert {id_: (place.path[-1], place.kind) for id_, place in found["nvidia.com/GH100"].items()} == {
+        "1": (GPU, "gpu"),
+        **dict.fromkeys(["3", other, vgpu], (other, "gpu")),
+    }
 
 
 def write_topology(file, *cpus):

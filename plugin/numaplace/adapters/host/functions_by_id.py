@@ -7,13 +7,13 @@ import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 
-from numaplace.adapters.host.files import exists
+from numaplace.adapters.host.files import exists, link_target, names_in, read_text
 from numaplace.adapters.host.gpu.amd import addresses_by_partition
 from numaplace.adapters.host.gpu.nvidia import addresses_by_name
 from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES
-from numaplace.adapters.host.places import PciPlaces, Place
+from numaplace.adapters.host.places import PciPlaces, Place, PlacesByResource
 from numaplace.adapters.host.roots import HostRoots
-from numaplace.core.model.names import DeviceId
+from numaplace.core.model.names import DeviceId, ResourceName
 
 # Leading zeros of the domain are no part of the name in sysfs.
 _ADDRESS = re.compile(rf"(?<![0-9a-f:.])0*({PCI_ADDRESS.pattern})(?![0-9a-f])")
@@ -26,6 +26,9 @@ _REPLICA = "::"
 _NVIDIA_PART = re.compile(r"(GPU-.+?)(?:-_)?-\d{1,6}|(nvidia\d+)(?:/gi\d+)?(?:/vgpu\d+)?", re.ASCII)
 # RDMA and network devices by their names, such as mlx5_0 and ens1f0.
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,31}", re.ASCII)
+_UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_IOMMU_GROUP = re.compile(r"[0-9]{1,9}")
+_PCI_BRIDGE_CLASSES = ("0x0600", "0x0604")
 
 Found = Iterator[tuple[DeviceId, str]]
 """Ids with the addresses of their PCI functions."""
@@ -68,6 +71,34 @@ def by_name(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
                 yield id_, address
 
 
+def by_mediated_device(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
+    """Find the parent of a mediated device, such as a vGPU, by the device's UUID."""
+    for id_ in filter(_UUID.fullmatch, ids):
+        yield id_, _mediated_parent(roots, id_)
+
+
+def by_iommu_group(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
+    """Find the card in each IOMMU group. Many plugins number their devices, so this is not among ``RULES``.
+
+    A group may also hold the bridges above the card, and further functions such as a GPU's audio. A group
+    with several cards does not tell which of them the id stands for.
+    """
+    for id_ in filter(_IOMMU_GROUP.fullmatch, ids):
+        functions = [
+            _mediated_parent(roots, name) or name
+            for name in names_in(f"{roots.sysfs}/kernel/iommu_groups/{id_}/devices")
+            if not read_text(f"{roots.sysfs}/{PCI_DEVICES}/{name}/class").startswith(_PCI_BRIDGE_CLASSES)
+        ]
+        if len({address.rpartition(".")[0] for address in functions}) == 1:
+            yield id_, functions[0]
+
+
+def _mediated_parent(roots: HostRoots, uuid: str) -> str:
+    """Return the address of the PCI function that holds a mediated device; empty if there is none."""
+    name = os.path.basename(os.path.dirname(link_target(f"{roots.sysfs}/bus/mdev/devices/{uuid}")))
+    return name if re.fullmatch(PCI_ADDRESS, name) else ""
+
+
 def _function_behind(link: str) -> str:
     """Return the address of the PCI function that a link leads to; empty if it leads to none."""
     name = os.path.basename(os.path.realpath(link))
@@ -75,7 +106,7 @@ def _function_behind(link: str) -> str:
 
 
 Rule = Callable[[HostRoots, Collection[DeviceId]], Found]
-RULES: tuple[Rule, ...] = (by_pci_address, by_gpu_uuid, by_parent_id, by_name)
+RULES: tuple[Rule, ...] = (by_pci_address, by_gpu_uuid, by_parent_id, by_name, by_mediated_device)
 
 
 def by_any_rule(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
@@ -88,9 +119,22 @@ def by_any_rule(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     yield from found.items()
 
 
-def find_places(roots: HostRoots, ids: Collection[DeviceId]) -> Mapping[DeviceId, Place]:
+def find_places(
+    roots: HostRoots, ids: Collection[DeviceId], rule: Rule = by_any_rule
+) -> Mapping[DeviceId, Place]:
     """Return where the devices are on the PCI bus, those whose ids lead to a function. Never raises."""
     places = PciPlaces(roots)
     places.refresh()
     place_of = cache(places.place_of)
-    return {id_: place for id_, address in by_any_rule(roots, ids) if (place := place_of(address)).path}
+    return {id_: place for id_, address in rule(roots, ids) if (place := place_of(address)).path}
+
+
+def places_by_resource(
+    roots: HostRoots, ids: Mapping[ResourceName, Collection[DeviceId]], *, kubevirt: Collection[ResourceName]
+) -> PlacesByResource:
+    """Locate the devices of several resources. Only those in ``kubevirt`` have IOMMU groups as ids."""
+    common = find_places(roots, [id_ for some in ids.values() for id_ in some])
+    found = {name: {id_: common[id_] for id_ in some if id_ in common} for name, some in ids.items()}
+    for name in kubevirt:
+        found[name].update(find_places(roots, ids[name], by_iommu_group))
+    return found

@@ -21,6 +21,7 @@ from numaplace.adapters.host.files import file_stamp, link_name, link_target, re
 from numaplace.adapters.host.host import read_nodes
 from numaplace.adapters.host.pci import PCI_DEVICES, PciBus, read_numa_node
 from numaplace.adapters.host.roots import HostRoots
+from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind, PciPath
 from numaplace.util.errors import ConfigError
 
@@ -57,6 +58,10 @@ class Place:
 
     path: PciPath = ()
     kind: DeviceKind = DeviceKind.OTHER
+
+
+PlacesByResource = Mapping[ResourceName, Mapping[DeviceId, Place]]
+"""An id is unique only within its resource: ``7`` may be an IOMMU group in one, and a counter in another."""
 
 
 class PciPlaces:

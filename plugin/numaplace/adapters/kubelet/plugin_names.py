@@ -25,6 +25,16 @@ class KnownPlugin(NamedTuple):
         return self.socket.format(prefix=prefix, name=name)
 
 
+KUBEVIRT_PLUGINS = (
+    # virt-handler, ``NewPCIDevicePlugin``
+    KnownPlugin("KubeVirt's PCI device plugin", "", "*", "kubevirt-{prefix}-{name}.sock"),
+    # kubevirt-gpu-device-plugin, ``NewGenericDevicePlugin``; virt-handler, ``NewMediatedDevicePlugin``. The
+    # sockets of kvm, tun and vhost-net have such names too, but their devices leave nothing to choose.
+    KnownPlugin("a GPU device plugin for KubeVirt", "", "nvidia.com/*", "kubevirt-{name}.sock"),
+)
+
+# A goal attaches to these plugins. Before you add one, check in its source that Allocate uses the requested
+# ids whichever connection they come from, and that another plugin's new socket does not restart it.
 KNOWN_PLUGINS = (
     # k8s-device-plugin, ``getPluginSocketPath``. HAMi's plugin takes the same name.
     KnownPlugin("the NVIDIA device plugin", "nvidia", "nvidia.com/*", "nvidia-{name}.sock"),
@@ -38,6 +48,9 @@ KNOWN_PLUGINS = (
     ),
     # intel-device-plugins-for-kubernetes, ``setupAndServe``
     KnownPlugin("an Intel device plugin", "intel", "gpu.intel.com/*", "{prefix}-{name}.sock"),
+    # habanalabs-k8s-device-plugin, main.go
+    KnownPlugin("the Gaudi device plugin", "", "habana.ai/*", "{name}_habanalabs.sock"),
+    *KUBEVIRT_PLUGINS,
 )
 
 

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
 
-from numaplace.adapters.kubelet.plugin_names import plugin_at, socket_patterns
+from numaplace.adapters.kubelet.plugin_names import KUBEVIRT_PLUGINS, plugin_at, socket_patterns
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
 from numaplace.core.model.names import ResourceName
 
@@ -41,6 +41,19 @@ def plugin_vendors(
         resource: _vendor_at(paths[0], resource)
         for resource, paths in matches.items()
         if len(paths) == 1 and uses[paths[0]] == 1
+    }
+
+
+def served_for_kubevirt(
+    resources: Iterable[ResourceName], directories: Collection[Path]
+) -> set[ResourceName]:
+    """Return the resources with the socket of a plugin whose numeric ids are IOMMU groups. Never raises."""
+    return {
+        resource
+        for resource in resources
+        for plugin in KUBEVIRT_PLUGINS
+        if fnmatchcase(resource, plugin.resources)
+        and any(socket_identity(directory / plugin.socket_for(resource)) for directory in directories)
     }
 
 

@@ -13,7 +13,7 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, IdsByResource, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, Chooser, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
@@ -65,12 +65,27 @@ def decide(
     """
     if advance is not None and advance.answers(request):
         return Decided(advance.placement)
+    node = _with_virtual_gpus(node)
     request = with_team(request, node)
     if leading := upcoming_request(request, node, vendors_leader(request, node)):
         if advance is None or not advance.answers(leading):
             advance = Advance(leading, (yield from _choose(leading, node)))
         request = beside(request, leading.resource, advance.placement.ids, node)
     return Decided((yield from _choose(request, node)), advance)
+
+
+def _with_virtual_gpus(node: NodeFacts) -> NodeFacts:
+    """Treat a vendor's GPUs as shares if their ids look like whole GPUs, but several lead to one function.
+
+    Such vGPUs take turns on their card, so packing them would slow pods down while other cards are idle.
+    """
+    for name, resource in node.resources.items():
+        there, is_relayed = node.located.get(name, NOT_LOCATED), resource.settings.chooser is Chooser.VENDOR
+        has_parts = there.kind is DeviceKind.GPU and len(there.ports) < len(there.sites)
+        if is_relayed and has_parts and resource.index.sharing.whole:
+            shared = replace(resource, index=replace(resource.index, card=there.port_of))
+            node = replace(node, resources={**node.resources, name: shared})
+    return node
 
 
 def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:

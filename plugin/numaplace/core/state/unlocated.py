@@ -25,12 +25,17 @@ def without_pci_path(located: LocatedResources) -> list[ResourceName]:
     return [name for name, there in cards.items() if not all(port.site[Level.CARD] for port in there.ports)]
 
 
-def _cards(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
-    """Yield the resources of GPUs and NICs, except those of which each device stands for all cards.
+def has_only_tokens(resource: ResourceName, there: Located) -> bool:
+    """Return whether each device of the resource stands for all cards, so that there is nothing to locate.
 
     Those are Intel's ``i915_monitoring``, and the RDMA shared plugin's NICs, which have no position at all.
     """
+    is_shared_nic = there.kind is DeviceKind.NIC and not any(any(port.site) for port in there.ports)
+    return is_shared_nic or resource.endswith("monitoring")
+
+
+def _cards(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
+    """Yield the resources whose devices are particular GPUs or NICs."""
     for name, there in sorted(located.items()):
-        shared = there.kind is DeviceKind.NIC and not any(any(port.site) for port in there.ports)
-        if there.ports and there.kind is not DeviceKind.OTHER and not (shared or name.endswith("monitoring")):
+        if there.ports and there.kind is not DeviceKind.OTHER and not has_only_tokens(name, there):
             yield name, there

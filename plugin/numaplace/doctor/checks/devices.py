@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
-from numaplace.adapters.host.places import Place
 from numaplace.adapters.host.sriov.selectors import NOT_REQUESTED
 from numaplace.config.accept import may_relay
 from numaplace.core.model.device import natural_key
-from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.pairs import CLOSENESS_OFF, usual_kind
+from numaplace.core.model.located import LocatedResources, kinds_of, locate
+from numaplace.core.model.names import NO_IDS, DeviceId, ResourceName
+from numaplace.core.model.pairs import CLOSENESS_OFF
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.text import counted, listed
+from numaplace.core.state.unlocated import has_only_tokens
 from numaplace.doctor.facts import Facts, ScanFact
 from numaplace.doctor.findings import Finding
 
@@ -226,18 +227,16 @@ def _flat_bus(facts: Facts) -> Iterator[Finding]:
 
 def _unpairable(facts: Facts) -> Iterator[Finding]:
     """Find devices that are to be paired, but have no PCI path."""
-    config, resources = facts.config, _places_by_resource(facts)
-    kinds = {resource: _kind_of(resource, places) for resource, places in resources.items()}
+    config, resources = facts.config, _located(facts)
+    kinds = kinds_of(resources)
     configured = {resource.name for resource in config.resources}
     served = {name for name in resources if name in configured or may_relay(config.relay, name)}
-    for resource, places in resources.items():
-        ids = sorted((id_ for id_, place in places.items() if not place.path), key=natural_key)
-        # Intel's plugin has resources such as i915_monitoring, whose one device stands for all GPUs.
-        if not ids or resource.endswith("monitoring"):
+    for resource, there in resources.items():
+        every = NO_IDS.union(*there.ports.values())
+        ids = sorted(every.difference(there.sites), key=natural_key)
+        if not ids or (resource not in facts.scans and has_only_tokens(resource, there)):
             continue
-        if kinds[resource] is DeviceKind.NIC and _has_only_tokens(facts, resource):
-            continue
-        count = f"{resource}: {len(ids)} of {counted(len(places), 'device')} cannot be located on the PCI bus"
+        count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
         # A daemon that serves nothing observes, and its estimates would lack these pairs.
@@ -261,35 +260,12 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
             )
 
 
-def _has_only_tokens(facts: Facts, resource: ResourceName) -> bool:
-    """Return whether another plugin's devices are numbers without NUMA nodes.
-
-    The RDMA shared plugin has such devices. Each gives a pod all NICs, so there is nothing to pair.
-    """
-    capacity = facts.pod_resources.capacity
-    if capacity is None or resource in facts.scans:
-        return False
-    blocks = (block for block in capacity.devices if block.resource == resource)
-    return all(not block.nodes and all(map(str.isdecimal, block.ids)) for block in blocks)
-
-
-def _places_by_resource(facts: Facts) -> dict[ResourceName, dict[DeviceId, Place]]:
-    capacity = facts.pod_resources.capacity
-    found = {
-        resource: {id_: facts.places.get(id_, Place()) for id_ in ids}
-        for resource, ids in sorted(ids_by_resource(capacity.devices if capacity else ()).items())
-    }
+def _located(facts: Facts) -> LocatedResources:
+    """Return the kubelet's resources and the scanned ones. As in the daemon, a source's PCI paths win."""
+    found = dict(sorted(facts.positions.located.items()))
     for resource, fact in facts.scans.items():
         if fact.scan.devices:
-            found[resource] = {
-                device.id: Place(device.pci_path, device.kind)
-                if device.pci_path
-                else facts.places.get(device.id, Place((), device.kind))
-                for device in fact.scan.devices
-            }
+            scanned = locate(resource, fact.scan.devices)
+            if scanned.sites or not found.get(resource, scanned).sites:
+                found[resource] = scanned
     return found
-
-
-def _kind_of(resource: ResourceName, places: Mapping[DeviceId, Place]) -> DeviceKind:
-    kinds = (place.kind for place in places.values() if place.kind is not DeviceKind.OTHER)
-    return next(kinds, usual_kind(resource))

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from numaplace.adapters.host.places import Place
+from numaplace.adapters.host.places import PlacesByResource
 from numaplace.config.schema import Config
 from numaplace.core.managers.cpu.topology import CpuTopology
-from numaplace.core.model.names import DeviceId, PodKey
+from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod
 from numaplace.core.state.view import NodeView
 
@@ -44,6 +44,6 @@ class LiveNode:
     view: NodeView
     cpu_topology: CpuTopology | None = None
     specs: Mapping[PodKey, Pod] = field(default_factory=dict)
-    places: Mapping[DeviceId, Place] = field(default_factory=dict)
+    places: PlacesByResource = field(default_factory=dict)
     kubelet: KubeletFacts = field(default_factory=KubeletFacts)
     config: Config | None = None

@@ -75,10 +75,10 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
     """Yield the devices; those of one resource that share NUMA nodes and hardware are in one entry."""
     snapshot = node.view.snapshot
     for resource in sorted(snapshot.device_states):
-        devices = snapshot.devices(resource)
+        devices, places = snapshot.devices(resource), node.places.get(resource, {})
         entries: dict[tuple[Any, ...], list[DeviceId]] = {}
         for id_ in sorted(devices, key=natural_key):
-            path = node.places[id_].path if id_ in node.places else ()
+            path = places[id_].path if id_ in places else ()
             entries.setdefault((nodes_of(devices[id_].mask), devices[id_].healthy, path), []).append(id_)
         # Healthy ones first, by NUMA node.
         for (nodes, is_healthy, path), ids in sorted(
@@ -91,7 +91,7 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
                 "ids": list(map(printable_id, ids)),
             }
             if path:
-                kind = node.places[ids[0]].kind
+                kind = places[ids[0]].kind
                 if path[-1] not in ids:
                     entry["group"] = path[-1]
                 entry["pciPath"] = list(path)

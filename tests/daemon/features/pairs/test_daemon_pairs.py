@@ -64,16 +64,16 @@ async def test_four_pods_get_four_switches(four_switches: Site, strategy: str, o
 
 async def test_a_late_lookup_keeps_the_positions_of_discovered_devices(site: Site, monkeypatch) -> None:
     """After a restart, a List can show a running pod's VFs before the daemon has found its own."""
-    discovered, lookups, find_places = threading.Event(), [], feature.find_places
+    discovered, lookups, find_places = threading.Event(), [], feature.places_by_resource
 
-    def slowly(*arguments):
+    def slowly(*arguments, **keywords):
         lookups.append(threading.current_thread())
         discovered.wait(30)
-        return find_places(*arguments)
+        return find_places(*arguments, **keywords)
 
     async with site.serving():
         assert await site.nodes("running", {GPU: 2, VF: 2}) == {0}
-    monkeypatch.setattr(feature, "find_places", slowly)
+    monkeypatch.setattr(feature, "places_by_resource", slowly)
     gpus = [one for one in site.document()["resources"] if one["name"] == GPU]
     async with site.serving(resources=gpus) as served:
         await until(lambda: lookups)

@@ -6,14 +6,15 @@ It does not matter whether a plugin registers with us or with the kubelet: the i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import partial
-from itertools import starmap
+from pathlib import Path
 
-from numaplace.adapters.host.functions_by_id import find_places
+from numaplace.adapters.host.functions_by_id import places_by_resource
 from numaplace.adapters.host.places import Place, topology_file_problems
 from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.kubelet.plugin_sockets import served_for_kubevirt
 from numaplace.api.topology import PciTopology
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import LocatedResources, locate
@@ -73,9 +74,13 @@ class PairsFeature(Feature):
             masks = _without_place(self._node_state.now)
             if masks == self._known:
                 continue
+            config = self.services.config()
+            directories = (config.kubelet.device_plugin_directory, config.relay.directory)
             try:
                 async with asyncio.timeout(LIMIT_SECONDS):
-                    located = await in_thread(lambda: _locate(self._roots, masks), name="places")  # noqa: B023
+                    located = await in_thread(
+                        partial(_locate, self._roots, masks, directories), name="places"
+                    )
             except TimeoutError:
                 self._log.warning("PCI paths cannot be read; devices are not paired")
                 continue
@@ -106,11 +111,11 @@ def _without_place(state: NodeState) -> Masks:
     return found
 
 
-def _locate(roots: HostRoots, masks: Masks) -> LocatedResources:
-    places = find_places(roots, [id_ for ids in masks.values() for id_ in ids])
+def _locate(roots: HostRoots, masks: Masks, plugin_directories: Collection[Path]) -> LocatedResources:
+    places = places_by_resource(roots, masks, kubevirt=served_for_kubevirt(masks, plugin_directories))
 
-    def device(id_: DeviceId, mask: int) -> Device:
-        place = places.get(id_, Place())
-        return Device(id_, nodes_of(mask), pci_path=place.path, kind=place.kind)
+    def device(name: ResourceName, id_: DeviceId) -> Device:
+        place = places[name].get(id_, Place())
+        return Device(id_, nodes_of(masks[name][id_]), pci_path=place.path, kind=place.kind)
 
-    return {name: locate(name, starmap(device, ids.items())) for name, ids in masks.items()}
+    return {name: locate(name, (device(name, id_) for id_ in ids)) for name, ids in masks.items()}
