@@ -13,14 +13,14 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, Chooser, IdsByResource, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, Chooser, DeviceId, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.placement.partners import role_of
 from numaplace.core.placement.place import PlacementRequest, place
-from numaplace.core.placement.reasons import Placement, PlacementOutcome
+from numaplace.core.placement.reasons import Placement, PlacementOutcome, VendorChoice
 from numaplace.core.placement.team import with_team
 from numaplace.core.placement.upcoming import (
     beside,
@@ -30,7 +30,7 @@ from numaplace.core.placement.upcoming import (
     upcoming_request,
     vendors_leader,
 )
-from numaplace.core.placement.vendor import Response, Steps, numaplace_first, vendor_first
+from numaplace.core.placement.vendor import Response, Steps, least_linked, numaplace_first, vendor_first
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +104,15 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
         aligned = on_nodes(offered, request.within, index.mask)
         offered = aligned.union(placement.ids).difference(request.must_include)
     call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
-    return (yield from (vendor_first if resource.leads else numaplace_first)(placement, call, index))
+    if not resource.leads:
+        return (yield from numaplace_first(placement, call, index))
+    gpu = yield from least_linked(placement, call, index)
+    if gpu is VendorChoice.LATE:
+        # The pod does not wait for an unresponsive plugin twice.
+        return replace(placement, vendor=gpu)
+    if gpu is not None and not isinstance(gpu, VendorChoice):
+        placement = _place(request, node, resource, held=held, least_linked=gpu)
+    return (yield from vendor_first(placement, call, index))
 
 
 def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:
@@ -116,7 +124,14 @@ def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> 
     return Resource(served.index, follower.settings) if leading.asker.requested is None else served
 
 
-def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: IdsByResource) -> Placement:
+def _place(
+    request: DeviceRequest,
+    node: NodeFacts,
+    served: Resource,
+    *,
+    held: IdsByResource,
+    least_linked: DeviceId | None = None,
+) -> Placement:
     asker, settings, index = request.asker, served.settings, served.index
     options, own = settings.options_for(request.pod), node.located.get(request.resource, NOT_LOCATED)
     role = role_of(
@@ -145,6 +160,7 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
             cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
             within=request.within,
             fitting=request.fitting,
+            least_linked=least_linked,
         ),
         index=index,
         topology=node.topology,

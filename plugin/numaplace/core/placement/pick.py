@@ -12,6 +12,7 @@ from numaplace.core.model.located import NOT_LOCATED, Located, Port
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, Strategy
 from numaplace.core.model.pci import NOWHERE, DeviceKind, Site
 from numaplace.core.placement.index import DeviceIndex
+from numaplace.core.placement.linked import LinkedGpus, has_links
 from numaplace.core.placement.reasons import Near
 from numaplace.core.placement.sparing import Sites, Sparing
 
@@ -40,15 +41,19 @@ def pick_devices(
     freed_at: Mapping[DeviceId, float],
     own: Located = NOT_LOCATED,
     spare: Sites | None = None,
+    least_linked: DeviceId | None = None,
 ) -> Picked:
     """Pick ``count`` of the offered ids (or all of them).
 
     ``offered`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
     order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
     has already. ``freed_at`` holds seconds; an id that was never freed counts as freed longest ago. Pairs
-    with the free partners at ``spare`` are left to other containers.
+    with the free partners at ``spare`` are left to other containers. ``least_linked`` is the GPU that the
+    vendor's plugin would miss least.
     """
-    groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at)
+    linked = linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
+    ranks = linked.ranks(offered, 1) if linked and count == 1 else {}
+    groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at, linked)
     has_several_vfs = own.kind is DeviceKind.NIC and index.grouped and count + len(taken) > 1
     chosen: list[DeviceId] = []
     near: Near | None = None
@@ -62,11 +67,31 @@ def pick_devices(
             picked = Picked(groups.take(pool, need), pool if need < len(pool) else frozenset())
         else:
             picked = _pick_sparing(own.by_port(pool), need, spare=spare, groups=groups)
+        if count == 1 and least_linked is not None and least_linked in picked.equals:
+            return Picked([least_linked], near=Near.LINKED_GPUS)
+        if ranks and (worse := {one for one in picked.equals if ranks[one] > ranks[picked.ids[0]]}):
+            # A vendor's plugin may choose among the equals. With several GPUs, its own links count instead.
+            return Picked(picked.ids, picked.equals - worse, Near.LINKED_GPUS)
         chosen += picked.ids
         near = near or picked.near
         if len(chosen) == count:
             return Picked(chosen, picked.equals, near)
     return Picked(chosen, near=near)
+
+
+def linked_gpus(
+    own: Located,
+    offered: Iterable[DeviceId],
+    *,
+    taken: Iterable[DeviceId],
+    index: DeviceIndex,
+    strategy: Strategy,
+) -> LinkedGpus | None:
+    """Return the links that the strategy keeps whole, if any. Time slices are not packed onto a card."""
+    packs_gpus = strategy is Strategy.MOST_ALLOCATED and own.kind is DeviceKind.GPU
+    if not packs_gpus or not has_links(own) or index.sharing.card:
+        return None
+    return LinkedGpus(own, frozenset(offered), holds=frozenset(taken), grouped=index.grouped)
 
 
 def _pools(offered: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator[Ids]:
@@ -133,6 +158,7 @@ class _Groups:
     strategy: Strategy
     used: set[str]
     freed_at: Mapping[DeviceId, float]
+    linked: LinkedGpus | None
 
     def split(self, pool: Iterable[DeviceId]) -> dict[str, list[DeviceId]]:
         """Return the ids by group, freed longest ago first; of the groups, too, the one with the first id."""
@@ -143,6 +169,8 @@ class _Groups:
 
     def take(self, pool: Iterable[DeviceId], need: int) -> list[DeviceId]:
         """Take from the groups of ``pool``; of equally good groups the one whose first device is first."""
+        if self.linked:
+            return self.linked.take(_by_age(pool, self.index, self.freed_at), need)
         if not self.index.grouped:
             return _by_age(pool, self.index, self.freed_at)[:need]
         groups = self.split(pool)

@@ -38,7 +38,7 @@ class PlacementRequest:
     ``freed_at`` holds the time in seconds at which a device was freed; absent = never seen in use.
     ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
     devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
-    ``fitting_masks``, if the caller has it.
+    ``fitting_masks``, if the caller has it, and ``least_linked`` that of ``vendor.least_linked``.
     """
 
     available: Collection[DeviceId]
@@ -51,6 +51,7 @@ class PlacementRequest:
     cpus: LocalCpus | None = None
     within: int = 0
     fitting: Fitting | None = None
+    least_linked: DeviceId | None = None
 
 
 def place(
@@ -201,6 +202,7 @@ class _Placer:
             freed_at=request.freed_at,
             own=request.own,
             spare=request.role.free if isinstance(request.role, Spares) else None,
+            least_linked=request.least_linked,
         )
 
     def placement(self, choice: MaskChoice, asker: Asker, picked: Picked) -> Placement:

@@ -30,6 +30,8 @@ class Near(StrEnum):
     """To match free devices that the container still needs."""
     OTHERS_PAIRS = "others-pairs"
     """To leave pairs possible for containers that need both kinds."""
+    LINKED_GPUS = "linked-gpus"
+    """To leave linked GPUs, or the slices of a card, free together."""
     CPUS = "cpus"
     """To have free CPUs on their NUMA nodes."""
 

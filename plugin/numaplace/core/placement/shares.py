@@ -18,6 +18,7 @@ _KNOWN_SHARE = re.compile(
 _NUMBERED = re.compile(r"(.*[^\W_])[^a-zA-Z0-9.]+[a-z]*\d{1,6}")
 _AMD_PARTITION = "amdgpu_xcp_"
 _MIG_SLICE = "MIG-"
+_NVIDIA_GPU = "GPU-"
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,13 +27,15 @@ class Sharing:
 
     ``card`` maps each share to its card and ``capacity`` counts a card's shares, for known id formats only.
     ``whole``: no two ids look like parts of one device, in a known format or any other. ``unlinked``: the ids
-    are MIG slices, which have no links to each other.
+    are MIG slices, which have no links to each other. ``may_have_bridges``: the ids are those of NVIDIA's
+    plugin for whole GPUs.
     """
 
     card: Mapping[DeviceId, str] = field(default_factory=dict)
     capacity: Mapping[str, int] = field(default_factory=dict)
     whole: bool = True
     unlinked: bool = False
+    may_have_bridges: bool = False
 
 
 def sharing_of(masks: Mapping[DeviceId, int]) -> Sharing:
@@ -43,7 +46,9 @@ def sharing_of(masks: Mapping[DeviceId, int]) -> Sharing:
         return Sharing(card, capacity, whole=False)
     if all(device.startswith(_MIG_SLICE) for device in masks):
         return Sharing(unlinked=True)
-    return Sharing(whole=not _may_be_shares(masks))
+    if _may_be_shares(masks):
+        return Sharing(whole=False)
+    return Sharing(may_have_bridges=not card and all(device.startswith(_NVIDIA_GPU) for device in masks))
 
 
 def are_shares(ids: Iterable[DeviceId]) -> bool:

@@ -22,6 +22,7 @@ NEAR = {
     Near.PARTNERS: "; of the devices there, those nearest to the container's other devices",
     Near.FREE_PARTNERS: "; of the devices there, those near free devices that the container also needs",
     Near.OTHERS_PAIRS: "; devices that form pairs are left to containers that need both",
+    Near.LINKED_GPUS: "; linked devices are left to larger requests",
     Near.CPUS: "; of the devices there, those beside free CPUs",
 }
 BEST_MASK = {
