@@ -1,14 +1,26 @@
 """Matches following devices (NICs) with leading devices (GPUs) on the tree of a machine.
 
-The tree's areas are nested: NUMA nodes within each distance, NUMA node, host bridge, root port, switch, card.
-A network is a set of ports from which a container gets some devices. Its worth is, in this order:
+A NIC that is best for one GPU may be the only near one of another, so a container's devices are chosen
+together. Trying all sets would take too long for an admission. The terms:
 
-1. the leaders with one of its devices below their root port, which is as far as GPUDirect RDMA reaches;
-2. its distinct ports there;
-3. the pairs in each area down to the root port: an area has as many as it has of the scarcer kind;
-4. its distinct ports anywhere;
-5. the pairs in each switch and card;
-6. the idleness of its ports.
+- An *area* is a node of the tree. Areas are nested: NUMA nodes within each distance, NUMA node, host bridge,
+  root port, switch, card. An area has as many *pairs* as it has devices of the scarcer kind.
+- A *network* is a set of ports from which the container gets some devices.
+- The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
+  first. So worths can be added, and they compare in the order of preference.
+- A *gain* is the worth that one more device of a network adds.
+- A *way* is one choice of leaders in an area, with the gains that it allows.
+
+For example, a container wants two VFs for two GPUs that share a switch with the port A. The port B is below
+another host bridge of their NUMA node. The gains have these leading digits:
+
+                    GPUDIRECT_REACH  NEAR_PORTS  NIC_DISTANCE  ALL_PORTS
+    first VF of A   2                1           3             1
+    second VF of A  0                0           3             0
+    first VF of B   0                0           at most 1     1
+
+The first VF of A reaches both GPUs. The second adds no port, but it forms a pair in the root port, the host
+bridge and the NUMA node. A VF of B could only form one in the NUMA node, so both VFs come from A.
 
 For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
 are its children's, sorted, and the largest gains are the best devices (K. Murota, "Discrete Convex Analysis",
@@ -29,14 +41,41 @@ from numaplace.core.model.located import Port
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.pci import GPUDIRECT, Level
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.preference import Criterion
 from numaplace.util.deadline import Interrupt, never
 
-_DIGIT_BITS = 24
-_BASE = 1 << _DIGIT_BITS
-_POSITION, _BALANCE, _IDLE, _SHARED, _FED, _SWITCH, _LINK, _AREA, _PORT, _REACH = (
-    1 << _DIGIT_BITS * digit for digit in range(10)
+_BASE = 1 << 24
+"""The range of one digit of a worth. No sum over a request's devices carries into the next digit."""
+
+_CRITERIA = (
+    Criterion.GPUDIRECT_REACH,
+    Criterion.NEAR_PORTS,
+    Criterion.NIC_DISTANCE,
+    Criterion.ALL_PORTS,
+    Criterion.SAME_SWITCH,
+    Criterion.LOCAL_CPUS,
+    Criterion.GPUS_WITHOUT_A_NIC,
+    Criterion.IDLE_PORTS,
+    Criterion.EVEN_PORTS,
 )
-"""A worth is one integer with a digit for each criterion, so that worths add up and compare in order."""
+
+
+def _unit(criterion: Criterion) -> int:
+    """Return the worth of one point in the criterion's digit. The lowest digit is ``_EARLIER_SPOT``."""
+    return int(_BASE ** (len(_CRITERIA) - sorted(_CRITERIA).index(criterion)))
+
+
+_GPUDIRECT_REACH = _unit(Criterion.GPUDIRECT_REACH)
+_NEAR_PORTS = _unit(Criterion.NEAR_PORTS)
+_NIC_DISTANCE = _unit(Criterion.NIC_DISTANCE)
+_ALL_PORTS = _unit(Criterion.ALL_PORTS)
+_SAME_SWITCH = _unit(Criterion.SAME_SWITCH)
+_LOCAL_CPUS = _unit(Criterion.LOCAL_CPUS)
+_GPUS_WITHOUT_A_NIC = _unit(Criterion.GPUS_WITHOUT_A_NIC)
+_IDLE_PORTS = _unit(Criterion.IDLE_PORTS)
+_EVEN_PORTS = _unit(Criterion.EVEN_PORTS)
+_EARLIER_SPOT = 1
+"""Stands for all later criteria, by which the caller has sorted the spots. It also identifies a gain's spot."""
 
 _MOST_USED = 1023
 """Fuller ports count as equally used, so that the sum over a request's devices fits one digit."""
@@ -111,7 +150,16 @@ def best_followers(
     """
     size = sum(leader.held for leader in leaders)
     (gains,) = Matcher(topology, [network], size=size, lacking=lacking).best_way(leaders).gains
-    return [network.spots[_BASE - 1 - gain % _BASE].port for gain in gains]
+    return [network.spots[_fewer_is_better(_digit(gain, _EARLIER_SPOT))].port for gain in gains]
+
+
+def _digit(worth: int, unit: int) -> int:
+    return worth // unit % _BASE
+
+
+def _fewer_is_better(count: int) -> int:
+    """Turn a count into a digit that is highest for 0, or such a digit back into its count."""
+    return _BASE - 1 - count
 
 
 class Matcher:
@@ -134,7 +182,7 @@ class Matcher:
         self._neighborhoods = topology.neighborhoods
         self._numa = len(next(iter(self._neighborhoods.values()), ()))
         self._root = self._numa + Level.NODE - GPUDIRECT
-        self._worths = (*[_AREA] * (self._root + 1), *[_SWITCH] * GPUDIRECT)
+        self._worths = (*[_NIC_DISTANCE] * (self._root + 1), *[_SAME_SWITCH] * GPUDIRECT)
         self._size, self._feeds, self._lacking, self._interrupt = size, feeds or {}, lacking, interrupt
         self._networks = networks
         self._wanted = [network.wanted for network in networks]
@@ -151,7 +199,9 @@ class Matcher:
         """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
         way = self.best_way(leaders)
         total = _total(way)
-        return Match(total // _SWITCH, total // _FED % _BASE, total // _IDLE % _BASE, Counter(way.taken))
+        return Match(
+            total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), _digit(total, _IDLE_PORTS), Counter(way.taken)
+        )
 
     def best_way(self, leaders: Sequence[Spot]) -> _Way:
         if self._followers is None:
@@ -174,14 +224,13 @@ class Matcher:
     def _members(self) -> Iterable[_Member]:
         for number, network in enumerate(self._networks):
             for position, (port, held, free, used) in enumerate(network.spots):
-                gains = [_IDLE * max(0, _MOST_USED - used)] * min(free, network.wanted)
+                gains = [_IDLE_PORTS * max(0, _MOST_USED - used)] * min(free, network.wanted)
                 if self._lacking is not None and gains:
-                    # The lowest digit also identifies the port.
-                    last = _POSITION * (_BASE - 1 - position) + _BALANCE * (_BASE - 1 - held)
-                    gains = [gain + last - _BALANCE * turn for turn, gain in enumerate(gains)]
-                    gains[0] += _SHARED * (not held and port.site[GPUDIRECT] in self._lacking)
+                    last = _EARLIER_SPOT * _fewer_is_better(position) + _EVEN_PORTS * _fewer_is_better(held)
+                    gains = [gain + last - _EVEN_PORTS * turn for turn, gain in enumerate(gains)]
+                    gains[0] += _GPUS_WITHOUT_A_NIC * (not held and port.site[GPUDIRECT] in self._lacking)
                 if gains and not held:
-                    gains[0] += _LINK
+                    gains[0] += _ALL_PORTS
                 yield _Member(self._route(port), held, free, port, number, tuple(gains))
 
     def _area(
@@ -226,7 +275,7 @@ class Matcher:
         some, _ = children.pop("", ([], []))
         ports = tuple([leader.port for leader in some for _ in range(min(leader.free, most))][:most])
         own = self._largest(gains)
-        ways = {count: [_Way(_LINK * links, own, ports[:count])] for count in range(len(ports) + 1)}
+        ways = {count: [_Way(_ALL_PORTS * links, own, ports[:count])] for count in range(len(ports) + 1)}
         later = sum([leader.free for leader in leaders]) - sum([leader.free for leader in some])
         for some, theirs in children.values():
             free = sum([leader.free for leader in some])
@@ -274,7 +323,7 @@ class Matcher:
         pair = sum(self._worths[levels.start : levels.stop])
         worth = 0
         if self._numa in levels:
-            worth += _FED * min(leaders, self._feeds.get(int(route[self._numa]), 0))
+            worth += _LOCAL_CPUS * min(leaders, self._feeds.get(int(route[self._numa]), 0))
         bonuses: list[list[int]] = []
         for number, each in enumerate(self._each):
             ports = [one for one in followers if one.network == number]
@@ -283,7 +332,10 @@ class Matcher:
             awards = [(pair, each * leaders, held)]
             if self._root in levels:
                 in_use = sum(bool(one.held) for one in ports)
-                awards += [(_PORT, min(each * leaders, len(ports)), in_use), (_REACH * leaders, 1, held)]
+                awards += [
+                    (_NEAR_PORTS, min(each * leaders, len(ports)), in_use),
+                    (_GPUDIRECT_REACH * leaders, 1, held),
+                ]
             bonus = [0] * len(ways[0].gains[number])
             for award, room, filled in awards:
                 worth += award * min(room, filled)

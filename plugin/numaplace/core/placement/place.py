@@ -20,8 +20,9 @@ from numaplace.core.placement.leading import Leading, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
 from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spots_of
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order
+from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
-from numaplace.core.placement.together import Merit, keep_together
+from numaplace.core.placement.together import Measure, Merits, keep_together
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
@@ -126,15 +127,18 @@ class _Placer:
         )
         is_waiting = any(name in request.asker.rest for name in role.followers)
         aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
-        merits: list[Merit] = []
+        merits: dict[Criterion, tuple[Near, Measure]] = {}
         asker = request.asker
         if role.required:
-            # The match judges the followers, wherever they are.
-            merits.append((aim, lambda mask: (is_subset(mask, request.within), search.worth(mask))))
+            # The match judges the followers, wherever they are. Its worth has all criteria up to SAME_SWITCH.
+            merits[Criterion.GPUDIRECT_REACH] = (
+                aim,
+                lambda mask: (is_subset(mask, request.within), search.worth(mask)),
+            )
             rest = {name: amount for name, amount in asker.rest.items() if name not in role.followers}
             asker = replace(asker, held=role.beside, rest=rest)
         if request.cpus:
-            merits.append((Near.CPUS, search.local_cpus))
+            merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
         choice, asker = self.choose_mask(asker, merits)
         picked = self.pick(choice)
         if better := search.better_than(picked.ids, choice.mask or 0):
@@ -166,12 +170,12 @@ class _Placer:
             picked = replace(picked, near=Near.PARTNERS)
         return self.placement(choice, asker, picked)
 
-    def choose_mask(self, asker: Asker, merits: Sequence[Merit] = ()) -> tuple[MaskChoice, Asker]:
+    def choose_mask(self, asker: Asker, merits: Merits | None = None) -> tuple[MaskChoice, Asker]:
         """Compare the narrowest masks, and return the reasons for which some of them lost."""
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
             return MaskChoice(), replace(asker, rest={}, cpus=0)
-        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
+        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits or {})
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import Amounts, is_memory
+from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import Asker, Near
 from numaplace.core.state.snapshot import Snapshot
 
@@ -26,8 +27,11 @@ class Together:
     near: Near | None = None
 
 
-Merit = tuple[Near, Callable[[int], tuple[int, int]]]
-"""A purpose, and how well a mask serves it; more is better."""
+Measure = Callable[[int], tuple[int, ...]]
+"""Returns how well a mask meets a criterion; more is better."""
+
+Merits = Mapping[Criterion, tuple[Near, Measure]]
+"""The caller's criteria, each with the reason to report if it decides."""
 
 
 def keep_together(
@@ -35,23 +39,16 @@ def keep_together(
     asker: Asker,
     *,
     snapshot: Snapshot | None,
-    merits: Sequence[Merit] = (),
+    merits: Merits,
 ) -> Together:
-    """Narrow ``masks`` down, in this order; a condition that no mask meets is passed over.
+    """Keep the best masks by each ``Criterion`` in turn. Resources without state do not count.
 
-    1. Where the container has devices already (``held``), for they stay.
-    2. Where the devices that it has still to be given are free: numaplace decides on these too.
-    3. Where each of the ``merits`` is highest: the match with partners, then free CPUs. Of these, where the
-       exclusive CPUs are predicted or planned (``cpus``, 0 if none or unknown).
-    4. Where as many CPUs and as much memory are free. Under Topology Manager policy ``none`` the kubelet
-       takes them without regard to the devices; where there are none they cannot be beside the devices. Nor
-       can memory where the kubelet takes it from several NUMA nodes together, and one is outside the mask.
-
-    For the effect of the last two see docs/fragmentation.md. Resources without state do not count.
+    Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
+    devices. They can only end up beside the devices where enough of them are free. Memory also cannot where
+    the kubelet takes it from several NUMA nodes together, and one of them is outside the mask.
+    docs/fragmentation.md has the effect.
     """
     held, cpus = asker.held, asker.cpus
-    if held:
-        masks = _those(masks, lambda mask: held == mask & held or mask & held == mask)
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})
     groups = snapshot.memory_groups if snapshot else ()
     known = {name: amount for name, amount in asker.rest.items() if name in tallies}
@@ -59,43 +56,44 @@ def keep_together(
     compute = {name: amount for name, amount in known.items() if name not in devices}
     memory = {name: amount for name, amount in compute.items() if is_memory(name)}
 
-    def has_room_for(wanted: Amounts) -> Callable[[int], bool]:
-        return lambda mask: all(tallies[name].usage(mask).free >= wanted[name] for name in wanted)
-
-    has_room, has_memory = has_room_for(compute), has_room_for(memory)
+    def has_room(mask: int, wanted: Amounts) -> bool:
+        return all(tallies[name].usage(mask).free >= wanted[name] for name in wanted)
 
     def has_compute(mask: int) -> bool:
-        return has_room(mask) and any(map(has_memory, _memory_homes(mask, groups)))
+        return has_room(mask, compute) and any(has_room(home, memory) for home in _memory_homes(mask, groups))
 
-    with_devices = _those(masks, has_room_for(devices)) if devices else masks
-    best, near = with_devices, None
-    for purpose, merit in merits:
-        better = _highest(best, merit)
-        best, near = better, near or (purpose if len(better) < len(best) else None)
-    with_cpus = best
+    measures = {criterion: measure for criterion, (_, measure) in merits.items()}
+    if held:
+        measures[Criterion.EARLIER_DEVICES] = lambda mask: (mask & held in (held, mask),)
+    if devices:
+        measures[Criterion.ROOM_FOR_DEVICES] = lambda mask: (has_room(mask, devices),)
     if cpus:
-        with_cpus = _those(_those(with_cpus, lambda mask: mask & cpus != 0), lambda mask: mask & cpus == cpus)
-    with_all = _those(with_cpus, has_compute) if compute else with_cpus
-    lacking = (devices if len(with_devices) < len(masks) else {}) | (
-        compute if len(with_all) < len(with_cpus) else {}
-    )
-    return Together(with_all, lacking, cpus if len(with_cpus) < len(best) else 0, near)
+        measures[Criterion.EXPECTED_CPUS] = lambda mask: (mask & cpus != 0, mask & cpus == cpus)
+    if compute:
+        measures[Criterion.ROOM_FOR_CPUS_AND_MEMORY] = lambda mask: (has_compute(mask),)
+
+    decisive = []
+    for criterion in sorted(measures):
+        best = _highest(masks, measures[criterion])
+        if len(best) < len(masks):
+            decisive.append(criterion)
+        masks = best
+    lacking = devices if Criterion.ROOM_FOR_DEVICES in decisive else {}
+    if Criterion.ROOM_FOR_CPUS_AND_MEMORY in decisive:
+        lacking = lacking | compute
+    near = next((merits[criterion][0] for criterion in decisive if criterion in merits), None)
+    return Together(masks, lacking, cpus if Criterion.EXPECTED_CPUS in decisive else 0, near)
 
 
-def _highest(masks: Sequence[int], merit: Callable[[int], tuple[int, int]]) -> Sequence[int]:
+def _highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:
     if len(masks) == 1:
         return masks
-    merits = [merit(mask) for mask in masks]
-    best = max(merits)
-    return [mask for mask, one in zip(masks, merits, strict=True) if one == best]
+    values = [measure(mask) for mask in masks]
+    best = max(values)
+    return [mask for mask, value in zip(masks, values, strict=True) if value == best]
 
 
 def _memory_homes(mask: int, groups: Collection[int]) -> list[int]:
     """Return the sets within ``mask`` that memory may come from: its nodes in no group, and whole groups."""
     alone = mask & ~union_of(groups)
     return [alone, *(group for group in groups if group & mask == group)]
-
-
-def _those(masks: Sequence[int], suits: Callable[[int], bool]) -> Sequence[int]:
-    """Return the masks that suit; all of them if none does."""
-    return [mask for mask in masks if suits(mask)] or masks

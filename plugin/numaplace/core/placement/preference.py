@@ -1,0 +1,67 @@
+"""The order of preference among the devices that the kubelet offers.
+
+Each criterion only breaks the ties of those before it, and one that no choice meets is ignored. The table in
+docs/strategies.md has the same rows, and a worked example.
+
+A container's *leading* devices are its GPUs, else its NICs. They go through the whole list: ``together`` and
+the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices there, and
+``matching`` takes the best ones in that order. NICs that *follow* GPUs are matched on all NUMA nodes, so the
+criteria for NUMA nodes only break their remaining ties.
+
+``together`` and ``matching`` compare in the order of this enumeration. The comments name each criterion's code.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum, auto
+
+
+class Criterion(IntEnum):
+    """The most important criterion has the lowest value."""
+
+    FEWEST_NUMA_NODES = auto()
+    """The devices span as few NUMA nodes as the offer allows (``candidates``)."""
+    EARLIER_DEVICES = auto()
+    """They are on the NUMA nodes of the devices that the container already has (``together``)."""
+    ROOM_FOR_DEVICES = auto()
+    """The container's remaining devices are free on those NUMA nodes (``together``)."""
+
+    GPUDIRECT_REACH = auto()
+    """The most GPUs have one of the container's NICs below their root port (``matching``)."""
+    NEAR_PORTS = auto()
+    """The container has the most distinct ports below those root ports (``matching``)."""
+    NIC_DISTANCE = auto()
+    """The most pairs share a root port, a host bridge, a NUMA node, and near NUMA nodes (``matching``)."""
+    ALL_PORTS = auto()
+    """The container has the most distinct ports anywhere (``matching``)."""
+    SAME_SWITCH = auto()
+    """The most pairs share a PCIe switch, or a card (``matching``)."""
+
+    LOCAL_CPUS = auto()
+    """The most leading devices can get exclusive CPUs from numaplace on their NUMA node (``leading``)."""
+    EXPECTED_CPUS = auto()
+    """The NUMA nodes are those of the container's predicted or planned exclusive CPUs (``together``)."""
+    ROOM_FOR_CPUS_AND_MEMORY = auto()
+    """The container's exclusive CPUs and pinned memory are free there (``together``)."""
+    STRATEGY = auto()
+    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``select``)."""
+
+    GPUS_WITHOUT_A_NIC = auto()
+    """A NIC goes to a GPU that has none of the container's other NIC resources yet (``matching``)."""
+    IDLE_PORTS = auto()
+    """Other containers use the fewest VFs of the matched ports (``matching``)."""
+    EVEN_PORTS = auto()
+    """The container's VFs are spread evenly over the matched ports (``matching``)."""
+
+    FULLEST_NUMA_NODE = auto()
+    """Of several chosen NUMA nodes, the fullest is used up first (``place``)."""
+    BONDS = auto()
+    """Under ``least-allocated``, the VFs of a container without GPUs take distinct ports (``pick``)."""
+    FREE_PAIRS = auto()
+    """Pairs of a free GPU and a free NIC are left to containers that need both (``sparing``)."""
+    LINKED_GPUS = auto()
+    """Under ``most-allocated``, GPUs of one NVLink bridge, card or switch stay free together (``linked``)."""
+    GROUPS = auto()
+    """The devices come from one group, such as a PF: the fullest or the emptiest, by strategy (``pick``)."""
+    FREED_LONGEST_AGO = auto()
+    """A device that was just freed may still be in cleanup. The lowest id breaks the last tie (``pick``)."""
