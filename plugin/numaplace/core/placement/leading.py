@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import NamedTuple
 
 from numaplace.core.model.located import Located, Port
@@ -25,7 +25,7 @@ class LocalCpus(NamedTuple):
 class Leading:
     """The best ``size`` devices of each candidate mask.
 
-    ``pools`` are the offered devices, the preferred port first. ``musts`` count in ``size``.
+    ``pools`` are the offered devices. ``musts`` count in ``size``.
     """
 
     def __init__(
@@ -64,15 +64,17 @@ class Leading:
             near += min(wanted, sum(free.get(node, 0) for node in around if around[node][level] in areas))
         return self._match(mask).fed, near
 
-    def better_than(self, ids: Sequence[DeviceId], mask: int) -> Counter[Port] | None:
-        """Count the devices to take from each port instead of ``ids``; ``None`` if these are as good."""
-        best = self._match(mask)
-        counts = {port: len(here) for port, here in self._own.by_port(frozenset(ids)).items()}
-        if counts == best.taken:
-            return None
-        theirs = self._matcher.best([*self._held, *(Spot(port, 0, count) for port, count in counts.items())])
-        is_better = (best.worth, best.fed, best.idle) > (theirs.worth, theirs.fed, theirs.idle)
-        return best.taken if is_better else None
+    def best_of(self, ranked: Sequence[DeviceId]) -> list[DeviceId]:
+        """Return the best of these offered devices, in their order. Earlier ones win among equals."""
+        port_of = {device: port for port, ids in self._pools.items() for device in ids}
+        free = [Spot(port, 0, len(list(run))) for port, run in groupby(ranked, port_of.__getitem__)]
+        wanted = self._matcher.best([*self._held, *free]).taken
+        chosen = []
+        for device in ranked:
+            if wanted[port_of[device]]:
+                wanted[port_of[device]] -= 1
+                chosen.append(device)
+        return chosen
 
     def _match(self, mask: int) -> Match:
         if mask not in self._best:

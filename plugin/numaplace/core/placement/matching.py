@@ -75,7 +75,7 @@ _GPUS_WITHOUT_A_NIC = _unit(Criterion.GPUS_WITHOUT_A_NIC)
 _IDLE_PORTS = _unit(Criterion.IDLE_PORTS)
 _EVEN_PORTS = _unit(Criterion.EVEN_PORTS)
 _EARLIER_SPOT = 1
-"""Stands for all later criteria, by which the caller has sorted the spots. It also identifies a gain's spot."""
+"""Stands for all later criteria, by which the caller has sorted the spots. It identifies a gain's spot."""
 
 _MOST_USED = 1023
 """Fuller ports count as equally used, so that the sum over a request's devices fits one digit."""
@@ -104,13 +104,12 @@ class Network:
 class Match(NamedTuple):
     """The leaders' ports, and their merits in order.
 
-    These are the ``worth`` of the best networks, the leaders that are ``fed`` with CPUs, and how ``idle`` the
-    networks' ports are.
+    ``worth`` has the digits from ``GPUDIRECT_REACH`` to ``SAME_SWITCH``, and ``fed`` is that of
+    ``LOCAL_CPUS``. The later criteria do not choose between NUMA nodes.
     """
 
     worth: int
     fed: int
-    idle: int
     taken: Counter[Port]
 
 
@@ -199,9 +198,7 @@ class Matcher:
         """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
         way = self.best_way(leaders)
         total = _total(way)
-        return Match(
-            total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), _digit(total, _IDLE_PORTS), Counter(way.taken)
-        )
+        return Match(total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), Counter(way.taken))
 
     def best_way(self, leaders: Sequence[Spot]) -> _Way:
         if self._followers is None:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import islice
 from math import inf
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
@@ -51,7 +52,7 @@ def pick_devices(
     with the free partners at ``spare`` are left to other containers. ``least_linked`` is the GPU that the
     vendor's plugin would miss least.
     """
-    linked = linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
+    linked = _linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
     ranks = linked.ranks(offered, 1) if linked and count == 1 else {}
     groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at, linked)
     has_several_vfs = own.kind is DeviceKind.NIC and index.grouped and count + len(taken) > 1
@@ -79,7 +80,25 @@ def pick_devices(
     return Picked(chosen, near=near)
 
 
-def linked_gpus(
+def rank_devices(
+    offered: Ids,
+    count: int,
+    *,
+    index: DeviceIndex,
+    strategy: Strategy,
+    nodes: Sequence[int],
+    taken: Collection[DeviceId],
+    freed_at: Mapping[DeviceId, float],
+    own: Located,
+) -> Iterator[DeviceId]:
+    """Yield the devices of ``nodes`` by NUMA node, links and age; all devices if there are no ``nodes``."""
+    linked = _linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
+    for pool in islice(_pools(offered, index, nodes), len(nodes) or None):
+        by_age = _by_age(pool, index, freed_at)
+        yield from sorted(by_age, key=linked.ranks(pool, count).__getitem__) if linked else by_age
+
+
+def _linked_gpus(
     own: Located,
     offered: Iterable[DeviceId],
     *,

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
 from numaplace.core.model.mask import is_subset, nodes_of, union_of, width
-from numaplace.core.model.names import DeviceId, Ids, ResourceName, Strategy
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName, Strategy
 from numaplace.core.model.pci import GPUDIRECT, Level
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.candidates import Fitting, fitting_masks
@@ -19,7 +19,7 @@ from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import Leading, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
 from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spots_of
-from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order
+from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order, rank_devices
 from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
 from numaplace.core.placement.together import Measure, Merits, keep_together
@@ -112,9 +112,9 @@ class _Placer:
         )
 
     def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
-        """Take the devices that would be taken without partners and CPUs, unless others are better."""
+        """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
         request = self._request
-        pools = self._pools(self._filling_order(self._fitting.offered))
+        pools = request.own.by_port(self._offered)
         search = Leading(
             request.own,
             pools,
@@ -140,14 +140,31 @@ class _Placer:
         if request.cpus:
             merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
         choice, asker = self.choose_mask(asker, merits)
-        picked = self.pick(choice)
-        if better := search.better_than(picked.ids, choice.mask or 0):
-            picked = pick_at(better.elements(), pools, index=self._index, freed_at=request.freed_at)
-            picked = replace(picked, near=aim)
-        elif not _alike(request.own.by_port(picked.equals), role.networks):
-            same_port = next(ids for ids in pools.values() if picked.ids[-1] in ids)
-            picked = replace(picked, equals=picked.equals & same_port, near=aim)
-        return self.placement(choice, asker, picked)
+        favored = self.pick(choice)
+        ids = search.best_of([*favored.ids, *self._runners_up(choice, favored.ids)])
+        if ids == favored.ids and _alike(request.own.by_port(favored.equals), role.networks):
+            return self.placement(choice, asker, favored)
+        # The partners mattered, so only the devices of the same port are equally good.
+        same_port = next(there for there in pools.values() if ids[-1] in there)
+        return self.placement(
+            choice, asker, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, aim)
+        )
+
+    def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
+        """Rank the mask's other devices, for the case that the match rules out favored ones."""
+        request = self._request
+        ranked = rank_devices(
+            self._offered,
+            len(favored),
+            index=self._index,
+            strategy=self._scorer.options.strategy,
+            nodes=self._filling_order(choice.mask or 0),
+            taken=self._musts,
+            freed_at=request.freed_at,
+            own=request.own,
+        )
+        others = self._offered.difference(favored)
+        return [device for device in ranked if device in others]
 
     def following(self, role: Follows) -> Placement:
         request, index = self._request, self._index

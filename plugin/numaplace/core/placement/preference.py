@@ -8,7 +8,7 @@ the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks t
 ``matching`` takes the best ones in that order. NICs that *follow* GPUs are matched on all NUMA nodes, so the
 criteria for NUMA nodes only break their remaining ties.
 
-``together`` and ``matching`` compare in the order of this enumeration. The comments name each criterion's code.
+``together`` and ``matching`` compare in the order of this enumeration. Each entry names its module.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Criterion(IntEnum):
     ROOM_FOR_CPUS_AND_MEMORY = auto()
     """The container's exclusive CPUs and pinned memory are free there (``together``)."""
     STRATEGY = auto()
-    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``select``)."""
+    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``place``)."""
 
     GPUS_WITHOUT_A_NIC = auto()
     """A NIC goes to a GPU that has none of the container's other NIC resources yet (``matching``)."""
