@@ -234,7 +234,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     for resource, there in resources.items():
         every = NO_IDS.union(*there.ports.values())
         ids = sorted(every.difference(there.sites), key=natural_key)
-        if not ids or (resource not in facts.scans and has_only_tokens(resource, there)):
+        if not ids or (resource not in facts.scans and has_only_tokens(resource, there, ids=ids)):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
