@@ -85,12 +85,25 @@ def cpus(container):
             ["(GNS) (GNS)"], [{"G": 2, "N": 1, "S": 1}], ["G0 G1 N0 S1"], id="networks share the GPUs"
         ),
         pytest.param(
-            ["(GGN) (GN)"], [{"G": 1, "N": 4}], ["G0 N0 N0 N1 N1"], id="more VFs than the near port has"
+            ["(GGN) (GN)"], [{"G": 1, "N": 4}], ["G2 N0 N0 N1 N1"], id="more VFs than the near port has"
         ),
     ],
 )
 def test_devices(server, numa_nodes, pods, expected):
     assert [got(one) for one in server.run(numa_nodes, *pods)] == expected
+
+
+@pytest.mark.parametrize("mode", [{}, EXCLUSIVE], ids=["devices only", "with exclusive CPUs"])
+def test_spread_pods_get_both_ports_for_their_bond(server, mode):
+    placement = {"strategy": "least-allocated", **mode}
+    found = server.run(["Nn", "Nn"], *[{"N": 2, "cpu": 1}] * 4, placement=placement, vfs=4)
+    assert sorted(map(got, found)) == ["N0 N1", "N0 N1", "N2 N3", "N2 N3"]
+
+
+def test_a_gpu_with_a_nic_leaves_the_larger_switch_whole(server):
+    """Without its NIC, the container would get G0."""
+    (found,) = server.run(["G (GGGN) (GGN)"], {"G": 1, "N": 1})
+    assert got(found) == "G4 N1"
 
 
 def test_containers_with_one_kind_of_device_leave_the_pairs(server):

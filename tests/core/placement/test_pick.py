@@ -4,6 +4,7 @@ import pytest
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import locate
 from numaplace.core.model.names import Strategy
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.pick import pick_devices
 from yaml_text import read_yaml
@@ -57,7 +58,11 @@ def test_many_devices_without_a_group_stay_cheap():
 def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_device(strategy, expected):
     devices = [
         Device(
-            id=f"{card}{i}", nodes=(0,), group=card, pci_path=(f"pci-{card}", "root", "switch", "port", card)
+            id=f"{card}{i}",
+            nodes=(0,),
+            group=card,
+            pci_path=(f"pci-{card}", "root", "switch", "port", card),
+            kind=DeviceKind.NIC,
         )
         for card, count in (("a", 3), ("b", 4))
         for i in range(count)
@@ -73,7 +78,13 @@ def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_devic
 @pytest.mark.parametrize(("count", "expected"), [(2, ["b0", "c0"]), (3, ["b0", "c0", "a0"])])
 def test_a_bond_takes_the_port_of_a_free_gpu_only_if_it_has_all_others(count, expected):
     devices = [
-        Device(f"{port}{i}", (0,), port, pci_path=(f"pci-{port}", "root", "switch", "port", port))
+        Device(
+            f"{port}{i}",
+            (0,),
+            port,
+            pci_path=(f"pci-{port}", "root", "switch", "port", port),
+            kind=DeviceKind.NIC,
+        )
         for port in "abc"
         for i in range(2)
     ]

@@ -81,6 +81,14 @@ async def admit(relay, name, amounts, resource=GPU, **more):
     return sorted((await relay.site.admit(name, amounts, **more)).containers["main"][resource])
 
 
+async def break_both_bridges_of_numa_0(relay):
+    """Leave GPU-a and GPU-b in use, on a node that packs."""
+    given = {f"p{number}": await admit(relay, f"p{number}", {GPU: 1}) for number in range(4)}
+    for name, (gpu,) in given.items():
+        if gpu not in ("GPU-a", "GPU-b"):
+            await relay.site.kubelet.remove(("default", name))
+
+
 class Twin:
     """The same plugin, registered with a kubelet of its own and kept in the relayed node's state."""
 
@@ -182,6 +190,26 @@ async def test_whole_devices_follow_the_strategy(relay, vendor, devices, size, s
     assert landed == [{numa} for numa in expected]
 
 
+@pytest.mark.parametrize(("bridges", "partner"), [("ac bd", "GPU-c"), ("ad bc", "GPU-d"), ("", "GPU-b")])
+async def test_packing_fills_the_bridge_that_is_in_use(relay, bridges, partner):
+    async with relay.serving(NVIDIA, strategy="most-allocated"):
+        plugin = await start(relay, nvidia_with(bridges))
+        given = [await admit(relay, f"p{number}", {GPU: 1}) for number in range(4)]
+        assert given[:2] == [["GPU-a"], [partner]]
+        # Only the second pod costs a further call.
+        assert [len(call[0]) for call in plugin.asked("GetPreferredAllocation")] == [8, 3, 7, 6, 5]
+
+
+@pytest.mark.parametrize("response", [[], ["GPU-c"], ["GPU-b", "unknown"]])
+async def test_a_wrong_response_about_bridges_is_ignored(relay, response):
+    def prefer(request, _devices):
+        return request.available_deviceIDs[:1] if request.allocation_size == 1 else response
+
+    async with relay.serving(NVIDIA, strategy="most-allocated"):
+        await start(relay, replace(NVIDIA, prefer=prefer))
+        assert [await admit(relay, name, {GPU: 1}) for name in "ab"] == [["GPU-a"], ["GPU-b"]]
+
+
 async def test_the_strategy_decides_between_equally_linked_pairs(relay):
     async with relay.serving(NVIDIA, strategy="least-allocated") as served:
         plugin = await start(relay, nvidia_with("ac bd ef gh"))
@@ -199,7 +227,7 @@ async def test_the_chooser_key_says_who_wins(relay, chooser, ids, numa):
     resources = [{"name": GPU, "relay": {"chooser": chooser}}]
     async with relay.serving(resources=resources, strategy="most-allocated") as served:
         await start(relay, nvidia_with("ac bd ef gh"))
-        assert await admit(relay, "a", {GPU: 1}) + await admit(relay, "b", {GPU: 1}) == ["GPU-a", "GPU-b"]
+        await break_both_bridges_of_numa_0(relay)
         assert await admit(relay, "pair", {GPU: 2}) == ids
         decision = served.log.events("decision")[-1]
     assert (decision["chosen_by"], tuple(decision["numa"])) == (chooser, numa)
@@ -284,8 +312,7 @@ async def test_vfs_and_cpus_follow_the_vendors_choice(relay, root, order, mode):
         plugin = await start(relay, nvidia_with("ac bd ef gh"))
         await relay.at_kubelet(VF, 16)
         await node.runtime.until_connected()
-        for name in ("a", "b"):
-            await node.run(name, {GPU: 1, VF: 1})
+        await break_both_bridges_of_numa_0(relay)
         calls = len(plugin.asked("GetPreferredAllocation"))
         admit_in_any_order = relay.site.kubelet.admit
         relay.site.kubelet.admit = lambda spec: admit_in_any_order(spec, resource_order=order)

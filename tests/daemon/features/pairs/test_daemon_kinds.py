@@ -1,0 +1,83 @@
+"""GPUs of KubeVirt's plugins and Gaudi's lead their VFs, although their names and ids are unusual."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+import servers
+from daemon_site import until
+from numaplace.adapters.kubelet.plugin_names import socket_patterns
+from numaplace.core.model.device import Device
+from personas import SRIOV
+from vendor_server import OBSERVE, vendor_server
+
+LAYOUT = ["(GN) (GN)"] * 2
+CARDS = [one for one in servers.functions(LAYOUT) if one.letter == "G"]
+MODEL, VF = "nvidia.com/GH100_H100", SRIOV.resource
+KUBEVIRT = replace(SRIOV, name="kubevirt", resource=MODEL, socket="kubevirt-nvidia.com-GH100_H100.sock")
+NVIDIAS = replace(KUBEVIRT, socket="kubevirt-GH100_H100.sock")
+GAUDI = replace(SRIOV, name="gaudi", resource="habana.ai/gaudi", socket="gaudi_habanalabs.sock")
+
+
+def iommu_groups(tree):
+    """The numbers run against the order of the cards, so that the first ids form no pair."""
+    for number, card in enumerate(CARDS):
+        address = card.path[-1]
+        tree.link(f"sys/kernel/iommu_groups/{99 - number}/devices/{address}", tree.pci(address))
+    return [Device(str(99 - number), (card.numa,)) for number, card in enumerate(CARDS)]
+
+
+async def attach(server, vendor, devices, *, located=True):
+    await server.vendor(vendor, devices)
+    await server.attached(vendor.resource)
+    state = server.relay.served.node.services.state
+    await until(lambda: not located or state.now.located[vendor.resource].sites, "the PCI paths")
+
+
+@pytest.mark.parametrize("vendor", [KUBEVIRT, NVIDIAS], ids=["virt-handler", "NVIDIA's"])
+async def test_each_gpu_of_a_virtual_machine_gets_the_vf_of_its_switch(root, api, vendor):
+    async with vendor_server(root, api, LAYOUT) as server, server.serving(strategy="most-allocated"):
+        gpus = iommu_groups(server.site.host.tree)
+        await attach(server, vendor, gpus)
+        await attach(server, SRIOV, server.nics)
+        beside = {gpu.id: vf.id for gpu, vf in zip(gpus, server.nics, strict=True)}
+        for name, order in (("a", (VF, MODEL)), ("b", (MODEL, VF)), ("c", (MODEL, VF))):
+            given = (await server.site.admit(name, {MODEL: 1, VF: 1}, resource_order=order)).containers[
+                "main"
+            ]
+            assert [beside[gpu] for gpu in given[MODEL]] == list(given[VF])
+        assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
+
+
+@pytest.mark.parametrize(("socket", "goal"), [(KUBEVIRT.socket, "pack"), ("counters.sock", "spread")])
+async def test_assess_packs_numbered_devices_only_if_they_are_gpus(root, api, socket, goal):
+    async with vendor_server(root, api, LAYOUT) as server:
+        await server.vendor(replace(KUBEVIRT, socket=socket), iommu_groups(server.site.host.tree))
+        await server.vendor(SRIOV, server.nics)
+        async with server.serving(**OBSERVE):
+            await server.sees(resources=2)
+            assert f"goal: {goal}" in await server.text("assess")
+
+
+async def test_vgpus_are_not_stacked_on_one_card(root, api):
+    async with vendor_server(root, api, LAYOUT) as server, server.serving(strategy="most-allocated"):
+        tree = server.site.host.tree
+        card_of = {f"{number:08d}-0000-4000-8000-00000000000a": CARDS[number // 4] for number in range(16)}
+        for uuid, card in card_of.items():
+            tree.link(f"sys/bus/mdev/devices/{uuid}", tree.directory(f"{tree.pci(card.path[-1])}/{uuid}"))
+        await attach(server, NVIDIAS, [Device(uuid, (card.numa,)) for uuid, card in card_of.items()])
+        given = [(await server.site.admit(name, {MODEL: 1})).containers["main"][MODEL] for name in "abcd"]
+    assert {card_of[uuid] for (uuid,) in given} == set(CARDS)
+
+
+async def test_vfs_follow_gaudis_to_both_numa_nodes(root, api):
+    async with vendor_server(root, api, ["N N"] * 2) as server, server.serving(strategy="most-allocated"):
+        await attach(server, GAUDI, [Device("AM30032490", (0,)), Device("AM30032551", (1,))], located=False)
+        await attach(server, SRIOV, server.nics)
+        given = (await server.site.admit("p", {GAUDI.resource: 2, VF: 2})).containers["main"]
+    assert {server.site.truth[vf] for vf in given[VF]} == {0, 1}
+
+
+def test_kubevirts_devices_without_hardware_are_not_attached():
+    assert "kubevirt-kvm.sock" not in socket_patterns("devices.kubevirt.io/kvm")
