@@ -122,6 +122,7 @@ bench: $(STAMP)
 study: $(STAMP)
 	$(BIN)/python -m study
 	$(BIN)/python -m study.servers
+	$(BIN)/python -m study.links
 
 proto: $(STAMP)
 	proto/generate.sh
