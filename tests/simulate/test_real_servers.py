@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
+from numaplace.core.placement.reasons import VendorChoice
 from numaplace.core.placement.text import why
 from numaplace.simulate.simulator.run import Simulator
 from scenario_cases import parse
@@ -104,6 +105,25 @@ def test_a_gpu_with_a_nic_leaves_the_larger_switch_whole(server):
     """Without its NIC, the container would get G0."""
     (found,) = server.run(["G (GGGN) (GGN)"], {"G": 1, "N": 1})
     assert got(found) == "G4 N1"
+
+
+@pytest.mark.parametrize(
+    ("failure", "sizes"), [(VendorChoice.LATE, [1, 2]), (VendorChoice.FAILED, [1, 2, 1])]
+)
+def test_the_call_about_bridges_does_not_double_the_wait_for_a_plugin(failure, sizes):
+    calls = []
+
+    def plugin(call):
+        calls.append(call.size)
+        return failure
+
+    gpus = {"resource": GPU, "numa": 0, "ids": [f"GPU-{letter}" for letter in "abcd"]}
+    steps = [{"create": {"name": name, "containers": [{"name": "main", GPU: 1}]}} for name in "ab"]
+    node = node_section([""], {}) | {"devices": [gpus]}
+    scenario = parse({"node": node, "placement": {"goal": "pack"}, "steps": steps})
+    simulator = Simulator(scenario, vendors={GPU: plugin})
+    given = [got(simulator.play(step, number=n).containers[0]) for n, step in enumerate(scenario.steps)]
+    assert (given, calls) == (["GPU-a", "GPU-b"], sizes)
 
 
 def test_containers_with_one_kind_of_device_leave_the_pairs(server):
