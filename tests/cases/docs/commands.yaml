@@ -18,6 +18,8 @@
   run: {exit: 0, prints: pods admitted}
 - command: numaplace simulate docs/examples/scenario-gpudirect.yaml
   run: {exit: 0, prints: "gpu-b with vf-b: PIX"}
+- command: numaplace simulate docs/examples/scenario-preference.yaml
+  run: {exit: 0, prints: "gpu4 with vf0: PIX"}
 - command: numaplace simulate docs/examples/scenario-nri.yaml
   run: {exit: 0, prints: "57-64,90-123"}
 - command: numaplace simulate docs/examples/scenario-chance.yaml --runs 1000
