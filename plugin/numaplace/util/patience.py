@@ -1,0 +1,89 @@
+"""Time limits that do not count the time in which this process waits for a CPU.
+
+A limit in an admission protects the kubelet from a peer that does not respond. But beside jobs that use every
+core, a daemon with a small CPU request runs for a few milliseconds, and then waits for a few hundred. A limit
+on the wall clock then expires although the peer's response has arrived, and the pod loses its placement.
+Giving up saves little, because the daemon still has to read that response.
+
+So time is counted in short steps of a timer. A late step counts little more than a punctual one, unless the
+event loop was computing. For example, a List that takes three short turns on a CPU within 600 ms has used
+18 ms of its limit. This also covers a CPU limit's throttling. On an idle node, it equals the wall clock.
+
+Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and the gate have.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from time import thread_time
+from typing import Any, Self
+
+_STEP_SECONDS = 0.004
+_LONGEST_STEP_SECONDS = 0.006
+"""A punctual step also takes longer than requested: the event loop rounds up to whole milliseconds."""
+
+MAX_UNCOUNTED_SECONDS = 8.0
+"""Later waits count in full, so that a limit also expires in a process that hardly ever runs."""
+
+
+class Stopwatch:
+    """Counts the time in which the event loop could run, within a ``with`` block.
+
+    ``on_step`` is called with that time every few milliseconds.
+    """
+
+    def __init__(self, on_step: Callable[[float], None] = lambda _: None) -> None:
+        self._on_step = on_step
+        self._loop = asyncio.get_running_loop()
+        self._began = self._step_began = self._loop.time()
+        self._cpu_at_step = thread_time()
+        self._counted = 0.0
+
+    @property
+    def seconds(self) -> float:
+        now = self._loop.time()
+        longest = max(_LONGEST_STEP_SECONDS, thread_time() - self._cpu_at_step)
+        counted = self._counted + min(now - self._step_began, longest)
+        return max(counted, now - self._began - MAX_UNCOUNTED_SECONDS)
+
+    @property
+    def starved_seconds(self) -> float:
+        """The time that was not counted."""
+        return self._loop.time() - self._began - self.seconds
+
+    def __enter__(self) -> Self:
+        self._timer = self._loop.call_later(_STEP_SECONDS, self._step)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._timer.cancel()
+
+    def _step(self) -> None:
+        self._counted, self._step_began, self._cpu_at_step = self.seconds, self._loop.time(), thread_time()
+        self._timer = self._loop.call_later(_STEP_SECONDS, self._step)
+        self._on_step(self._counted)
+
+
+@asynccontextmanager
+async def patient_timeout(seconds: float) -> AsyncIterator[Stopwatch]:
+    """Act as ``asyncio.timeout``, but by a stopwatch."""
+    async with asyncio.timeout(None) as timeout:
+
+        def expire_in_last_step(counted: float) -> None:
+            if seconds - counted <= _STEP_SECONDS and timeout.when() is None:
+                timeout.reschedule(asyncio.get_running_loop().time() + seconds - counted)
+
+        expire_in_last_step(0.0)
+        with Stopwatch(expire_in_last_step) as stopwatch:
+            yield stopwatch
+
+
+async def ends_within(task: asyncio.Task[Any], seconds: float) -> bool:
+    """Wait for a task by a stopwatch, and return whether it has ended. The task is not cancelled."""
+    if not task.done():
+        with suppress(TimeoutError):
+            async with patient_timeout(seconds):
+                await asyncio.wait({task})
+    return task.done()
