@@ -21,6 +21,7 @@ from numaplace.core.model.pod_size import size_bytes
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.ended_pods import Phases
 from numaplace.util.errors import PeerError
+from numaplace.util.patience import patient_timeout
 from numaplace.util.slices import at_once
 
 _ENTRY_BYTES, _RESOURCE_BYTES = 768, 128
@@ -177,7 +178,7 @@ class PodStore:
     async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
         """Return once all these pods are known, at the latest after the time limit."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_seconds):
+            async with patient_timeout(timeout_seconds):
                 while not self._seen.marks.keys() >= set(keys):
                     self._changed.clear()
                     await self._changed.wait()

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.core.model.device import Device
+from numaplace.util.patience import patient_timeout
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ class DeviceListBroadcaster:
         if self._all_have(version):
             return True
         try:
-            async with asyncio.timeout(timeout_seconds):
+            async with patient_timeout(timeout_seconds):
                 await self._written.until(lambda: self._all_have(version) or None)
         except TimeoutError:
             return False

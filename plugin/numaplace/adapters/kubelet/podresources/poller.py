@@ -6,6 +6,7 @@
   waits for its turn (for a token, or for one of the few places of calls in flight).
 - The kubelet allows all clients of the node together 100 calls per second in bursts of 10, and answers
   ``RESOURCE_EXHAUSTED`` beyond: every call here takes a token of one bucket, set well below that.
+- A caller's ``timeout_seconds`` does not count waits for a CPU (``util.patience``).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from numaplace.core.model.observation import Observation
 from numaplace.core.model.podresources import Allocatable, ids_by_resource
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
+from numaplace.util.patience import MAX_UNCOUNTED_SECONDS, ends_within, patient_timeout
 
 LIVE_SHARE = 0.5
 """The part of a deadline that a live List may take; the rest is for the decision and the way back."""
@@ -117,9 +119,7 @@ class Poller:
     async def _awaited(
         self, task: asyncio.Task[Observation | PeerError], timeout_seconds: float
     ) -> Observation:
-        if not task.done():
-            await asyncio.wait({task}, timeout=timeout_seconds)
-        if not task.done():
+        if not await ends_within(task, timeout_seconds):
             raise PeerError(f"no List within {timeout_seconds} s", code="DEADLINE_EXCEEDED")
         if task.cancelled():
             raise PeerError("the poller has stopped", code="CANCELLED")
@@ -130,9 +130,10 @@ class Poller:
 
     async def live_allocatable(self, *, timeout_seconds: float) -> Allocatable:
         try:
-            async with asyncio.timeout(timeout_seconds):
+            async with patient_timeout(timeout_seconds):
                 await self._token()
-                return await self._source.allocatable(timeout_seconds=timeout_seconds)
+                # gRPC's own limit is by the wall clock.
+                return await self._source.allocatable(timeout_seconds=timeout_seconds + MAX_UNCOUNTED_SECONDS)
         except TimeoutError:
             what = f"no GetAllocatableResources within {timeout_seconds} s"
             raise PeerError(what, code="DEADLINE_EXCEEDED") from None

@@ -17,6 +17,7 @@ from numaplace.core.model.pod import Pod
 from numaplace.core.state.list_change import ListChange
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
+from numaplace.util.patience import Stopwatch, ends_within
 
 RATE_PER_SECOND, BURST = 50.0, 5
 """Half of what the kubelet allows all clients of this API together."""
@@ -95,16 +96,16 @@ class PodsReader:
     async def read(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
         """Have the specs of these pods, which a List has shown, if the kubelet is quick enough."""
         asked_at = self._clock()
-        while self._prompt and self._missing(keys):
-            call = self._start()
-            joined = self._sent_at is not None and self._sent_at < asked_at
-            self._patience_seconds = timeout_seconds
-            left_seconds = asked_at + timeout_seconds - self._clock()
-            done, _ = await asyncio.wait({call}, timeout=max(0.0, left_seconds))
-            if not done:
-                self._prompt = False
-            if not (done and joined):
-                return
+        with Stopwatch() as waited:
+            while self._prompt and self._missing(keys):
+                call = self._start()
+                joined = self._sent_at is not None and self._sent_at < asked_at
+                self._patience_seconds = timeout_seconds
+                done = await ends_within(call, timeout_seconds - waited.seconds)
+                if not done:
+                    self._prompt = False
+                if not (done and joined):
+                    return
 
     async def run(self) -> None:
         times = self._times
@@ -146,7 +147,8 @@ class PodsReader:
         self._sent_at, listed = self._clock(), self._listed
         self._replaced_since_sent.clear()
         try:
-            pods = await self._api.list(timeout_seconds=self._times.call_timeout_seconds)
+            with Stopwatch() as waited:
+                pods = await self._api.list(timeout_seconds=self._times.call_timeout_seconds)
         except PeerError as error:
             self._prompt = False
             self._on_read(error)
@@ -156,7 +158,7 @@ class PodsReader:
         self._found = _without({pod.key: pod for pod in pods}, replaced)
         self._in_vain = set(listed.difference(self._found, replaced))
         self._show()
-        self._prompt = self._clock() - self._sent_at <= self._patience_seconds
+        self._prompt = waited.seconds <= self._patience_seconds
         self._on_read(None)
         return None
 

@@ -41,6 +41,7 @@ from numaplace.daemon.features.dra.objects import (
 from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
+from numaplace.util.patience import patient_timeout
 from numaplace.util.threads import in_thread
 from numaplace.util.trouble_log import TroubleLog
 
@@ -132,7 +133,7 @@ class ClaimTracker(Feature):
         if condition():
             return
         with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_seconds):
+            async with patient_timeout(timeout_seconds):
                 while not condition():
                     self._changed.clear()
                     await self._changed.wait()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from typing import Protocol
@@ -87,15 +88,17 @@ class DeviceNodes:
         Most containers have no devices, so a List is requested only if the last one may lack some.
         It takes ``LIST_SECONDS`` and ``CHECKPOINT_SECONDS`` at most.
         """
-        clock = asyncio.get_running_loop().time
-        until = clock() + LIST_SECONDS
-        is_listed = await self._list(
-            always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
-        )
-        if self._claims is not None:
-            # A static pod cannot have claims.
-            pods = {(pod.namespace, pod.name) for pod, _ in containers if not is_static(pod)}
-            await self._claims.arrived(pods, timeout_seconds=until - clock())
+        is_listed = False
+        with suppress(TimeoutError):
+            # By the wall clock: the runtime's limit also runs while the daemon waits for a CPU.
+            async with asyncio.timeout(LIST_SECONDS):
+                is_listed = await self._list(
+                    always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
+                )
+                if self._claims is not None:
+                    # A static pod cannot have claims.
+                    pods = {(pod.namespace, pod.name) for pod, _ in containers if not is_static(pod)}
+                    await self._claims.arrived(pods, timeout_seconds=LIST_SECONDS)
         if is_listed and all(self._listed(pod, name) is not None for pod, name in containers):
             return True
         try:
