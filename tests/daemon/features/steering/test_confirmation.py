@@ -50,6 +50,7 @@ class Kubelet:
     async def live_allocatable(self, *, timeout_seconds):
         self.asked += 1
         self.clock.now += 0.001
+        await asyncio.sleep(0.001)
         if self.fails:
             raise PeerError("on purpose", code="UNAVAILABLE")
         return self.asked > self.behind
@@ -112,6 +113,17 @@ async def test_a_list_with_other_devices_counts_too(clock):
     exposure.devices_changed()
     assert await exposure.change({GPU: ZERO})
     assert kubelet.asked == 6
+
+
+async def test_a_list_that_a_starved_daemon_writes_late_is_confirmed(clock, monkeypatch):
+    async def delivered_late(*_):
+        clock.now += TIMES.recent_seconds * 2
+        return True
+
+    monkeypatch.setattr(Resource, "delivered", delivered_late)
+    kubelet = Kubelet(clock, behind=1)
+    assert await made(clock, kubelet, GPU).switch({GPU: ZERO}, 1)
+    assert kubelet.asked == 2
 
 
 async def test_several_resources_go_on_when_the_first_step_is_in_force(clock):

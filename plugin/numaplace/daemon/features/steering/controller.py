@@ -3,7 +3,7 @@
 True topology is always safe, because the kubelet has it without numaplace. So it is the response to every
 error, timeout and unknown state, to a kubelet that has just started, and to a pod that was rejected while
 topology was withheld (the circuit breaker). An Allocate call never fails because of steering, and is delayed
-by ``deadline_seconds`` at most.
+by ``deadline_seconds`` at most, besides waits for a CPU.
 
 No list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next daemon
 starts with true topology.
@@ -28,6 +28,7 @@ from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.features.steering.suspension import BreakerBox, Suspension, WrittenDown
 from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.metrics.labels import SteeringFailure
+from numaplace.util.patience import Stopwatch, patient_timeout
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.steering.turns.turns import Turns
@@ -157,16 +158,16 @@ class SteeringController:
         The grant is in the node's state. A List sent after ``since_seconds`` shows the pod under admission.
         """
         settings, granted = self.settings, (resource, frozenset(ids))
-        deadline = asyncio.get_running_loop().time() + settings.deadline_seconds
         try:
             try:
-                await self.mode.before_grant(granted)
+                with Stopwatch() as held:
+                    await self.mode.before_grant(granted)
             finally:
                 self.granted(resource, ids)
             if not self.acts or (resource == MARKER and not settings.gate):
                 return
             if self._running and self.suspension.why(settings) is None:
-                async with asyncio.timeout_at(deadline):
+                async with patient_timeout(settings.deadline_seconds - held.seconds):
                     await self.mode.in_allocate(granted, since_seconds=since_seconds)
         except NoSetError as error:
             self.failed(error.reason, str(error))

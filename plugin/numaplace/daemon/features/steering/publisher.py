@@ -22,6 +22,7 @@ from numaplace.core.steering.published_topology import first_step
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
+from numaplace.util.patience import Stopwatch
 
 LISTS_WITHOUT_QUESTION = 1
 
@@ -104,7 +105,8 @@ class Publisher:
                 async with asyncio.timeout(self._times.receipt_seconds):
                     await receipt()
                 self._sent_at = tuple(one for one in self._sent_at if one not in recent)
-        return await self._arrived(seconds, ask_anyway=True) or mine != self._changes
+                recent = ()
+        return await self._arrived(seconds, ask_anyway=True, sent=recent) or mine != self._changes
 
     def send(
         self, following: Withheld, *, chosen: Mapping[ResourceName, frozenset[DeviceId]], in_call: bool
@@ -145,27 +147,30 @@ class Publisher:
                 self._context.report.list_sent(resource)
                 self.devices_changed()
 
-    async def _arrived(self, least_seconds: float, *, ask_anyway: bool) -> bool:
-        """Return once the kubelet has all lists, as far as that has to be asked; False if it does not."""
-        resources = tuple(self._context.resources().values())
-        end = self._clock() + max(self._times.delivery_seconds, least_seconds)
-        # The lists leave at the same time, so waiting for each in turn takes no longer.
-        for one in resources:
-            if not await one.delivered(end - self._clock()):
-                return False
-        recent = self._recent()
+    async def _arrived(self, least_seconds: float, *, ask_anyway: bool, sent: Collection[float] = ()) -> bool:
+        """Return once the kubelet has all lists, as far as that has to be asked; False if it does not.
+
+        Lists that are recent now, and those of the times ``sent``, stay recent during this call: a starved
+        daemon writes a list long after it has published it.
+        """
+        resources, recent = tuple(self._context.resources().values()), sent or self._recent()
+        seconds = max(self._times.delivery_seconds, least_seconds)
+        with Stopwatch() as waited:
+            # The lists leave at the same time, so waiting for each in turn takes no longer.
+            for one in resources:
+                if not await one.delivered(seconds - waited.seconds):
+                    return False
+        recent = (*recent, *(one for one in self._recent() if one not in recent))
         if not recent or (len(recent) <= LISTS_WITHOUT_QUESTION and not ask_anyway):
             return True
-        end = self._clock() + max(self._times.confirm_seconds, least_seconds)
-        try:
+        seconds = max(self._times.confirm_seconds, least_seconds)
+        with suppress(PeerError), Stopwatch() as waited:
             # The calls are paced where they are made.
-            while (left := end - self._clock()) > 0:
+            while (left := seconds - waited.seconds) > 0:
                 allocatable = await self._context.lists.live_allocatable(timeout_seconds=left)
                 if all(one.shown_by(allocatable) for one in resources):
                     self._sent_at = tuple(one for one in self._sent_at if one not in recent)
                     return True
-        except PeerError:
-            pass
         return False
 
     def _recent(self) -> tuple[float, ...]:
