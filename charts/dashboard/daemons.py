@@ -68,8 +68,13 @@ DECISIONS = Row(
             "Fallbacks by reason",
             "stale: PodResources did not respond in time. snapshot: no state was known yet. deadline: too "
             "slow. invalid-request: the kubelet's request was invalid. error, invalid-answer: bugs, please "
-            "report them.",
-            {"{{reason}}": per_second("numaplace_fallbacks_total", "reason", where=OURS)},
+            "report them. Also decisions that waited for a CPU, which are slow but complete.",
+            {
+                "{{reason}}": per_second("numaplace_fallbacks_total", "reason", where=OURS),
+                "{{resource}}: starved": per_second(
+                    "numaplace_starved_decisions_total", "resource", where=OURS
+                ),
+            },
             "ops",
             width=6,
             stacked=True,

@@ -226,7 +226,8 @@ readinessProbe: {periodSeconds: 5, timeoutSeconds: 3}
 podSecurityContext: {}
 
 # The daemon's resources (measured in docs/internals/benchmarks.md). No CPU limit: throttling while the kubelet waits for a
-# response delays every pod of the node.
+# response delays every pod of the node. Where jobs use every core, a CPU request of 500m starts pods sooner, but an upgrade
+# preempts a pod on each node without that much room (docs/troubleshooting.md#the-daemon-is-starved).
 resources:
   requests:
     cpu: 20m

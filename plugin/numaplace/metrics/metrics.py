@@ -57,6 +57,9 @@ class Metrics:
             "resource",
             "reason",
         )
+        self._starved = families.counter(
+            "starved_decisions", "Decisions in which the daemon waited over 200 ms for a CPU.", "resource"
+        )
         self._alignments = families.counter(
             "alignments", "Responses by whether one NUMA node has all their devices.", "resource", "alignment"
         )
@@ -199,6 +202,9 @@ class Metrics:
         self._durations.at(resource).observe(duration_seconds)
         if score_decided:
             self._score_selections.at(strategy).inc()
+
+    def starved(self, resource: ResourceName) -> None:
+        self._starved.at(resource).inc()
 
     def aligned(self, resource: ResourceName, alignment: Alignment) -> None:
         self._alignments.at(resource, alignment).inc()
