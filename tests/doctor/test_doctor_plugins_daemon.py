@@ -228,6 +228,13 @@ def scraped(**values: float) -> tuple[Sample, ...]:
             "900 of 1024",
             "LimitNOFILE",
         ),
+        (
+            {"numaplace_starved_decisions_total": 3, "numaplace_decisions_total": 40},
+            Level.WARNING,
+            "cpu-starved",
+            "3 of 40",
+            "resources.requests.cpu",
+        ),
     ],
 )
 async def test_what_the_daemons_metrics_tell(running, values, level, code, shown, advice):
@@ -237,6 +244,14 @@ async def test_what_the_daemons_metrics_tell(running, values, level, code, shown
     found = report.one("daemon", level, code, shown)
     assert [finding for finding in report.worse_than_ok() if finding.check == "daemon"] == [found]
     assert advice in found.advice
+
+
+async def test_a_few_starved_decisions_are_not_reported(running: Patient) -> None:
+    facts = await running.facts()
+    for starved, decisions in ((2, 2), (4, 100)):
+        samples = scraped(numaplace_starved_decisions_total=starved, numaplace_decisions_total=decisions)
+        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
+        assert "cpu-starved" not in {one.code for one in examine(replace(facts, daemon=seen))}
 
 
 async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:

@@ -5,6 +5,7 @@ the List is late, the last snapshot is used and that is counted. Any other failu
 logged, and the response is the vendor's choice, or must-include and the first ids.
 
 Calls to vendors' plugins are outside the deadline: without numaplace the kubelet would wait for them, too.
+So is the time in which the daemon waits for a CPU (``util.patience``): computations are limited in CPU time.
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ from numaplace.daemon.preference.decision_line import decision_line
 from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
 from numaplace.metrics.labels import Alignment, FallbackReason
 from numaplace.metrics.metrics import Metrics
-from numaplace.util.deadline import Deadline
+from numaplace.util.deadline import Deadline, Interrupt
 from numaplace.util.errors import PeerError, PodRefusedError
 from numaplace.util.logs import EventLog
+from numaplace.util.patience import Stopwatch, patient_timeout
 
 SPECS_SHARE = 0.1
 """The part of the deadline that waiting for the API server to report a new pod may take."""
@@ -50,6 +52,8 @@ PLAN_SHARE = 0.85
 """The part of the deadline after which a plan for the pod's CPUs takes no further step."""
 CLAIMS_SHARE = 0.7
 """The part of the deadline after which a pod's claims are no longer waited for."""
+STARVED_SECONDS = 0.2
+"""A decision that waits longer for a CPU counts as starved. A whole decision takes about 5 ms of CPU time."""
 VENDORS_SECONDS = 45.0
 """The limit of all calls to vendors' plugins for one decision; each call also has the relay's own limit."""
 
@@ -98,12 +102,12 @@ class Planner(Protocol):
     """Whoever gives containers their CPUs (``daemon.features.pinning``)."""
 
     def plan_for(
-        self, pod: Pod, container: str, *, until_seconds: float, chosen: IdsByResource | None = None
+        self, pod: Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
     ) -> int:
         """Return the mask of the NUMA nodes where the container's CPUs will be, 0 for any.
 
-        ``PodRefusedError`` if the pod is not to run because it cannot be aligned. ``TimeoutError`` if
-        the plan is not done at ``until_seconds``. The container is about to get the devices ``chosen``.
+        ``PodRefusedError`` if the pod is not to run because it cannot be aligned. ``interrupt`` may end the
+        plan with ``TimeoutError``. The container is about to get the devices ``chosen``.
         """
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
@@ -173,6 +177,13 @@ class Decider:
 
     async def decide(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
         """Return ``size`` of the offered ids, and count and log why; raises only ``PodRefusedError``."""
+        with Stopwatch() as stopwatch:
+            ids = await self._decide_or_fall_back(ask)
+        if stopwatch.starved_seconds > STARVED_SECONDS:
+            self._metrics.starved(ask.resource)
+        return ids
+
+    async def _decide_or_fall_back(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
         started = self._clock()
         try:
             decision = await self._decide(ask)
@@ -203,17 +214,18 @@ class Decider:
         offered = ask.available.difference(ask.must_include) if ask.must_include else ask.available
         topology = self._node_state.now.topology
         question, fitting, degraded = Question(topology), None, None
+        plan_seconds = facts.settings.deadline_seconds * PLAN_SHARE
         if self._planner() is not None or ask.size < len(offered) + len(set(ask.must_include)):
             deadline_seconds = facts.settings.deadline_seconds
-            async with asyncio.timeout(deadline_seconds):
-                live_until = self._clock() + deadline_seconds * LIVE_SHARE
+            async with patient_timeout(deadline_seconds) as waited:
                 # While the List is on its way.
                 fitting = fitting_masks(
                     offered, ask.must_include, ask.size, index=facts.index, topology=topology
                 )
                 degraded = await self._refresh(ask, deadline_seconds)
                 fresh = degraded is None and ask.call.listed is not None
-                specs = await self._specs(ask, live_until, deadline_seconds) if fresh else self._pods.specs
+                specs = await self._specs(ask, waited, deadline_seconds) if fresh else self._pods.specs
+                plan_seconds -= waited.seconds
             state = self._node_state.offered(ask.resource, offered)
             question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
         state = self._node_state.now
@@ -224,9 +236,11 @@ class Decider:
         served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
         resources = {name: other.facts for name, other in served.items()} | {ask.resource: facts}
         served[ask.resource] = ask.served
-        request = self._request(ask, facts.settings, question, offered=offered, fitting=fitting)
-        # CPU time, so that a busy node does not end a search. It starts anew after each call to a vendor.
-        search = Deadline(thread_time, thread_time() + facts.settings.deadline_seconds)
+        request = self._request(
+            ask, facts.settings, question, offered=offered, fitting=fitting, plan_seconds=plan_seconds
+        )
+        # The limit starts anew after each call to a vendor.
+        search = _cpu_limit(facts.settings.deadline_seconds)
         node = NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at, search)
         steps = decide(request, node, self._advance)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
@@ -268,19 +282,19 @@ class Decider:
         given = len(latest.ids) if latest.resource == resource else 0
         return spec.effective_limits.get(resource, 0) > given
 
-    async def _specs(self, ask: PreferredRequest, live_until: float, deadline_seconds: float) -> Specs:
+    async def _specs(self, ask: PreferredRequest, waited: Stopwatch, deadline_seconds: float) -> Specs:
         """Return the known specs; wait a moment for one that is missing, and for a new pod's claims."""
         known, candidates = self._pods.specs.pods, self._node_state.now.candidates(ask.resource)
         missing = [key for key in candidates if key not in known]
         if missing:
             await self._pods.arrived(
                 missing,
-                timeout_seconds=max(0.0, live_until - self._clock()),
+                timeout_seconds=max(0.0, deadline_seconds * LIVE_SHARE - waited.seconds),
                 server_timeout_seconds=deadline_seconds * SPECS_SHARE,
             )
         if self._claims is not None:
-            until = live_until + deadline_seconds * (CLAIMS_SHARE - LIVE_SHARE)
-            await self._claims.arrived(candidates, timeout_seconds=until - self._clock())
+            left_seconds = deadline_seconds * CLAIMS_SHARE - waited.seconds
+            await self._claims.arrived(candidates, timeout_seconds=left_seconds)
         return self._pods.specs
 
     def _request(
@@ -291,6 +305,7 @@ class Decider:
         *,
         offered: Ids,
         fitting: Fitting | None,
+        plan_seconds: float,
     ) -> DeviceRequest:
         requester = question.requester or NOBODY
         attribution = requester.attribution
@@ -298,8 +313,8 @@ class Decider:
         free_cpus: Mapping[int, int] = {}
         if (planner := self._planner()) is not None:
             if attribution.pod is not None and attribution.container is not None:
-                until_seconds = ask.call.at_seconds + settings.deadline_seconds * PLAN_SHARE
-                cpus = planner.plan_for(attribution.pod, attribution.container, until_seconds=until_seconds)
+                limit = _cpu_limit(plan_seconds)
+                cpus = planner.plan_for(attribution.pod, attribution.container, interrupt=limit)
                 within = cpus if settings.strict else 0
                 free_cpus = planner.free_cpus(attribution.pod)
         elif settings.follow_cpus and question.snapshot is not None:
@@ -344,11 +359,11 @@ class Decider:
             return
         mask = union_of(ask.served.facts.index.mask.get(device, 0) for device in ids)
         if mask != request.asker.cpus or width(mask) > 1:
-            until_seconds = self._clock() + ask.served.facts.settings.deadline_seconds * PLAN_SHARE
+            limit = _cpu_limit(ask.served.facts.settings.deadline_seconds * PLAN_SHARE)
             chosen = {ask.resource: frozenset(ids)}
             # The reservation stays where it was, and the container's creation plans again.
             with suppress(TimeoutError):
-                planner.plan_for(request.pod, request.container, until_seconds=until_seconds, chosen=chosen)
+                planner.plan_for(request.pod, request.container, interrupt=limit, chosen=chosen)
 
     def _note(self, ask: PreferredRequest, decision: _Decision, duration_seconds: float) -> None:
         self._answered(ask, decision.placement.ids, decision.question.requester)
@@ -380,6 +395,11 @@ class Decider:
             now=self._clock(),
         )
         self._log.info("decision", **line, duration_ms=round(duration_seconds * 1000, 2))
+
+
+def _cpu_limit(seconds: float) -> Deadline:
+    """Limit a computation in CPU time, so that a busy node does not end it."""
+    return Deadline(thread_time, thread_time() + seconds)
 
 
 async def _call_vendor(choose: Choose | None, call: PreferredCall, *, until: float) -> Response:

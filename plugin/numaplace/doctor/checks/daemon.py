@@ -14,6 +14,8 @@ from numaplace.metrics.labels import HandoverState
 
 STALE_SECONDS = 60.0
 FILES_SHARE = 0.8
+LEAST_STARVED, STARVED_SHARE = 3, 0.05
+"""Fewer starved decisions, in number or as a share of all, may come from a short pause of the machine."""
 
 
 def daemon(facts: Facts) -> Iterator[Finding]:
@@ -39,6 +41,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
         yield from _handover(facts, seen)
         yield from _complaints(seen)
         yield from variables(seen)
+        yield from _starvation(seen)
 
 
 def _silent(facts: Facts, seen: DaemonFact) -> Finding:
@@ -126,7 +129,7 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
             "some responses were sent without a decision or without live state; all were valid",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
             "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or unavailable, "
-            "deadline: the node was too busy (raise deadline), error and invalid-answer: "
+            "deadline: the decision took too long (raise deadline), error and invalid-answer: "
             "please report",
         )
     throttled = sum(
@@ -143,6 +146,19 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
             "find the client that calls too often (topology exporters, monitoring agents, CNI plugins)",
         )
     yield from _files(seen)
+
+
+def _starvation(seen: DaemonFact) -> Iterator[Finding]:
+    starved = sum(one.value for one in seen.values("numaplace_starved_decisions_total"))
+    decisions = sum(one.value for one in seen.values("numaplace_decisions_total"))
+    if starved >= max(LEAST_STARVED, decisions * STARVED_SHARE):
+        yield Finding.warning(
+            "cpu-starved",
+            "the daemon waits for a CPU during admissions, so pods start slowly",
+            f"numaplace_starved_decisions_total: {starved:.0f} of {decisions:.0f} decisions since its start",
+            "remove its CPU limit, if any, and raise resources.requests.cpu to 500m. On a full node that "
+            "preempts a pod: see docs/troubleshooting.md#the-daemon-is-starved",
+        )
 
 
 def _files(seen: DaemonFact) -> Iterator[Finding]:

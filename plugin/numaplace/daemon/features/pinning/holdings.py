@@ -39,7 +39,7 @@ from numaplace.daemon.features.pinning.running import Running, RunningContainers
 from numaplace.daemon.features.pinning.specs import known_spec, with_devices
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Pods
-from numaplace.util.deadline import Deadline
+from numaplace.util.deadline import Deadline, Interrupt
 from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
@@ -101,7 +101,7 @@ class Holdings:
                     running.degraded.clear()
 
     def plan_for(
-        self, pod: requested.Pod, container: str, *, until_seconds: float, chosen: IdsByResource | None = None
+        self, pod: requested.Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
     ) -> int:
         """Reserve a pod's CPUs and memory while its devices are chosen. ``fit`` plans it again."""
         if not needs_plan(self.allocator, pod):
@@ -119,7 +119,7 @@ class Holdings:
             devices=devices,
             held={**held, UNATTRIBUTED: self._node.now.ledger.in_flight_of(pod.key)},
             at_seconds=self._clock(),
-            interrupt=Deadline(self._clock, until_seconds),
+            interrupt=interrupt,
         )
         if planned.refusal:
             policy = self.allocator.settings.policy
