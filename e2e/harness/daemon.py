@@ -53,12 +53,12 @@ class Daemon:
         self.strategy = str(config.get("strategy", "none"))
         self.log = folder / "numaplace.log"
         folder.mkdir(parents=True, exist_ok=True)
-        # Kubelet, runtime and tests share the machine's cores: with the default, a List that comes late may
-        # split a container over two NUMA nodes. That is as documented, and not what these tests are about.
         self.configure(config)
 
     def configure(self, config: Mapping[str, object]) -> None:
         """Write another configuration; it counts from the next start, or reload, on."""
+        # Unlike on a real node, the kubelet has no CPU weight above the other programs, so its List can miss
+        # the default deadline. ``harness.busy_node`` has a real node's weights, and uses that default.
         document = {"deadline": "1s", **config, "http": {"address": f"{self._host}:{self._port}"}}
         self.config_file.write_text(yaml.safe_dump(document))
 

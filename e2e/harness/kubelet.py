@@ -145,6 +145,11 @@ class Kubelet:
         }
 
     @property
+    def pid(self) -> int:
+        assert self._process is not None
+        return self._process.pid
+
+    @property
     def minor(self) -> int:
         return kubelet_minor(self._binary)
 

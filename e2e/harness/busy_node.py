@@ -1,0 +1,149 @@
+"""Waves of training pods on a real kubelet whose cores are saturated, with and without the daemon.
+
+The server has the layout of a Dell PowerEdge XE9680. Scripted plugins serve its GPUs and VFs, and the daemon
+attaches to them, as with ``goal: spread``. The plugins share the kubelet's cgroup, so they are never starved.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import personas
+import servers
+import yaml
+from doubles.host import FakeHost
+from numaplace.config.schema import Config
+from numaplace.core.model.device import Device
+
+from harness.apiserver import Cluster, fake_cluster
+from harness.backend import Tools
+from harness.cpu_weights import DAEMON, SYSTEM, WeightedNode, millicores, weighted_node
+from harness.daemon import Daemon
+from harness.equipped import EquippedNode, equipped_node
+from harness.hardware import NVIDIA, VF, Hardware
+from harness.kubelet import KubeletOptions
+from harness.logs import LogKeeper
+from harness.personas import PersonaProcess
+from harness.pods import Pod, unique
+from harness.waiters import until
+
+_VALUES = yaml.safe_load((Path(__file__).parents[2] / "charts/numaplace/values.yaml").read_text())
+DEFAULT_MILLICORES = millicores(_VALUES["resources"]["requests"]["cpu"])
+_DEFAULT_DEADLINE = _VALUES["config"].get("deadline", f"{Config().deadline_seconds}s")
+
+
+@dataclass(frozen=True, slots=True)
+class Placed:
+    """``paired``: each GPU of the pod has a VF below its own PCI switch."""
+
+    numa_nodes: frozenset[int]
+    paired: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Wave:
+    """``seconds`` is the time from the first pod's creation until the last pod runs."""
+
+    pods: tuple[Placed, ...]
+    seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class BusyNode:
+    """The node. It has no daemon, and is therefore its own twin, outside of ``daemon``."""
+
+    site: EquippedNode
+    cluster: Cluster
+    weights: WeightedNode
+    switch_of: Mapping[str, tuple[str, ...]]
+
+    def wave(self, sizes: Collection[int], *, saturated: bool) -> Wave:
+        """Run one pod after the other, with so many GPUs and VFs each; then delete them. None may fail."""
+        node = self.site.node
+        pods = [Pod.of(unique("train"), {NVIDIA: size, VF: size}) for size in sizes]
+        with self.weights.saturated() if saturated else contextlib.nullcontext():
+            began = time.monotonic()
+            for pod in pods:
+                self.cluster.announce(pod)
+                node.create(pod)
+                # Only the runtime is polled: requests to the kubelet would slow down the twin.
+                until(
+                    lambda pod=pod: node.running(pod.name),
+                    f"pod {pod.name} to run",
+                    limit_seconds=90,
+                    every_seconds=0.005,
+                    detail=node.all_rejected,
+                )
+            seconds = time.monotonic() - began
+        placement, placed = self.site.placement(), []
+        for pod in pods:
+            gpus, vfs = (
+                sorted(map(self.switch_of.get, placement.ids(pod.name, one))) for one in (NVIDIA, VF)
+            )
+            placed.append(Placed(placement.nodes(pod.name), paired=gpus == vfs))
+        node.clear()
+        self.cluster.mirror(node.kubelet)
+        return Wave(tuple(placed), seconds)
+
+    @contextlib.contextmanager
+    def daemon(self) -> Iterator[Daemon]:
+        """Run the daemon with the chart's CPU request and deadline."""
+        settings = {"resources": [], "relay": {"attach": True}, "deadline": _DEFAULT_DEADLINE}
+        config = self.site.configuration("least-allocated", pods_api=True) | self.cluster.config | settings
+        daemon = Daemon(self.site.node.folder / unique("daemon"), config, env=self.cluster.env)
+
+        def is_ready() -> bool:
+            metrics = daemon.metrics()
+            return (
+                all(f'numaplace_vendor_attached{{resource="{one}"}} 1' in metrics for one in (NVIDIA, VF))
+                and "numaplace_cluster_watch_connected 1" in metrics
+                and sum(len(one["ids"]) for one in daemon.page("/topology")["devices"]) == len(self.switch_of)
+            )
+
+        with self.site.logs.watching("numaplace", daemon.log):
+            try:
+                daemon.start()
+                until(is_ready, "numaplace to attach and to locate the devices", detail=daemon.tail)
+                self.weights.request(DAEMON, DEFAULT_MILLICORES)
+                self.weights.move(daemon.pid, DAEMON)
+                yield daemon
+            finally:
+                daemon.kill()
+
+
+@contextlib.contextmanager
+def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection[int]) -> Iterator[BusyNode]:
+    """Start the kubelet and the plugins on these cores of the machine."""
+    switch_of: dict[str, tuple[str, ...]] = {}
+
+    def equip(root: Path, _topology: object) -> Hardware:
+        found = servers.install(FakeHost(root), servers.XE9680, vfs=8)
+        switch_of.update({id_: one.path[:2] for id_, one in found.items()})
+        devices = {
+            resource: {id_: one.numa for id_, one in found.items() if one.letter == letter}
+            for resource, letter in ((NVIDIA, "G"), (VF, "N"))
+        }
+        return Hardware(root, devices, {}, {})
+
+    with contextlib.ExitStack() as stack:
+        weights = stack.enter_context(weighted_node(cores))
+        site = stack.enter_context(
+            equipped_node(tools, scratch, numa_nodes=2, options=KubeletOptions(), logs=logs, equip=equip)
+        )
+        node, pid = site.node, site.node.kubelet.pid
+        weights.move(pid, SYSTEM)
+        # The daemon learns the kubelet's version from its process.
+        (site.hardware.root / f"proc/{pid}").symlink_to(f"/proc/{pid}")
+        for vendor in (personas.NVIDIA, personas.SRIOV):
+            plugin = PersonaProcess(vendor, node.kubelet.device_plugins, node.folder)
+            devices = site.hardware.devices[vendor.resource]
+            plugin.set_devices([Device(id_, (numa,)) for id_, numa in devices.items()])
+            stack.callback(plugin.kill)
+            plugin.start()
+            node.wait_for_devices(vendor.resource, len(devices))
+            weights.move(plugin.process.pid, SYSTEM)
+        yield BusyNode(site, stack.enter_context(fake_cluster(node.folder)), weights, switch_of)

@@ -1,0 +1,109 @@
+"""The CPU cgroups of a Kubernetes node, with jobs that use all their cores.
+
+    the node
+    ├── system        the kubelet; the default weight, as system.slice has
+    └── kubepods      1024 shares for each core
+        ├── job-N     a Guaranteed pod for each core: 1024 shares, and a busy loop
+        └── burstable the sum of its pods' requests. The daemon is the only one, which is its worst case
+
+Other programs on the machine compete with the whole node, so they do not change the proportions within it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+from harness.process import Process
+from harness.waiters import until
+
+_MOUNT = Path("/sys/fs/cgroup")
+_IS_V2 = (_MOUNT / "cgroup.controllers").exists()
+_ROOT = _MOUNT if _IS_V2 else _MOUNT / "cpu"
+_NODE_WEIGHT = 8
+"""On each of its cores, the node weighs as much as so many processes. Other tests move to the other cores."""
+
+SYSTEM, DAEMON = "system", "kubepods/burstable"
+
+
+def millicores(quantity: object) -> int:
+    text = str(quantity)
+    return int(text.removesuffix("m")) if text.endswith("m") else round(float(text) * 1000)
+
+
+def shares(request_millicores: int) -> int:
+    """Convert a request as the kubelet's ``MilliCPUToShares`` does."""
+    return max(2, request_millicores * 1024 // 1000)
+
+
+def weight(request_millicores: int) -> int:
+    """Convert it for cgroup v2 as the kubelet's ``getCPUWeight`` does: 20m is 1, and a core is 39.
+
+    Newer runtimes use another formula, but only for containers, which compete within their pod.
+    """
+    return 1 + (shares(request_millicores) - 2) * 9999 // 262142
+
+
+class WeightedNode:
+    """The cgroups. The node's processes run on ``cores`` only."""
+
+    def __init__(self, directory: Path, cores: Collection[int]) -> None:
+        self._directory = directory
+        self._cores = cores
+
+    def move(self, pid: int, group: str) -> None:
+        """Move a running process and its children into a group."""
+        (self._directory / group / "cgroup.procs").write_text(str(pid))
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(ProcessLookupError, FileNotFoundError):  # The thread has exited.
+                os.sched_setaffinity(int(thread.name), self._cores)
+                for child in (thread / "children").read_text().split():
+                    self.move(int(child), group)
+
+    def request(self, group: str, request_millicores: int) -> None:
+        name, convert = ("cpu.weight", weight) if _IS_V2 else ("cpu.shares", shares)
+        (self._directory / group / name).write_text(str(convert(request_millicores)))
+
+    @contextlib.contextmanager
+    def saturated(self) -> Iterator[None]:
+        """Run the jobs until the block ends, or this process dies."""
+        with contextlib.ExitStack() as stack:
+            for core in self._cores:
+                job = Process(["sh", "-c", "while :; do :; done"], Path(os.devnull))
+                stack.callback(job.kill)
+                self.move(job.pid, _job(core))
+                # Otherwise two jobs may share a core for a while, and leave the other one to the daemon.
+                os.sched_setaffinity(job.pid, {core})
+            yield
+
+
+def _job(core: int) -> str:
+    return f"kubepods/job-{core}"
+
+
+@contextlib.contextmanager
+def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
+    """Create the cgroups, and remove them after the block. Their processes must have been killed by then."""
+    directory = _ROOT / f"numaplace-e2e-{os.getpid()}"
+    with contextlib.ExitStack() as stack:
+        for group in ("", SYSTEM, "kubepods", DAEMON, *map(_job, cores)):
+            path = directory / group
+            if _IS_V2:
+                (path.parent / "cgroup.subtree_control").write_text("+cpu")
+            path.mkdir()
+            stack.callback(until, lambda path=path: _removed(path), f"{path} to be empty")
+        own = directory / ("cpu.weight" if _IS_V2 else "cpu.shares")
+        own.write_text(str(int(own.read_text()) * _NODE_WEIGHT * len(cores)))
+        node = WeightedNode(directory, cores)
+        node.request("kubepods", 1000 * len(cores))
+        for core in cores:
+            node.request(_job(core), 1000)
+        yield node
+
+
+def _removed(group: Path) -> bool:
+    with contextlib.suppress(OSError):
+        group.rmdir()
+    return not group.exists()

@@ -1,0 +1,82 @@
+"""The daemon with the chart's CPU request and deadline, beside jobs that use all their cores."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+
+import pytest
+from harness.busy_node import DEFAULT_MILLICORES, busy_node
+from harness.cpu_weights import DAEMON
+from harness.daemon import COMMAND
+from harness.kubelet import kubelet_minor
+from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+
+WAVES = int(os.environ.get("NUMAPLACE_E2E_BUSY_WAVES", "0"))
+CORES = {max(os.sched_getaffinity(0))}
+"""The node has one core, so that other tests keep theirs. More cores with a job each give the same share."""
+
+
+@pytest.fixture(autouse=True)
+def _kubelet_allows_attaching(tools):
+    if kubelet_minor(tools.kubelet) < ATTACH_FROM_MINOR:
+        pytest.skip("this kubelet keeps one endpoint for a resource")
+
+
+def total(daemon, metric):
+    return sum(float(line.split()[-1]) for line in daemon.metrics().splitlines() if line.startswith(metric))
+
+
+def doctor_codes(daemon):
+    command = [COMMAND, "doctor", "-o", "json", "--config", daemon.config_file]
+    done = subprocess.run(command, env=daemon.env, capture_output=True, timeout=60, check=False)
+    return {one["code"] for one in json.loads(done.stdout)["findings"]}
+
+
+@pytest.mark.timeout(300)
+def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, report):
+    sizes = (1, 2, 2, 1)
+    with busy_node(tools, scratch, logs=logs, cores=CORES) as node, node.daemon() as daemon:
+        idle = node.wave(sizes, saturated=False)
+        assert [(one.numa_nodes, one.paired) for one in idle.pods] == [({n}, True) for n in (0, 1, 0, 1)]
+        busy = node.wave(sizes, saturated=True)
+        assert daemon.alive, "the watchdog must not kill a starved daemon"
+        assert busy.pods == idle.pods
+        assert total(daemon, "numaplace_fallbacks_total") == 0
+        assert "cpu-starved" in doctor_codes(daemon)
+    report.lines.append(
+        f"{len(sizes)} pods took {idle.seconds:.1f} s, and {busy.seconds:.1f} s on a busy core"
+    )
+
+
+@pytest.mark.skipif(not WAVES, reason="a measurement for `python -m bench --only busy`")
+@pytest.mark.timeout(300 + 120 * WAVES)
+def test_figures(tools, scratch, logs):
+    sizes = (1, 2, 2, 1, 1, 1)
+
+    def pod_ms(waves):
+        return 1000 * sum(one.seconds for one in waves) / (WAVES * len(sizes))
+
+    with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
+        node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
+        twin = [node.wave(sizes, saturated=True) for _ in range(WAVES)]
+        with node.daemon() as daemon:
+            idle = node.wave(sizes, saturated=False)
+
+            def misplaced_percent(waves):
+                differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
+                return 100 * sum(differs) / len(differs)
+
+            for name, request in {
+                "default": DEFAULT_MILLICORES,
+                "100m": 100,
+                "500m": 500,
+                "2000m": 2000,
+            }.items():
+                node.weights.request(DAEMON, request)
+                waves = [node.wave(sizes, saturated=True) for _ in range(WAVES)]
+                ours, alone = misplaced_percent(waves), misplaced_percent(twin)
+                print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
+                print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
+            assert daemon.alive
