@@ -75,7 +75,7 @@ e2e-guest: $(STAMP)
 
 # The chart and the image on a real cluster (e2e/cluster/README.md). Each suite deletes the logs of the one before.
 e2e-cluster: $(STAMP)
-	for suite in '' attached attached_gate cause dra fit_waves fit_workloads gate_faults gate_kep guide oldest releases twin upgrades; do \
+	for suite in '' attached attached_gate cause daemon_pod dra fit_waves fit_workloads gate_faults gate_kep guide oldest releases twin upgrades; do \
 	    e2e/cluster/run.sh $${suite:+--$$suite} && continue; \
 	    failed="$$failed $${suite:=default}"; rm -rf e2e/logs/cluster-$$suite; mv e2e/logs/cluster e2e/logs/cluster-$$suite; \
 	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }

@@ -97,12 +97,9 @@ def test_daemon_pod_is_deleted_during_a_burst(site: Site) -> None:
 
 
 def test_the_watchdog_restarts_a_stopped_daemon(site: Site) -> None:
-    """In the image, the watchdog is PID 1, and the daemon is its only child."""
     node = site.node
     container = node.daemon_container()
-    children = node.execute("sh", "-c", r"grep -ls '^PPid:\s1$' /proc/[0-9]*/status").split()
-    (daemon,) = (path.split("/")[2] for path in children)
-    node.execute("sh", "-c", f"kill -STOP {daemon}")
+    node.signal_daemon("STOP")
     until(lambda: node.daemon_container() != container, "the next container", limit_seconds=60)
     until(node.has_all_devices, "its devices at the kubelet", limit_seconds=60)
     site.kubectl("rollout", "status", "ds/numaplace", limit_seconds=60)

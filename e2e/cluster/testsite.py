@@ -79,6 +79,12 @@ class NodeSite(ClusterNodes):
         """Run a command in the daemon's container."""
         return self._kubectl("exec", self.daemon_pod(), "--", *command)
 
+    def signal_daemon(self, name: str) -> None:
+        """In the image, the watchdog is PID 1, and the daemon is its only child."""
+        children = self.execute("sh", "-c", r"grep -ls '^PPid:\s1$' /proc/[0-9]*/status").split()
+        (daemon,) = (path.split("/")[2] for path in children)
+        self.execute("sh", "-c", f"kill -{name} {daemon}")
+
     def daemon_container(self) -> str:
         """The id of the daemon's container at the container runtime."""
         (pod,) = self._daemon_pods()
