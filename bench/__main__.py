@@ -13,13 +13,14 @@ from pathlib import Path
 
 from bench.admission import measure_admission
 from bench.bounds import measure_bounds
+from bench.busy import measure_busy
 from bench.closeness import measure_closeness
 from bench.clustered import measure_clustered
 from bench.exclusive import measure_exclusive
 from bench.fit_labels import measure_fit_labels
 from bench.fleet import measure_fleet
 from bench.gate import measure_gate
-from bench.latency import SETTINGS, measure, measure_pods_api
+from bench.latency import SETTINGS, measure, measure_pods_api, measure_watchdog
 from bench.merge import measure_merge
 from bench.nri import measure_nri
 from bench.parts import ROOT
@@ -43,6 +44,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     # First, since it needs the longest build.
     "merge": lambda *_: measure_merge(),
     "latency": _latency,
+    "watchdog": lambda folder, calls: measure_watchdog(folder, calls=calls, warm_up=WARM_UP),
     "size": lambda folder, _: [*measure_size(folder), *measure_clustered(folder.with_name("clustered"))],
     "bounds": lambda folder, _: measure_bounds(folder),
     "closeness": lambda *_: measure_closeness(),
@@ -52,6 +54,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "exclusive": lambda folder, calls: measure_exclusive(folder, calls=calls // 4),
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),
     "admission": lambda *_: measure_admission(),
+    "busy": lambda *_: measure_busy(),
     "labels": lambda *_: measure_fit_labels(),
     "fleet": lambda folder, _: measure_fleet(folder),
     "topology": lambda folder, _: measure_topology(folder),

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import os
-import re
-import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 
-from bench.parts import ROOT
+from bench.parts import ROOT, printed_figures
 from bench.stats import Row
 
 _ADMISSION, _RUNNING = "a pod's creation to its admission", "a pod's creation to Running"
@@ -54,8 +52,4 @@ def measure_admission() -> Iterator[Row]:
 def _figures(*arguments: str, **settings: str) -> Mapping[str, tuple[float, float]]:
     command = [str(ROOT / "e2e/cluster/run.sh"), *arguments]
     env = os.environ | {f"NUMAPLACE_E2E_GATE_{name}": value for name, value in settings.items()}
-    done = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode:
-        raise RuntimeError(f"{command}: {done.stdout[-4000:]}")
-    found = re.findall(r"^figure (\w+): ([\d.]+) \w+ \(alone ([\d.]+)\)", done.stdout, re.MULTILINE)
-    return {key: (float(ours), float(alone)) for key, ours, alone in found}
+    return printed_figures(command, env)

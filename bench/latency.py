@@ -28,6 +28,7 @@ CALLS_PER_SECOND = 33.0
 """Below the daemon's own rate limit for PodResources: what is measured is latency, not waiting."""
 ROUNDS = 3
 PODS_API_RATIO = 1.45
+WATCHDOG_RATIO = 1.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,14 +86,8 @@ def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
         _peers(machines[1], folder / "without") as not_asking,
         _peers(machines[2], folder / "unread", pods_api=True, module="bench.unread_pods") as not_reading,
     ):
-        peers, orders = (asking, not_asking, not_reading), cycle(permutations(range(3)))
-        samples: list[list[float]] = [[], [], []]
-        for order in islice(orders, warm_up + calls):
-            due = time.perf_counter() + 1 / CALLS_PER_SECOND
-            for one in order:
-                samples[one].append(_answer(machines[one], peers[one]) * 1000)
-            time.sleep(max(0.0, due - time.perf_counter()))
-    ours, without, unread = (one[warm_up:] for one in samples)
+        peers = (asking, not_asking, not_reading)
+        ours, without, unread = _in_turn(machines, peers, calls=calls, warm_up=warm_up)
     rows = [
         Row(
             f"decision with the Pods API, {SETTINGS[0].request} of 8 KiB, beside an unread reply: p{percent}",
@@ -104,6 +99,32 @@ def measure_pods_api(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
     ]
     name = "the same, beside a decision without the Pods API: p50"
     return [*rows, Row(name, "ms", *middle_round(ours, without, 50, rounds=ROUNDS))]
+
+
+def measure_watchdog(folder: Path, *, calls: int, warm_up: int) -> list[Row]:
+    """Return a decision in milliseconds, beside a daemon without a watchdog and without heartbeats."""
+    folder.mkdir()
+    machines = [Machine(SETTINGS[1].request) for _ in range(2)]
+    with (
+        _peers(machines[0], folder / "with") as watched,
+        _peers(machines[1], folder / "without", module="bench.unwatched") as unwatched,
+    ):
+        ours, without = _in_turn(machines, (watched, unwatched), calls=calls, warm_up=warm_up)
+    name = "a decision with the watchdog, beside none: p50"
+    return [Row(name, "ms", *middle_round(ours, without, 50, rounds=ROUNDS), max_ratio=WATCHDOG_RATIO)]
+
+
+def _in_turn(
+    machines: Sequence[Machine], peers: Sequence[Peers], *, calls: int, warm_up: int
+) -> list[list[float]]:
+    """Call the daemons in every order; return the milliseconds of each daemon's decisions."""
+    samples: list[list[float]] = [[] for _ in peers]
+    for order in islice(cycle(permutations(range(len(peers)))), warm_up + calls):
+        due = time.perf_counter() + 1 / CALLS_PER_SECOND
+        for one in order:
+            samples[one].append(_answer(machines[one], peers[one]) * 1000)
+        time.sleep(max(0.0, due - time.perf_counter()))
+    return [one[warm_up:] for one in samples]
 
 
 def _answer(machine: Machine, peers: Peers) -> float:

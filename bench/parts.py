@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import select
 import signal
 import subprocess
@@ -160,6 +161,15 @@ def channel(path: Path, options: Sequence[tuple[str, object]] = ()) -> Iterator[
         yield made
     finally:
         made.close()
+
+
+def printed_figures(command: Sequence[str], env: Mapping[str, str]) -> dict[str, tuple[float, float]]:
+    """Run an end-to-end suite; return each figure that it prints, with that of its twin."""
+    done = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        raise RuntimeError(f"{command}: {done.stdout[-4000:]}")
+    found = re.findall(r"^figure (\w+): ([\d.]+) \w+ \(alone ([\d.]+)\)", done.stdout, re.MULTILINE)
+    return {key: (float(ours), float(alone)) for key, ours, alone in found}
 
 
 def rss_mib(pid: int, field: str = "VmRSS") -> float:
