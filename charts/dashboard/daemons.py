@@ -68,13 +68,8 @@ DECISIONS = Row(
             "Fallbacks by reason",
             "stale: PodResources did not respond in time. snapshot: no state was known yet. deadline: too "
             "slow. invalid-request: the kubelet's request was invalid. error, invalid-answer: bugs, please "
-            "report them. Also decisions that waited for a CPU, which are slow but complete.",
-            {
-                "{{reason}}": per_second("numaplace_fallbacks_total", "reason", where=OURS),
-                "{{resource}}: starved": per_second(
-                    "numaplace_starved_decisions_total", "resource", where=OURS
-                ),
-            },
+            "report them.",
+            {"{{reason}}": per_second("numaplace_fallbacks_total", "reason", where=OURS)},
             "ops",
             width=6,
             stacked=True,
@@ -327,7 +322,8 @@ KUBELET = Row(
             "Per 5 minutes: registrations by result (each kubelet restart causes one), restarted daemon "
             "tasks and configuration reloads. Also daemons that are not serving normally, by handover "
             "state, nodes without inotify, and nodes whose watchdog has killed a daemon within an hour. "
-            "Also responses that lack a container's variables. All should be rare.",
+            "Also responses that lack a container's variables. "
+            "Starved decisions have waited for a CPU. All should be rare.",
             {
                 "registrations {{result}}": "sum by (result) "
                 f"(increase(numaplace_registrations_total{{{OURS}}}[5m]))",
@@ -337,6 +333,7 @@ KUBELET = Row(
                 "variables omitted: {{reason}}": "sum by (reason) "
                 f"(increase(numaplace_variables_omitted_total{{{HERE}}}[5m]))",
                 "daemons {{state}}": f'sum by (state) (numaplace_handover_state{{{HERE},state!="serving"}})',
+                "starved decisions": f"sum(increase(numaplace_starved_decisions_total{{{OURS}}}[5m]))",
                 "nodes without inotify": without(by_node("numaplace_inotify_available")),
                 "nodes with a watchdog kill": "count(time() - "
                 f"({by_node('numaplace_watchdog_last_kill_timestamp_seconds')} > 0) < 3600)",

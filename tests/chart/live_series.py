@@ -124,6 +124,7 @@ def trouble(metrics: Metrics) -> None:
     for resource in (GPU, VF):
         for reason in FallbackReason:
             metrics.fell_back(resource, strategy=Strategy.NONE, reason=reason, duration_seconds=0.2)
+        metrics.starved(resource)
         metrics.aligned(resource, Alignment.SPLIT)
         metrics.set_devices(resource, healthy=7, unhealthy=1)
         metrics.set_scan(resource, left_out=2, matched_nothing=True, failed=True)
