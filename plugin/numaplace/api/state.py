@@ -167,7 +167,8 @@ class State(Endpoint, frozen=True):
     ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
     resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
     ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
-    hides which GPUs and NICs share a switch. Older daemons omit ``plugins``.
+    hides which GPUs and NICs share a switch. ``strict`` is true if ``placement.policy`` rejects pods.
+    ``age_seconds`` is the time since the kubelet's List. Older daemons omit these two, and ``plugins``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -195,6 +196,8 @@ class State(Endpoint, frozen=True):
     gated: bool = False
     flat_bus: bool = False
     plugins: Plugins | None = None
+    strict: bool | None = None
+    age_seconds: float | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

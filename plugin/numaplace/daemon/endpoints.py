@@ -17,6 +17,7 @@ from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.admission import Admission
 from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, numa_nodes_of
 from numaplace.config.accept import accepted
+from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config
 from numaplace.core.state.measures import unpinned_containers
 from numaplace.core.state.view import NodeView
@@ -86,6 +87,7 @@ class NodeEndpoints:
         config, view, specs = self._services.config(), self._view(), self._services.pods.specs
         resources = self._services.resources
         registered = {name for name, is_registered in resources.registered.items() if is_registered}
+        listed = self._services.poller.latest
         state = State(
             __version__,
             numa_nodes_of(self._services.state.now.topology),
@@ -98,6 +100,8 @@ class NodeEndpoints:
             strategy=config.strategy,
             served=tuple(sorted(registered.difference(resources.served_elsewhere))),
             gated=bool(config.gate.service_account),
+            strict=placement_settings(config).strict,
+            age_seconds=round(self._services.clock() - listed.taken_at_seconds, 1) if listed else None,
         )
 
         moment = self._services.explainer.capture()
