@@ -163,3 +163,21 @@ def test_an_invalid_request_to_fit(run, text, message):
 def test_an_age_is_rounded_down_to_its_largest_unit():
     ages = {-5: "0s", 59.9: "59s", 60: "1m", 3599: "59m", 3600: "1h", 86399: "23h", 86400: "1d"}
     assert {seconds: age_text(seconds) for seconds in ages} == ages
+
+
+@pytest.mark.parametrize(
+    ("changes", "enough"), [({}, False), ({"served": [GPU]}, True), ({"policy": "best-effort"}, True)]
+)
+def test_a_restart_is_enough_only_if_the_new_pod_is_placed(run, changes, enough):
+    held = [{"resource": GPU, "numaNodes": [numa], "count": 1} for numa in (0, 1)]
+    devices = [{"resource": GPU, "numaNodes": [numa], "healthy": 2, "allocated": 1} for numa in (0, 1)]
+    pod = {"namespace": "n", "name": "p", "containers": [{"name": "main", "devices": held}]}
+    nodes = {"a": PLAIN | {"policy": "none", "devices": devices, "pods": [pod]} | changes}
+    text = run(nodes, "report")[1]
+    assert ("a restart is enough" in text, "assess" in text) == (enough, not enough)
+
+
+def test_the_report_states_the_age_of_its_oldest_data(run):
+    nodes = {"a": PLAIN | {"ageSeconds": 0.2}, "b": PLAIN | {"ageSeconds": 7.1}}
+    assert "up to 8 s old" in run(nodes, "report")[1]
+    assert json.loads(run({"older": PLAIN}, "report", "-o", "json")[1])["ageSeconds"] is None

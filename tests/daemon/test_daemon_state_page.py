@@ -90,6 +90,8 @@ async def test_the_commands_on_the_node(site: Site) -> None:
     assert "0 of 1 nodes could align {nvidia.com/gpu: 3} now." in fit[1]
     assert easy[0] == 0
     assert json.loads(easy[1])["nodes"][0]["aligns"] == "now"
+    assert 0 <= json.loads(report[1])["ageSeconds"] < 60
+    assert json.loads(state[1])["strict"] is False
     (case,) = json.loads(report[1])["containers"]
     assert (case["pod"], case["numaNodes"], case["neededNumaNodes"]) == ("wide", [0, 1], 1)
     assert [one["name"] for one in case["leaving"]] == ["left"]

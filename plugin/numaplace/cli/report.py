@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from argparse import ArgumentParser
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,6 +10,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from numaplace.api.state import State
 from numaplace.cli.cause import pods_document
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fit import claim_caveats, pods_text
@@ -20,16 +22,23 @@ from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import Amounts, PodKey
+from numaplace.core.model.names import Amounts, PodKey, is_extended_resource
 from numaplace.core.model.ranges import ranges
-from numaplace.core.model.text import counted
+from numaplace.core.model.text import counted, listed
 from numaplace.core.state.gpu_nics import GpuNics, gpu_nics
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology, misaligned_containers
+from numaplace.core.topology_manager.options import PolicyName
+
+DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
+"""The last line. The kubectl plugin leaves it out with ``--watch``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A container; ``room`` is where it would be aligned if its pod were recreated."""
+    """A container; ``room`` is where it would be aligned if its pod were recreated.
+
+    ``unplaced`` are its resources that neither numaplace nor the kubelet would take from that room.
+    """
 
     node: str
     found: Misaligned
@@ -37,6 +46,7 @@ class Case:
     created_seconds: int
     room: Room
     held: Mapping[PodKey, Amounts]
+    unplaced: tuple[str, ...]
 
 
 def parser() -> ArgumentParser:
@@ -58,11 +68,14 @@ def main(argv: Sequence[str], console: Console) -> int:
     teams: list[tuple[str, GpuNics]] = []
     failed, responded = [], 0
     unknowns = Unknowns()
+    ages: list[float] = []
     for node in read_fleet(arguments, console):
         cases += _cases(node)
         if node.state is not None and node.view is not None:
             unknowns.add(node.name, state=node.state, view=node.view)
             teams += [(node.name, one) for one in gpu_nics(node.view.snapshot, node.view.located)]
+            if node.state.age_seconds is not None:
+                ages.append(node.state.age_seconds)
         responded += node.state is not None
         if node.problem:
             failed.append(node)
@@ -75,6 +88,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             "gpus": gpus,
             "unknown": unknowns.document(),
             "problems": problems,
+            "ageSeconds": max(ages, default=None),
         }
         console.say_result(document, arguments.output)
     else:
@@ -84,8 +98,11 @@ def main(argv: Sequence[str], console: Console) -> int:
         parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
         if teams:
             parts.append(gpus_text([one for _, one in teams]))
-        parts += map(filled, unknowns.lines())
-        console.say("\n\n".join(filter(None, (*parts, problems_text(failed)))))
+        parts += map(filled, (*_unplaced_text(cases), *unknowns.lines()))
+        parts.append(problems_text(failed))
+        if ages:
+            parts.append(DATA_AGE.format(seconds=math.ceil(max(ages))))
+        console.say("\n\n".join(filter(None, parts)))
     return 0
 
 
@@ -99,7 +116,32 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         room = find_room(node.view, amounts, but={found.pod.key})
         if room.mask and (caveats := claim_caveats(node, amounts)):
             room = Room(0, problem=f"a restart may not help: {caveats[0]}")
-        yield Case(node.name, found, amounts, created[found.pod.key], room, held_by(snapshot, room.leaving))
+        held, unplaced = held_by(snapshot, room.leaving), _unplaced(node.state, amounts)
+        yield Case(node.name, found, amounts, created[found.pod.key], room, held, unplaced)
+
+
+def _unplaced(state: State, amounts: Amounts) -> tuple[str, ...]:
+    # Under NRI the policy is numaplace's own, which has no say in other plugins' devices.
+    if state.policy not in (None, PolicyName.NONE) and not state.nri:
+        return ()
+    devices = set(filter(is_extended_resource, amounts)).difference(state.claimed)
+    if not (devices or state.nri):
+        return tuple(sorted(amounts))
+    return tuple(sorted(devices.difference(state.served)))
+
+
+def _unplaced_text(cases: Sequence[Case]) -> Iterator[str]:
+    if nodes := sorted({case.node for case in cases if case.unplaced}):
+        resources = sorted({name for case in cases for name in case.unplaced})
+        yield (
+            f"On {listed(nodes)}, numaplace does not choose {listed(resources)}, so a recreated pod can be "
+            "split again. For the chart values that change this, run: kubectl numaplace assess"
+        )
+
+
+def _remedy(case: Case) -> str:
+    restart = "none, but a restart may not help" if case.unplaced else "none: a restart is enough"
+    return case.room.problem or pods_text(case.held, case.amounts) or restart
 
 
 def _document(case: Case) -> dict[str, Any]:
@@ -116,6 +158,7 @@ def _document(case: Case) -> dict[str, Any]:
         "couldBeOn": list(nodes_of(room.mask)),
         "leaving": pods_document(case.held),
         "problem": room.problem,
+        "unplacedResources": list(case.unplaced),
     }
 
 
@@ -128,7 +171,7 @@ def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
             ranges(nodes_of(case.found.mask)),
             str(case.found.needed),
             age_text(now_seconds - case.created_seconds) if case.created_seconds else NOTHING,
-            case.room.problem or pods_text(case.held, case.amounts) or "none: a restart is enough",
+            _remedy(case),
         )
         for case in cases
     ]
