@@ -348,3 +348,33 @@ def test_a_long_replay_reports_progress_and_stops_within_a_node():
 def test_values_without_a_replay_are_marked_as_such(assess):
     assert NO_REPLAY in assess({"empty": state([])})
     assert NO_REPLAY not in assess({"gpu-1": state(SCATTERED)})
+
+
+def test_a_replay_is_called_an_estimate(assess):
+    assert "The replay is an estimate." in assess({"n": state(SCATTERED[:1])})
+
+
+@pytest.mark.parametrize(
+    ("other", "optional"),
+    [
+        ({}, True),
+        ({"strict": True}, False),
+        ({"strict": None}, False),
+        ({"policy": "best-effort"}, False),
+        ({"policy": None}, False),
+        ({"minor": 36}, False),
+    ],
+)
+def test_the_gate_is_optional_only_if_no_node_needs_it(assess, other, optional):
+    plain = {"minor": 37, "strict": False}
+    states = {"a": state([], **plain), "b": state([], **plain | other)}
+    assert assess(states, "-o", "json")["optionalValues"] == (
+        {"gate": {"enabled": False}} if optional else {}
+    )
+    assert ("enabled: false" in assess(states)) == optional
+
+
+@pytest.mark.parametrize("gated", [True, False])
+def test_a_gate_that_is_off_is_not_mentioned(assess, gated):
+    node = state([], minor=37, strict=False, gated=gated, **PACKING)
+    assert ("binding gate" in assess({"n": node})) == gated

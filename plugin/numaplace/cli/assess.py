@@ -27,6 +27,7 @@ from numaplace.core.model.text import counted, listed
 from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.measures import Measures, combined, measure
 from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.assessment import (
     STRATEGIES,
     NodeKind,
@@ -46,8 +47,9 @@ SAMPLE = 10
 TIMEOUT_SECONDS = 60
 PROGRESS_SECONDS = 3.0
 ESTIMATE = (
-    "The replay creates the running pods on empty nodes, oldest first, so it lacks the gaps that terminated "
-    "pods leave. In its baseline, NVIDIA's plugin takes the best-linked GPUs, and other devices are random."
+    "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
+    "gaps that terminated pods leave. Without numaplace, NVIDIA's plugin is assumed to take the best-linked "
+    "GPUs, and other devices are random."
 )
 POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and the right values depend on it. To find out why, run:\n"
@@ -62,8 +64,20 @@ LEGACY_LABELS = "Leave out legacyFitLabels if your manifests have an affinity th
 OLD_KUBELET = f"The kubelet is older than 1.{ATTACH_FROM_MINOR}, or its version is unknown."
 REDIRECT_ALL = "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md."
 REDIRECT_SOME = (
-    "The chart then redirects no plugin, so that newer kubelets stay attached. Redirect each old node by its "
-    'labels (docs/relay.md, "On one node or pool"). These nodes need:\n  {labels}'
+    "The chart then redirects no plugin, so that newer kubelets stay attached. When the daemons are ready, "
+    "redirect the plugins of each old node:\n"
+    "  kubectl apply -f docs/examples/redirect-vendor-plugins.yaml\n"
+    "  kubectl label node {node} {labels}\n"
+    "  kubectl numaplace restart-plugins {node} --vendor {vendors}\n"
+    "Helm does not remove that policy: delete it before you go back (docs/relay.md)."
+)
+WITHOUT_GATE = {"gate": {"enabled": False}}
+GATE_OPTIONAL = (
+    "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
+    "it neither steers nor rejects pods. Unless other nodes need it, or pods request " + MARKER + ", this "
+    "value saves a webhook call for each binding:\n{values}"
+    "The fit labels then follow a burst of pods slightly later. Pods with devices of config.resources or of "
+    "a redirected plugin are then rejected while a daemon restarts, instead of waiting."
 )
 REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
 FOREIGN = "numaplace does not choose {resources}, also in the estimate. {reason} (docs/relay.md)."
@@ -180,9 +194,11 @@ def main(argv: Sequence[str], console: Console) -> int:
         raise InputError(f'invalid --timeout "{arguments.timeout:g}": must be more than 0 seconds')
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
-    mixed = False
+    mixed = gated = needs_gate = False
     for node in read_fleet(arguments, console):
         mixed |= node.state is not None and plugins_of(node.state).attachable
+        gated |= node.state is not None and node.state.gated
+        needs_gate |= _may_need_gate(node.state)
         if node.state is None or node.view is None:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
@@ -208,17 +224,28 @@ def main(argv: Sequence[str], console: Console) -> int:
     for kind in sorted(groups):
         pace.allow(arguments.timeout / max(1, sum(bool(group.sample) for group in groups.values())))
         assessed.append(_assess(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
+    # The gate also holds back the pods of redirected plugins while their daemon restarts.
+    gets_gate = gated or any(one.advice and not one.group.active for one in assessed)
+    optional = WITHOUT_GATE if gets_gate and not needs_gate and not vendors else {}
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in skipped]
-        console.say_result({"groups": list(map(_document, assessed)), "problems": problems}, arguments.output)
+        document = {"groups": list(map(_document, assessed)), "problems": problems}
+        console.say_result({**document, "optionalValues": optional}, arguments.output)
     else:
         parts = [part for one in assessed for part in _text(one, colour=console.colour)]
         if len({one.advice.strategy for one in assessed if one.advice}) > 1:
             parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
+        if optional:
+            parts.append(_prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  "))))
         if any(one.results for one in assessed):
             parts += [LEGEND, _prose(ESTIMATE)]
         console.say("\n\n".join(filter(None, (*parts, _prose(problems_text(skipped))))))
     return 0
+
+
+def _may_need_gate(state: State | None) -> bool:
+    """Return whether the gate can steer or deny a pod on this node, or that is unknown."""
+    return state is None or state.strict is not False or not (state.nri or state.policy is PolicyName.NONE)
 
 
 def _has_choice(state: State, view: NodeView) -> bool:
@@ -386,7 +413,11 @@ def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:
         yield NEXT_STEP[advice.enforcement]
     if group.vendors and group.unserved:
         labels = " ".join(f"numaplace.io/relay-{vendor}=true" for vendor in sorted(group.vendors))
-        yield REDIRECT_SOME.format(labels=labels) if assessed.redirection.mixed else REDIRECT_ALL
+        if assessed.redirection.mixed:
+            node = group.names[0] if len(group.names) == 1 else "NODE"
+            yield REDIRECT_SOME.format(node=node, labels=labels, vendors=",".join(sorted(group.vendors)))
+        else:
+            yield REDIRECT_ALL
         yield REDIRECTION_PRICE
     elif group.unserved:
         yield ATTACHES
