@@ -37,6 +37,7 @@ case "$1 $2" in
 "get pods")
     case $output in
     go-template=*) forbid "list pods everywhere" pods && cat "$site/plugins" ;;
+    custom-columns=*) echo NAME ;;
     *.spec.volumes*)
         # The daemons relay, unless site/refused has "relay".
         if listed refused relay; then volumes=config; else volumes='config relay'; fi
@@ -62,21 +63,29 @@ case "$1 $2" in
 "get validatingwebhookconfigurations")
     if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
     ;;
-"get nodes") forbid "list nodes" nodes && cat "$site/said/labels.out" ;;
+"get nodes") forbid "list nodes" nodes && { [ ! -e "$site/said/labels.out" ] || cat "$site/said/labels.out"; } ;;
+"get configmaps") forbid "list configmaps" configmaps && cat "$site/said/configmaps.out" ;;
+"delete mutatingadmissionpolicy") ;;
+"version ") echo "Server Version: v1.37.2" ;;
 "label nodes") forbid "patch nodes" nodes ;;
 "get "*admissionpolicybindings)
     said=$site/said/${2%%admission*}
+    [ -e "$said.out" ] || exit 0
     cat "$said.out" && cat "$said.err" >&2 && [ ! -s "$said.err" ]
     ;;
 "get node") listed nodes "$3" ;;
 "create --raw")
     [ "${3%\?dryRun=All}" != "$3" ] || { echo "fake kubectl: not a dry run: $*" >&2; exit 1; }
-    cat >"$here/stdin"
+    cat >"$here/binding"
     cat "$site/said/binding.err" >&2
     exit 1
     ;;
 "exec --namespace" | "logs --namespace")
     if [ "$1" = logs ]; then forbid "logs pods" logs; else forbid "create pods exec" exec; fi
+    if [ "$word" = --cluster-objects ] && listed refused "$word"; then
+        echo "numaplace doctor: error: unrecognized arguments: $word" >&2
+        exit 2
+    fi
     said="$site/said/$4 ${command:-$1}"
     [ -e "$said.code" ] || said=$site/said/$4
     [ -z "$stdin" ] || { cat && echo; } >>"$here/stdin"

@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -17,11 +18,15 @@ from typing import Any
 
 import pytest
 from numaplace import __version__
+from numaplace.cli.report import DATA_AGE
+from numaplace.doctor.cluster_objects import ClusterObjects, Listing, Policies, parse_cluster_objects
 from yaml_text import read_yaml
 
 FOLDER = Path(__file__).parents[2] / "kubectl-plugin"
 FAKE = Path(__file__).with_name("fake_kubectl.sh")
 FILE = "/etc/numaplace/config.yaml"
+OBJECTS = "--cluster-objects"
+DOCTOR = ("numaplace", "doctor", "--config", FILE)
 COMMANDS = ["explain", "nodes", "fit", "report"]  # about the cluster
 COMMANDS += ["inspect", "topology", "doctor", "config", "scenario", "logs", "version"]
 COMMANDS += ["restart-plugins", "cleanup"]
@@ -102,6 +107,13 @@ class Plugin:
         calls = (record.split("\x1f")[:-1] for record in (self.folder / "calls").read_text().split("\x1e"))
         return [call for call in calls if verb in call and "can-i" not in call]
 
+    def objects(self) -> ClusterObjects:
+        """Return the objects as the only node's doctor reads them."""
+        objects = parse_cluster_objects((self.folder / "stdin").read_text(), source="the plugin")
+        assert not objects.unknown_keywords
+        assert objects.unread | objects.unserved <= set(Listing)
+        return objects
+
     def ran(self) -> list[list[str]]:
         """What was run in pods."""
         return [call[call.index("--") + 1 :] for call in self.calls("exec")]
@@ -119,8 +131,8 @@ def plugin(tmp_path: Path) -> Plugin:
         (("inspect",), ["numaplace", "inspect", "--config", FILE]),
         (("topology",), ["numaplace", "topology", "--config", FILE]),
         (("inspect", "-o", "json"), ["numaplace", "inspect", "--config", FILE, "-o", "json"]),
-        (("doctor", "--node", "worker-1"), ["numaplace", "doctor", "--config", FILE]),
-        (("--node=worker-1", "doctor", "-ojson"), ["numaplace", "doctor", "--config", FILE, "-o", "json"]),
+        (("doctor", "--node", "worker-1"), [*DOCTOR, OBJECTS]),
+        (("--node=worker-1", "doctor", "-ojson"), [*DOCTOR, "-o", "json", OBJECTS]),
         (("inspect", "worker-1"), ["numaplace", "inspect", "--config", FILE]),
         (("inspect", "-o=yaml", "node/worker-1"), ["numaplace", "inspect", "--config", FILE, "-o", "yaml"]),
         (("inspect", "-A"), ["numaplace", "inspect", "--config", FILE]),
@@ -128,7 +140,7 @@ def plugin(tmp_path: Path) -> Plugin:
         (("config", "check"), ["numaplace", "config", "check", FILE]),
         (("scenario",), ["numaplace", "simulate", "--from-node", "--config", FILE]),
         (("config", "check", "-o", "json"), ["numaplace", "config", "check", FILE, "-o", "json"]),
-        (("doctor", "--socket", "/a b"), ["numaplace", "doctor", "--config", FILE, "--socket", "/a b"]),
+        (("doctor", "--socket", "/a b"), [*DOCTOR, "--socket", "/a b", OBJECTS]),
         (("inspect", "--", "--node"), ["numaplace", "inspect", "--config", FILE, "--node"]),
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
@@ -158,7 +170,7 @@ def test_the_configuration_file_is_the_one_of_the_daemon(plugin: Plugin, argumen
 def test_a_daemon_without_a_configuration_file(plugin: Plugin) -> None:
     plugin.site(('worker-1|numaplace|np-1|Running||true|||["run"]',), said={"np-1": ("fine\n", "", 0)})
     assert plugin("doctor").out == "fine\n"
-    assert plugin.ran() == [["numaplace", "doctor"]]
+    assert plugin.ran() == [["numaplace", "doctor", OBJECTS]]
     done = plugin("config", "check")
     assert (done.code, done.out) == (1, "")
     assert "names no configuration file" in done.err
@@ -300,8 +312,8 @@ PLUGINS = (
         (ONE, ("worker-1",), []),
     ],
 )
-def test_doctor_finds_redirected_plugins_without_a_daemon(plugin, pods, arguments, expected):
-    plugin.site(pods, said={"np-1": ("{}\n", "", 0)}, plugins=PLUGINS)
+def test_doctor_finds_redirected_plugins_if_no_daemon_can_judge(plugin, pods, arguments, expected):
+    plugin.site(pods, said={"np-1": ("{}\n", "", 0)}, plugins=PLUGINS, refused=[OBJECTS])
     done = plugin("doctor", *arguments)
     assert re.findall(r"^  (\S+: \S+)$", done.err, re.MULTILINE) == expected
     assert done.code == bool(expected)
@@ -314,8 +326,22 @@ def test_doctor_finds_redirected_plugins_without_a_daemon(plugin, pods, argument
 
 def test_doctor_finds_redirected_plugins_beside_a_daemon_that_was_rolled_back(plugin):
     plugin.site(ONE, said={"np-1": ("fine\n", "", 0)}, plugins=PLUGINS[:1], refused=["relay"])
+    assert plugin("doctor").err == ""
+    assert plugin.objects().stranded == ("worker-1: gpu/served",)
+
+
+def test_doctor_says_what_an_older_daemon_cannot_check(plugin):
+    plugin.site(ONE, said={"np-1": ("fine\n", "", 0)}, refused=[OBJECTS])
     done = plugin("doctor")
-    assert (done.code, re.findall(r"^  (\S+: \S+)$", done.err, re.MULTILINE)) == (1, ["worker-1: gpu/served"])
+    assert (done.code, done.out, plugin.ran()[-1]) == (0, "fine\n", list(DOCTOR))
+    assert re.fullmatch(r".*worker-1 is older than this plugin, .*gate.* not checked.*\n", done.err)
+
+
+@pytest.mark.parametrize(("code", "shown"), [(1, False), (137, True)])
+def test_kubectl_remarks_only_on_the_exit_of_a_killed_command(plugin, code, shown):
+    remark = f"command terminated with exit code {code}\n"
+    plugin.site(ONE, said={"np-1": ("findings\n", f"a warning\n{remark}", code)})
+    assert plugin("doctor") == Done(code, "findings\n", "a warning\n" + remark * shown)
 
 
 BARE = f'worker-7|gpu/bare|{KUBELET}|"/var/lib/numaplace/device-plugins"|'
@@ -351,7 +377,7 @@ def test_doctor_says_when_it_cannot_look_for_redirected_plugins(plugin):
     plugin.site(ONE, said={"np-1": ("fine\n", "", 0)}, refused=["list pods everywhere"])
     done = plugin("doctor")
     assert (done.code, done.out) == (0, "fine\n")
-    assert "not checked" in done.err
+    assert plugin.objects().unread == {Listing.PODS}
 
 
 def test_one_of_several_has_to_be_named(plugin: Plugin) -> None:
@@ -552,6 +578,13 @@ def test_watching_shows_what_has_changed(plugin: Plugin) -> None:
     assert {tuple(ran) for ran in plugin.ran()} == {("numaplace", "inspect", "--config", FILE)}
 
 
+def test_watching_a_report_ignores_the_age_of_its_data(plugin):
+    (plugin.folder / "sleep").write_text("#!/bin/sh\nkill $PPID\n")
+    (plugin.folder / "sleep").chmod(0o755)
+    plugin.site(ONE, said={"np-1": (f"a table\n\n{DATA_AGE.format(seconds=3)}\n", "", 0)})
+    assert plugin("report", "--watch").out == "a table\n"
+
+
 def test_logs_pass_arguments_to_kubectl(plugin: Plugin) -> None:
     plugin.site(ONE, said={"np-1": ("{}\n", "", 0)})
     assert plugin("logs", "--tail", "1", "-f") == Done(0, "{}\n", "")
@@ -580,6 +613,7 @@ def test_help_asks_nobody(plugin: Plugin, arguments: tuple[str, ...]) -> None:
         "config",
         "scenario",
         "logs",
+        "support",
         "version",
     ],
 )
@@ -609,6 +643,7 @@ def test_each_command_has_its_own_help(plugin: Plugin, command: str) -> None:
                 "config",
                 "scenario",
                 "logs",
+                "support",
                 "restart-plugins",
                 "cleanup",
                 "version",
@@ -655,21 +690,25 @@ def test_the_plugin_names_no_file_of_a_checkout() -> None:
     assert [one for one in ("docs/", "charts/", "e2e/", ".md") if one in text] == []
 
 
-@pytest.mark.parametrize(
-    ("response", "code", "message"),
-    [
-        ("denied the request: numaplace gate: ok", 0, "the API server reaches the binding gate"),
-        ("denied the request: numaplace gate: problem: it cannot x", 1, "gate has a problem: it cannot x"),
-        ("Error from server (NotFound): pods not found", 1, "did not reach the binding gate"),
-        ("Error from server (Forbidden): no", 0, "gate was not checked: Error from server (Forbidden)"),
-    ],
-)
-def test_doctor_probes_the_binding_gate(plugin: Plugin, response: str, code: int, message: str) -> None:
-    plugin.site(TWO, said={"np-2": ("fine\n", "", 0), "binding": ("", response, 1)})
-    done = plugin("doctor", "worker-2")
-    assert (done.code, done.out) == (code, "fine\n")
-    assert message in done.err
-    assert json.loads((plugin.folder / "stdin").read_text())["target"] == {"name": "worker-2"}
+def test_doctor_probes_the_binding_gate(plugin: Plugin) -> None:
+    response = "denied the request: numaplace gate: ok"
+    plugin.site(TWO, said={"np-2": ("fine\n", "", 0), "binding": ("", f"Warning: old\n{response}\n", 1)})
+    assert plugin("doctor", "worker-2") == Done(0, "fine\n", "")
+    objects = plugin.objects()
+    assert (objects.node, objects.webhooks, objects.probe) == ("worker-2", ("np",), response)
+    assert json.loads((plugin.folder / "binding").read_text())["target"] == {"name": "worker-2"}
+
+
+@pytest.mark.parametrize(("refused", "code"), [((), 0), (["logs pods"], 1)])
+def test_support_continues_after_a_failure_and_keeps_messages_out(plugin, refused, code):
+    said = {"np-1": ("data\n", "hunter2\n", 0), "np-1 doctor": ("a problem\n", "", 1)}
+    daemon = ONE[0].replace('"run"', '"run","hunter2"')
+    plugin.site([daemon], said=said | {"--selector": ("the gate's log\n", "", 0)}, refused=refused)
+    done = plugin("support", "--token=hunter2")
+    assert (done.code, "hunter2" in done.out) == (code, False)
+    sections = dict(re.findall(r"--- (.*) ---\n(.*)", done.out))
+    assert (sections["worker-1: doctor"], sections["worker-1: scenario"]) == ("a problem", "data")
+    assert sections["log of the gate in numaplace"] == ("(unavailable)" if refused else "the gate's log")
 
 
 def test_explain_passes_a_bound_pod_to_the_daemon_of_its_node(plugin: Plugin) -> None:
@@ -728,6 +767,13 @@ def test_explain_shows_a_developer_the_gates_newest_denial(plugin: Plugin) -> No
     assert plugin("explain", "train").out == "Pod train: Pending\n\nDenied: new\n"
 
 
+def test_explain_suggests_no_rejection_for_a_running_pod(plugin: Plugin) -> None:
+    as_developer(plugin, "", "list pods")
+    (plugin.folder / "site/said/status.out").write_text("uid-1|Running |")
+    message = plugin("explain", "train").err
+    assert ("administrator" in message, "NUMARejected" in message) == (True, False)
+
+
 def test_affinity_passes_a_file_to_one_daemon(plugin: Plugin) -> None:
     plugin.site(TWO, said={"np-1": ("affinity: {}\n", "", 0)})
     (plugin.folder / "pod.yaml").write_text("kind: Pod")
@@ -738,6 +784,17 @@ def test_affinity_passes_a_file_to_one_daemon(plugin: Plugin) -> None:
     assert plugin("affinity").code == 2
 
 
+@pytest.mark.parametrize("refused", ["list pods", "create pods exec"])
+def test_a_developer_gets_the_affinity_from_the_local_command(plugin, refused):
+    plugin.site(ONE, refused=[refused])
+    plugin.env["PATH"] = f"{plugin.folder}:{os.defpath}"
+    arguments = ("affinity", "-f", str(FOLDER.parent / "docs/examples/test-pod.yaml"))
+    assert "Install the command numaplace" in plugin(*arguments).err
+    (plugin.folder / "numaplace").symlink_to(Path(sys.executable).with_name("numaplace"))
+    done = plugin(*arguments)
+    assert (done.code, "nodeAffinity" in done.out, plugin.ran()) == (0, True, [])
+
+
 REMOVE = "  kubectl numaplace cleanup\n"
 FIT_KEYS = ("cpus-1.nvidia.com.numaplace.io/gpu", "free.numaplace.io/cpu")
 
@@ -745,7 +802,8 @@ FIT_KEYS = ("cpus-1.nvidia.com.numaplace.io/gpu", "free.numaplace.io/cpu")
 def labelled(nodes, policies):
     """Return kubectl's responses for nodes with fit labels, and these kinds of admission policies."""
     keys = (*FIT_KEYS, "numaplace.io/enabled")
-    said = {"labels": "".join(f"{node} {key}\n" for node in nodes for key in keys), "np-1": "", "np-2": ""}
+    said = {"labels": "".join(f"{node} {key}\n" for node in nodes for key in keys)}
+    said |= dict.fromkeys(("np-1", "np-2"), '{"fitLabels": true}')
     for kind, name in (("validating", "fit-labels"), ("mutating", "affinity")):
         objects = ("policy", "policybinding") if kind in policies else ("policy",)
         said[kind] = "".join(
@@ -777,26 +835,45 @@ def test_cleanup_undoes_only_what_no_daemon_keeps(plugin, pods, policies, refuse
 
 
 @pytest.mark.parametrize(
-    ("pods", "policies", "messages"),
-    [
-        (ONE, ("validating", "mutating"), ()),
-        ((), (), ("stale fit labels", REMOVE)),
-        (TWO[1:], ("validating", "mutating"), ("stale fit labels", REMOVE)),
-        (ONE, ("mutating",), ("no ValidatingAdmissionPolicy", REMOVE)),
-        (ONE, ("validating",), ("no MutatingAdmissionPolicy", "affinity -f FILE")),
-    ],
+    ("response", "removed", "code"),
+    [(('{"fitLabels": false}', "", 0), ["worker-2"], 0), (("", "Forbidden", 1), [], 1)],
 )
-def test_doctor_finds_stale_labels_and_missing_policies(plugin: Plugin, pods, policies, messages) -> None:
-    plugin.site(pods, said=labelled(["worker-1"], policies))
-    done = plugin("doctor")
-    assert (done.code, bool(done.err)) == (0 if pods else 1, bool(messages))
-    assert [one for one in messages if one not in done.err] == []
+def test_cleanup_asks_the_daemons_if_the_policy_remains(plugin, response, removed, code):
+    plugin.site(TWO, said=labelled(["worker-1", "worker-2"], ["validating"]) | {"np-2": response})
+    done = plugin("cleanup")
+    assert ([call[2] for call in plugin.calls("label")], done.code) == (removed, code)
+    assert "No node has stale" not in done.out
+
+
+@pytest.mark.parametrize(("refused", "deleted"), [((), ["gone", "observes"]), (["list configmaps"], [])])
+def test_cleanup_deletes_only_the_charts_unused_redirections(plugin, refused, deleted):
+    names = ("gone-redirect", "observes-redirect", "relays-redirect", "numaplace-redirect-vendor-plugins")
+    policies = "".join(f"mutatingadmissionpolicy.admissionregistration.k8s.io/{name}\n" for name in names)
+    configs = 'observes-redirect|"{}"\nrelays-redirect|"relay: {accept: [nvidia.com/*]}"\n'
+    plugin.site((), said={"mutating": (policies, "", 0), "configmaps": (configs, "", 0)}, refused=refused)
+    assert ("not checked" in plugin("cleanup").err) == bool(refused)
+    assert [call[-1] for call in plugin.calls("delete")] == [f"{name}-redirect" for name in deleted]
+
+
+def test_doctor_collects_labels_and_policies(plugin):
+    plugin.site(ONE, said=labelled(["worker-1", "worker-2"], ["validating"]))
+    assert plugin("doctor").err == ""
+    objects = plugin.objects()
+    assert (objects.labelled_nodes, objects.daemon_nodes) == ({"worker-1", "worker-2"}, {"worker-1"})
+    assert objects.validating == Policies(("np-fit-labels",), ("np-fit-labels",))
+    assert objects.mutating == Policies(("np-affinity",), ())
+
+
+def test_doctor_finds_stale_labels_without_a_daemon(plugin):
+    plugin.site((), said=labelled(["worker-1"], ()))
+    assert f"stale fit labels: worker-1. To remove them:\n{REMOVE}" in plugin("doctor").err
 
 
 @pytest.mark.parametrize("error", ["Error from server (Forbidden)", "Unable to connect to the server: EOF"])
 def test_an_unreadable_policy_is_not_a_missing_policy(plugin: Plugin, error: str) -> None:
     plugin.site(ONE, said=labelled(["worker-1"], ["mutating"]) | {"validating": ("", error, 1)})
     assert plugin("doctor").err == ""
+    assert plugin.objects().unread == {Listing.VALIDATING}
     done = plugin("cleanup")
     assert (done.code, plugin.calls("label")) == (1, [])
     assert f"the fit labels were not checked: {error}" in done.err
@@ -805,7 +882,8 @@ def test_an_unreadable_policy_is_not_a_missing_policy(plugin: Plugin, error: str
 def test_a_server_without_mutating_policies_lacks_the_policy(plugin: Plugin) -> None:
     error = 'error: the server doesn\'t have a resource type "mutatingadmissionpolicies"'
     plugin.site(ONE, said=labelled(["worker-1"], ["validating"]) | {"mutating": ("", error, 1)})
-    assert "no MutatingAdmissionPolicy" in plugin("doctor").err
+    plugin("doctor")
+    assert (plugin.objects().unserved, plugin.objects().unread) == ({Listing.MUTATING}, set())
 
 
 def test_explain_without_an_event_shows_the_status_and_the_next_step(plugin: Plugin) -> None:

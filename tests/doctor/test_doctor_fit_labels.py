@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from numaplace.api.fit_labels import FitLabelsStatus
+from numaplace.core.scheduling import keys
+from numaplace.doctor.checks.fit_labels import fit_labels
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Sample
 from numaplace.doctor.findings import Level
@@ -31,3 +35,18 @@ async def test_the_daemons_report(running, on, status, expected):
     daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", samples, fit_labels=status)
     found = [one for one in examine(replace(facts, daemon=daemon)) if one.code.startswith("fit-labels")]
     assert [(one.level, one.code) for one in found] == expected
+
+
+def test_the_advised_labeldrop_removes_the_fit_labels_and_no_other():
+    (finding,) = fit_labels(FitLabelsStatus())
+    (pattern,) = re.findall(r"labeldrop of '(.*?)'", finding.advice)
+
+    def dropped(key):
+        """Prometheus replaces a key's punctuation, and matches the whole name."""
+        return re.fullmatch(pattern, re.sub(r"\W", "_", key))
+
+    kinds = (keys.ALIGNED, keys.FIRST, keys.OTHER, keys.PACK, keys.LEFTOVER, "free", "cpus-1", "mincpu-4")
+    assert all(dropped(keys.key_of(kind, name)) for kind in kinds for name in ("cpu", "nvidia.com/gpu"))
+    assert not any(map(dropped, ("numaplace.io/enabled", "kubernetes.io/hostname")))
+    for file in ("charts/numaplace/templates/NOTES.txt", "docs/scheduler.md"):
+        assert f"{{action: labeldrop, regex: '{pattern}'}}" in (Path(__file__).parents[2] / file).read_text()

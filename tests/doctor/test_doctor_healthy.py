@@ -29,7 +29,7 @@ async def test_a_healthy_node_has_nothing_to_fix(running: Patient) -> None:
         await running.site.admit("holder", {"intel.com/vf": 2})
         report = await running.examine(http=http)
     assert report.worse_than_ok() == []
-    assert {one.check for one in report.findings} == CHECKS.keys()
+    assert {one.check for one in report.findings} == CHECKS.keys() - {"installation"}
     report.one("pod-resources", Level.OK, "responding", "1 pods")
     report.one("kubelet-config", Level.OK, "topology-manager-policy-none")
     report.one("numa", Level.OK, "devices-spread", "nvidia.com/gpu", "NUMA 0: 4, NUMA 1: 4")
@@ -92,7 +92,9 @@ def test_the_configuration_comes_from_the_environment_too(patient: Patient) -> N
 
 
 def test_without_a_file_it_asks_for_the_configuration() -> None:
-    facts = SimpleNamespace(config=Config(), config_warnings=load_config(None, env={}, flags={}).warnings)
+    facts = SimpleNamespace(
+        daemon=None, config=Config(), config_warnings=load_config(None, env={}, flags={}).warnings
+    )
     (finding,) = configuration(facts)
     assert (finding.code, "--config FILE" in finding.advice) == ("no-resources", True)
 

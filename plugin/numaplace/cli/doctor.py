@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from argparse import ArgumentParser, _ArgumentGroup
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,11 +15,16 @@ from numaplace.cli.console import Console, add_config_option, add_output_option,
 from numaplace.cli.diagnosis import as_document, as_text
 from numaplace.config.load import Loaded, load_config
 from numaplace.doctor.checks.table import CHECKS, examine
+from numaplace.doctor.cluster_objects import ClusterObjects, parse_cluster_objects
 from numaplace.doctor.findings import is_ok
+from numaplace.util.errors import InputError
 
 # Imported on use: these modules need Linux, and ``simulate`` shares an option with this command.
 if TYPE_CHECKING:
     from numaplace.doctor.collect import ProbeOptions
+
+MAX_OBJECTS_BYTES = 8 << 20
+"""The command shares the daemon's memory limit. 5,000 nodes take about 1 MiB."""
 
 
 def parser() -> ArgumentParser:
@@ -37,6 +44,11 @@ def parser() -> ArgumentParser:
         metavar="DIR",
         type=Path,
         help="the kubelet's drop-in directory (default: from its command line)",
+    )
+    made.add_argument(
+        "--cluster-objects",
+        action="store_true",
+        help="also check the objects that kubectl numaplace doctor writes to standard input",
     )
     made.add_argument("--verbose", action="store_true", help="also show the findings that are ok")
     add_output_option(made)
@@ -59,17 +71,28 @@ def main(argv: Sequence[str], console: Console) -> int:
 
     arguments = parser().parse_args(argv)
     loaded = load_config(console.config_file(arguments.config), env=console.env, flags={})
+    objects = _read_objects() if arguments.cluster_objects else None
     facts = asyncio.run(
         collect(
             reach_of(loaded, file=arguments.kubelet_config, folder=arguments.kubelet_config_dir), console.env
         )
     )
+    if objects is not None:
+        facts = replace(facts, cluster_objects=objects, node_name=objects.node)
     findings = examine(facts)
     if arguments.output != "table":
         console.say_result(as_document(findings), arguments.output)
     else:
         console.say(as_text(findings, colour=console.colour, verbose=arguments.verbose))
     return 0 if is_ok(findings) else 1
+
+
+def _read_objects() -> ClusterObjects:
+    source = "--cluster-objects: standard input"
+    data = sys.stdin.buffer.read(MAX_OBJECTS_BYTES + 1) if sys.stdin else b""
+    if len(data) > MAX_OBJECTS_BYTES:
+        raise InputError(f"{source}: must be at most {MAX_OBJECTS_BYTES >> 20} MiB")
+    return parse_cluster_objects(data.decode(errors="replace"), source=source)
 
 
 def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> ProbeOptions:

@@ -24,6 +24,7 @@ from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import Amounts, DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.doctor.cluster_objects import ClusterObjects
 from numaplace.metrics.parse import Sample
 
 
@@ -182,6 +183,8 @@ class Facts:
     """Where the running kubelet contradicts its file; ``kubelet`` is then from configz."""
     kubelet_program: str = ""
     node_name: str = ""
+    cluster_objects: ClusterObjects | None = None
+    """Known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None
     pods_api: PodsApiFact | None = None
     cpu_topology: CpuTopology | None = None

@@ -2,14 +2,31 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
 from numaplace.adapters.kubelet.plugin_names import KnownPlugin, plugin_at
-from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.core.model.names import ResourceName
+from numaplace.doctor.cluster_objects import Listing
 from numaplace.doctor.facts import Facts
 
-POLICY_FROM_MINOR = 36
-"""From this Kubernetes on, the chart can redirect plugins with a MutatingAdmissionPolicy."""
+EXAMPLE_POLICY = "numaplace-redirect-vendor-plugins"
+"""The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the nodes with a label."""
 WITHOUT_REDIRECTION = "use the marker or nri.mode instead (docs/relay.md, Limits)"
+
+_MOUNT = "/var/lib/kubelet/device-plugins"
+_VOLUME = "in its DaemonSet, give the volume that is mounted at " + _MOUNT + " the hostPath {directory}"
+_RECIPES: Mapping[str, str] = {
+    "nvidia": "set its environment variable KUBELET_SOCKET to {socket} (version 0.17 or newer); under the "
+    "GPU operator that is spec.devicePlugin.env in the ClusterPolicy",
+    "sriov": _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or "
+    "remove that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
+    "amd": _VOLUME + "; under AMD's GPU operator (1.5 or newer), set spec.devicePlugin.kubeletSocketPath in "
+    "the DeviceConfig to {directory}",
+    "intel": _VOLUME + ". That volume is called kubeletsockets. Intel's operator keeps the change for as "
+    "long as the DaemonSet exists",
+}
+"""By vendor: the change that redirects its plugin on all nodes."""
 
 
 def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
@@ -18,17 +35,45 @@ def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
 
 
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
-    """Return how to make the plugin register with the relay."""
-    if plugin is not None and not plugin.vendor:
+    """Return the smallest change that makes the plugin register with the relay.
+
+    That depends on the API server's admission policies, of which the kubelet's version says nothing. A change
+    of the plugin's DaemonSet is the last resort, because it affects all nodes and outlives the release.
+    """
+    if plugin is None:
+        return _on_all_nodes(_VOLUME, facts)
+    if not plugin.vendor:
         return f"the chart cannot redirect this plugin: {WITHOUT_REDIRECTION}"
-    if plugin is not None and not 0 < minor_number(facts.kubelet_version) < POLICY_FROM_MINOR:
+    objects, restart = facts.cluster_objects, restart_command(facts, plugin)
+    by_hand = _on_all_nodes(_RECIPES[plugin.vendor], facts)
+    if objects is None or Listing.MUTATING in objects.unread:
         return (
-            f"{restart_command(facts, plugin)} (the chart's relay.vendors redirects only new pods of the "
-            "plugin; for other installations see docs/relay.md)"
+            f"{restart}. That is enough with the chart's relay.vendors, if the API server has version 1.36 "
+            f"or newer. Otherwise, {by_hand}"
         )
+    if Listing.MUTATING in objects.unserved:
+        return by_hand
+    if any(f"-redirect-{plugin.vendor}-" in name for name in objects.mutating.bindings):
+        return f"{restart} (the chart's relay.vendors redirects only new pods of the plugin)"
+    by_label = f"kubectl label node {objects.node} numaplace.io/relay-{plugin.vendor}=true; {restart}"
+    if EXAMPLE_POLICY in objects.mutating.names:
+        return by_label
+    return (
+        f"to redirect only this node: kubectl apply -f docs/examples/redirect-vendor-plugins.yaml; "
+        f"{by_label}. For all nodes with a daemon, use the chart's relay.vendors with relay.redirect"
+    )
+
+
+def _on_all_nodes(recipe: str, facts: Facts) -> str:
+    directory = facts.config.relay.directory
+    change = recipe.format(
+        directory=directory,
+        registry=directory.parent / "plugins_registry",
+        socket=f"{_MOUNT}/{OWN_FOLDER}/{KUBELET_SOCKET}",
+    )
     return (
         "redirect the plugin on all its nodes, but only after a daemon runs on each, or the others lose "
-        "their devices: docs/relay.md, On all nodes"
+        f"their devices: {change} (docs/relay.md, On all nodes)"
     )
 
 

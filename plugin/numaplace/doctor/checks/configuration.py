@@ -6,7 +6,9 @@ from collections.abc import Iterator
 
 from numaplace.config.checks import NO_RESOURCES
 from numaplace.config.schema import NriMode
-from numaplace.core.model.names import MARKER
+from numaplace.core.model.names import MARKER, Strategy
+from numaplace.core.model.text import listed
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
 
@@ -32,6 +34,7 @@ def configuration(facts: Facts) -> Iterator[Finding]:
         yield Finding.ok(
             "configured", f"resources: {', '.join(names) or 'none'}; strategy: {config.strategy}"
         )
+    yield from _idle_strategy(facts)
     for warning in facts.config_warnings:
         if not warning.endswith(NO_RESOURCES):
             yield Finding.warning(
@@ -40,3 +43,26 @@ def configuration(facts: Facts) -> Iterator[Finding]:
                 "a check of the configuration, as at the daemon's start",
                 "change or remove the key; numaplace config check FILE shows the effective settings",
             )
+
+
+def _idle_strategy(facts: Facts) -> Iterator[Finding]:
+    """Yield a problem if the node has devices, and the strategy chooses none of them.
+
+    That is the result of a goal alone on a kubelet before 1.37. Under an aligning policy, the check
+    ``steering`` says whether the strategy can act.
+    """
+    config, relay = facts.config, facts.daemon.relay if facts.daemon else None
+    if relay is None or facts.policy != PolicyName.NONE or config.strategies <= {Strategy.NONE}:
+        return
+    acts = (
+        config.nri.mode is not NriMode.OFF
+        or any(one.relay is None for one in config.resources)
+        or any(one.endpoint for one in relay.resources)
+    )
+    if relay.unattached and not acts:
+        yield Finding.problem(
+            "strategy-idle",
+            "the strategy places no pod on this node",
+            f"numaplace chooses no devices of {listed(one.resource for one in relay.unattached)}",
+            "follow the advice of the check relay",
+        )

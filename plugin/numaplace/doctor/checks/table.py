@@ -11,6 +11,7 @@ from numaplace.doctor.checks.configuration import configuration
 from numaplace.doctor.checks.daemon import daemon
 from numaplace.doctor.checks.devices import devices
 from numaplace.doctor.checks.dra import dra
+from numaplace.doctor.checks.installation import installation
 from numaplace.doctor.checks.kubelet_config import kubelet_config
 from numaplace.doctor.checks.limits import limits
 from numaplace.doctor.checks.nri import nri
@@ -43,6 +44,7 @@ CHECKS: Mapping[str, Check] = {
     "cluster": cluster,
     "dra": dra,
     "limits": limits,
+    "installation": installation,
 }
 
 

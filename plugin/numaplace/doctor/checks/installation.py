@@ -1,0 +1,169 @@
+"""The parts of an installation outside the daemon: redirected plugins, the gate, fit labels and policies.
+
+Their objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without it, this check has
+no findings. A node without a daemon has no report of its own, so its faults are in every other report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.core.model.text import listed
+from numaplace.doctor.cluster_objects import ClusterObjects, Listing
+from numaplace.doctor.facts import Facts
+from numaplace.doctor.findings import Finding
+from numaplace.doctor.vendors import EXAMPLE_POLICY
+
+_CLEANUP = "kubectl numaplace cleanup"
+_PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/upgrade.md, With GitOps"
+_NEEDED_FOR = {
+    Listing.PODS: ("pods of all namespaces", "redirected device plugins and other nodes' fit labels"),
+    Listing.CONFIG_MAPS: ("the chart's policies or ConfigMaps", "unused redirections"),
+    Listing.NODES: ("Nodes", "stale fit labels"),
+    Listing.WEBHOOKS: ("ValidatingWebhookConfigurations", "the binding gate"),
+    Listing.MUTATING: ("MutatingAdmissionPolicies", "the policies for the redirection and the affinity"),
+    Listing.VALIDATING: ("ValidatingAdmissionPolicies", "the policy that confines the daemons"),
+}
+
+
+def installation(facts: Facts) -> Iterator[Finding]:
+    objects = facts.cluster_objects
+    if objects is None:
+        return
+    yield from _unchecked(objects)
+    yield from _redirections(objects)
+    yield from _gate(objects, expected=bool(facts.config.gate.service_account))
+    # The daemon's endpoint also shows a setting from its flags, which doctor's configuration lacks.
+    writes_labels = facts.config.cluster.fit_labels or bool(facts.daemon and facts.daemon.fit_labels)
+    yield from _stale_labels(objects, writes_labels=writes_labels)
+    if writes_labels:
+        yield from _label_policies(objects)
+
+
+def _unchecked(objects: ClusterObjects) -> Iterator[Finding]:
+    if unread := [needed for listing, needed in _NEEDED_FOR.items() if listing in objects.unread]:
+        yield Finding.unknown(
+            "objects-unreadable",
+            f"not checked: {'; '.join(subject for _, subject in unread)}",
+            f"kubectl could not list {', '.join(kind for kind, _ in unread)}",
+            "run doctor as a user who may list them (docs/cli.md, Required permissions)",
+        )
+    if objects.unknown_keywords:
+        yield Finding.unknown(
+            "kubectl-plugin-newer",
+            "the kubectl plugin has collected objects that this daemon cannot check",
+            listed(objects.unknown_keywords),
+            "upgrade the daemons to the plugin's version",
+        )
+
+
+def _redirections(objects: ClusterObjects) -> Iterator[Finding]:
+    if objects.stranded:
+        command = _CLEANUP if objects.unused_redirections else "kubectl numaplace restart-plugins"
+        advice = f"unless numaplace runs there as a service, return them to the kubelet: {command}"
+        if EXAMPLE_POLICY in objects.mutating.names:
+            advice += (
+                ". First remove these nodes' labels numaplace.io/relay-*, or the MutatingAdmissionPolicy "
+                f"{EXAMPLE_POLICY} redirects the plugins again"
+            )
+        yield Finding.problem(
+            "plugins-stranded",
+            "nodes lack the devices of plugins that are redirected to numaplace and not relayed",
+            listed(objects.stranded),
+            advice,
+        )
+    elif Listing.PODS not in objects.unread:
+        yield Finding.ok("no-plugin-stranded", "no device plugin is redirected to a node without a relay")
+    if objects.unused_redirections:
+        yield Finding.problem(
+            "redirection-unused",
+            "a policy redirects new pods of device plugins to daemons that have no relay",
+            f"MutatingAdmissionPolicy {listed(objects.unused_redirections)}",
+            f"{_CLEANUP} deletes it. {_PRUNE}",
+        )
+
+
+def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
+    """Judge the dry-run binding of a pod that does not exist.
+
+    The gate denies it with its own state (``gate.decide.PROBE_POD``). If the API server cannot call the gate,
+    it continues, and fails to find the pod.
+    """
+    if not objects.webhooks:
+        if expected and Listing.WEBHOOKS not in objects.unread:
+            yield Finding.warning(
+                "gate-missing",
+                "the daemon expects a binding gate, but pods are bound without it",
+                "no ValidatingWebhookConfiguration has the webhook gate.numaplace.io",
+                "restore it with helm upgrade",
+            )
+        return
+    webhook = f"ValidatingWebhookConfiguration {listed(objects.webhooks)}"
+    state = objects.probe.partition("numaplace gate: ")[2]
+    if not expected:
+        yield Finding.warning(
+            "gate-unused",
+            "a binding gate is installed, but this daemon is not configured for it",
+            webhook,
+            f"unless it belongs to another release, delete it. {_PRUNE}",
+        )
+    elif state == "ok":
+        yield Finding.ok("gate-reached", "the API server reaches the binding gate", webhook)
+    elif state:
+        yield Finding.problem(
+            "gate-failing",
+            "the binding gate has a problem",
+            state.removeprefix("problem: "),
+            "see the gate's log, and docs/troubleshooting.md, NumaplaceGateFailingOpen",
+        )
+    elif "NotFound" in objects.probe:
+        yield Finding.problem(
+            "gate-unreachable",
+            "the API server did not reach the binding gate, so pods are bound without it",
+            "a dry-run binding passed without the gate's response",
+            "check that the gate's pods are Ready, that the control plane may connect to gate.port (10250), "
+            f"and that the {webhook} has a caBundle and selects namespace default and node {objects.node}. "
+            "The API server's log has the cause",
+        )
+    else:
+        yield Finding.unknown(
+            "gate-not-probed",
+            "the binding gate was not checked",
+            objects.probe,
+            "run doctor as a user who may create pods/binding in namespace default",
+        )
+
+
+def _stale_labels(objects: ClusterObjects, *, writes_labels: bool) -> Iterator[Finding]:
+    stale = set() if Listing.PODS in objects.unread else set(objects.labelled_nodes - objects.daemon_nodes)
+    if objects.node in objects.labelled_nodes and not writes_labels:
+        stale.add(objects.node)
+    if stale:
+        yield Finding.warning(
+            "fit-labels-abandoned",
+            "nodes have stale fit labels that no daemon updates, so the scheduler may misjudge them",
+            listed(sorted(stale)),
+            f"remove the labels: {_CLEANUP}",
+        )
+
+
+def _label_policies(objects: ClusterObjects) -> Iterator[Finding]:
+    if Listing.VALIDATING not in objects.unread and not objects.validating.has_bound("-fit-labels"):
+        yield Finding.warning(
+            "label-policy-missing",
+            "no ValidatingAdmissionPolicy confines the daemons to their own fit labels",
+            "the policy or its binding is missing",
+            "restore it with helm upgrade",
+        )
+    if Listing.MUTATING not in objects.unread and not objects.mutating.has_bound("-affinity"):
+        if Listing.MUTATING in objects.unserved:
+            detail = "the API server has such policies from Kubernetes 1.36"
+            advice = "add the output of this command to your manifests: kubectl numaplace affinity -f FILE"
+        else:
+            detail, advice = "the policy or its binding is missing", "add it with helm upgrade"
+        yield Finding.warning(
+            "affinity-policy-missing",
+            "no MutatingAdmissionPolicy gives pods the affinity for the fit labels",
+            detail,
+            advice,
+        )

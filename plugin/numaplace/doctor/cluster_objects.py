@@ -1,0 +1,111 @@
+"""The objects that ``kubectl numaplace doctor`` collects, and passes to the ``doctor`` of each node.
+
+A daemon may not list Nodes, policies or webhooks, so the plugin reads them with its user's credentials. It
+sends only names, never a pod's spec. Each line has a keyword and a value, which a shell can write safely::
+
+    node worker-1
+    daemon worker-1
+    labelled worker-2
+    stranded worker-2: gpu-operator/nvidia-device-plugin-x7k2p
+    policy mutatingadmissionpolicy.admissionregistration.k8s.io/numaplace-numaplace-affinity
+    webhook numaplace-numaplace-gate
+    probe Error from server: admission webhook "gate.numaplace.io" denied the request: numaplace gate: ok
+    unread validating
+
+The plugin itself finds the stranded plugins and their unused policies, because its ``cleanup`` has to repair
+them when no daemon is left.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass
+from enum import StrEnum
+
+from numaplace.util.errors import InputError
+
+
+class Listing(StrEnum):
+    """A list of objects that the plugin requests from the API server."""
+
+    PODS = "pods"
+    CONFIG_MAPS = "configmaps"
+    NODES = "nodes"
+    WEBHOOKS = "webhooks"
+    MUTATING = "mutating"
+    VALIDATING = "validating"
+
+
+@dataclass(frozen=True, slots=True)
+class Policies:
+    """The names of the cluster's admission policies of one kind, and of their bindings."""
+
+    names: tuple[str, ...]
+    bindings: tuple[str, ...]
+
+    def has_bound(self, suffix: str) -> bool:
+        """Return whether a policy and a binding have this suffix. The chart puts the release before it."""
+        return all(any(name.endswith(suffix) for name in names) for names in (self.names, self.bindings))
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterObjects:
+    """The plugin's view of the cluster. If its user named nodes, other nodes' faults are left out."""
+
+    node: str
+    """The node whose ``doctor`` gets these objects."""
+    daemon_nodes: frozenset[str]
+    """The nodes with a running daemon."""
+    labelled_nodes: frozenset[str]
+    """The nodes with fit labels."""
+    stranded: tuple[str, ...]
+    """``NODE: NAMESPACE/POD`` of each device plugin that is redirected to numaplace, and not relayed."""
+    unused_redirections: tuple[str, ...]
+    """The chart's policies that redirect plugins to daemons whose configuration is gone, or has no relay."""
+    mutating: Policies
+    validating: Policies
+    webhooks: tuple[str, ...]
+    """The ValidatingWebhookConfigurations of binding gates."""
+    probe: str
+    """The API server's response to a dry-run binding to ``node``."""
+    unread: frozenset[str]
+    """Each ``Listing`` that failed. Its objects are unknown, not absent."""
+    unserved: frozenset[str]
+    """Each ``Listing`` whose kind the API server does not have."""
+    unknown_keywords: tuple[str, ...]
+    """The keywords of a newer plugin."""
+
+
+def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:
+    """Return the objects; ``InputError`` if the text does not name exactly one node."""
+    values: dict[str, list[str]] = defaultdict(list)
+    for line in filter(None, text.splitlines()):
+        keyword, _, value = line.partition(" ")
+        values[keyword].append(value)
+
+    def take(keyword: str) -> tuple[str, ...]:
+        return tuple(values.pop(keyword, ()))
+
+    nodes, policies = take("node"), take("policy")
+    if len(nodes) != 1:
+        raise InputError(
+            f'{source}: has {len(nodes)} lines "node NAME": must have one, as kubectl numaplace doctor writes'
+        )
+
+    def named(kind: str) -> tuple[str, ...]:
+        return tuple(one.partition("/")[2] for one in policies if one.startswith(f"{kind}."))
+
+    return ClusterObjects(
+        node=nodes[0],
+        daemon_nodes=frozenset(take("daemon")),
+        labelled_nodes=frozenset(take("labelled")),
+        stranded=take("stranded"),
+        unused_redirections=take("unused"),
+        mutating=Policies(named("mutatingadmissionpolicy"), named("mutatingadmissionpolicybinding")),
+        validating=Policies(named("validatingadmissionpolicy"), named("validatingadmissionpolicybinding")),
+        webhooks=take("webhook"),
+        probe=" ".join(take("probe")),
+        unread=frozenset(take("unread")),
+        unserved=frozenset(take("unserved")),
+        unknown_keywords=tuple(values),
+    )
