@@ -35,6 +35,7 @@ from harness.pages import get_page, samples_of
 from harness.pods import Pod, unique
 from harness.process import Process
 from harness.waiters import until
+from numaplace.gate.decide import PROBE_POD
 
 NUMA_NODES, CPUS_EACH, VFS_EACH = 4, 16, 8
 MARKER = "numaplace.io/numa"
@@ -203,7 +204,15 @@ class GatedCluster:
         request = {"spec": {"expirationSeconds": 86400, "audiences": audiences}}
         return self.api.create(path, request)["status"]["token"]
 
-    def stand_in(self, workload: str, name: str, *, ports: Sequence[Json] = (), **spec: object) -> None:
+    def stand_in(
+        self,
+        workload: str,
+        name: str,
+        *,
+        ports: Sequence[Json] = (),
+        args: Sequence[str] = (),
+        **spec: object,
+    ) -> None:
         template, pod = self.rendered(workload)["spec"]["template"], Pod.of(name, {}).manifest()
         pod["metadata"] = {"name": name, "labels": template["metadata"]["labels"]}
         pod["spec"] |= {
@@ -211,7 +220,7 @@ class GatedCluster:
             "serviceAccountName": template["spec"]["serviceAccountName"],
             **spec,
         }
-        pod["spec"]["containers"][0]["ports"] = list(ports)
+        pod["spec"]["containers"][0] |= {"ports": list(ports), "args": list(args)}
         self.api.create(_OWN_PODS, pod)
 
     def start_gate(self, **values: object) -> None:
@@ -244,8 +253,16 @@ class GatedCluster:
         for address in REPLICAS:
             url = f"http://{address}:9402/readyz"
             self.wait(lambda url=url: get_page(url, limit_seconds=5)[0] == 200, "the gate to be ready")
-        self.wait(lambda: "reaches the binding gate" in self.doctor(), "the probe", detail=self.doctor)
+        self.wait(lambda: "numaplace gate: ok" in self._probe(), "the probe", detail=self._probe)
         self.wait(lambda: not self.metric("failing_daemons").total(), "the daemons to accept the gate")
+
+    def _probe(self) -> str:
+        """Return the response to doctor's dry-run binding."""
+        binding = {"metadata": {"name": PROBE_POD}, "target": {"name": "n1"}}
+        command = [built("kubectl"), "--kubeconfig", self.plane.kubeconfig("admin"), "create", "--filename=-"]
+        command += ["--raw", f"{PODS}/{PROBE_POD}/binding?dryRun=All"]
+        done = subprocess.run(command, input=json.dumps(binding), capture_output=True, text=True, check=False)
+        return done.stderr
 
     def stop_gate(self) -> None:
         while self.replicas:
@@ -288,13 +305,19 @@ class GatedCluster:
 
     def plugin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run ``kubectl numaplace``."""
-        env = {"KUBECTL": str(built("kubectl")), "KUBECONFIG": str(self.plane.kubeconfig("admin"))}
-        command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), *arguments]
+        env = {
+            "KUBECTL": str(Path(__file__).with_name("kubectl_exec_here.sh")),
+            "REAL_KUBECTL": str(built("kubectl")),
+            "DAEMON_PATH": str(COMMAND.parent),
+            "KUBECONFIG": str(self.plane.kubeconfig("admin")),
+        }
+        command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "--container=main", *arguments]
         return subprocess.run(command, env=os.environ | env, capture_output=True, text=True, check=False)
 
     def doctor(self) -> str:
-        """Return the standard error of ``kubectl numaplace doctor``. Its exec fails in a stub runtime."""
-        return self.plugin("doctor", "n1").stderr
+        """Return the findings of ``kubectl numaplace doctor`` as JSON, whose lines are not wrapped."""
+        done = self.plugin("doctor", "n1", "-o", "json")
+        return done.stdout + done.stderr
 
     def metric(self, name: str) -> Counter[str]:
         """Return the sum of the replicas by label value."""
@@ -451,5 +474,6 @@ def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) ->
     stack.callback(daemon.kill)
     daemon.start()
     ports = [{"name": "http", "containerPort": daemon.port}]
-    cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, nodeName=name)
+    args = ["--config", str(daemon.config_file)]
+    cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, args=args, nodeName=name)
     return Worker(where, kubelet, daemon)

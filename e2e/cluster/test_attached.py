@@ -124,7 +124,7 @@ def test_a_redirection_is_left_without_a_loss(fresh: Fresh) -> None:
     until(lambda: NVIDIA not in node.allocatable(), "the old daemon to be gone")
     said = fresh.shell("kubectl numaplace doctor --all-nodes -o json", fails=1)
     assert "plugin-stranded" in said.out
-    assert "kubectl numaplace restart-plugins" in said.err
+    assert "kubectl numaplace restart-plugins" in said.out
     fresh.shell("kubectl numaplace restart-plugins")
     fresh.wait_for_devices(NVIDIA)
 

@@ -145,12 +145,13 @@ def test_the_upgrade_that_turns_the_labels_off_lets_the_daemons_remove_them(gate
 
 def test_doctors_command_removes_stale_labels(gated: GatedCluster) -> None:
     stale = {"free.numaplace.io/cpu": "3", FREE_VFS: "1"}
-    gated.api.patch("/api/v1/nodes/n1", {"metadata": {"labels": stale}})
     with policies(gated, "pack"):
-        assert "fit labels" not in gated.doctor()
-        assert "No node has stale fit labels" in gated.plugin("cleanup").stdout
-    assert "kubectl numaplace cleanup" in gated.doctor()
-    assert gated.plugin("cleanup").returncode == 0
+        with _labelling(gated):
+            assert "fit-labels-abandoned" not in gated.doctor()
+            assert "No node has stale fit labels" in gated.plugin("cleanup").stdout
+        gated.api.patch("/api/v1/nodes/n1", {"metadata": {"labels": stale}})
+        assert "fit-labels-abandoned" in gated.doctor()
+        assert gated.plugin("cleanup").returncode == 0
     assert _labels(gated, gated.workers[0]) == {}
 
 

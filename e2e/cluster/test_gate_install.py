@@ -69,8 +69,8 @@ def test_the_replicas_create_their_certificate_and_run_without_privilege(install
 
 
 def test_doctor_reaches_the_gate(installed: Site, tmp_path: Path) -> None:
-    said = Shell(installed, tmp_path)(f"kubectl numaplace doctor {installed.node.name}")
-    assert "reaches the binding gate" in said.err
+    said = Shell(installed, tmp_path)(f"kubectl numaplace doctor {installed.node.name} --verbose")
+    assert "reaches the binding gate" in said.out
 
 
 def test_pods_of_mixed_sizes_are_spread_also_after_a_restart_of_the_gate(installed: Site) -> None:
