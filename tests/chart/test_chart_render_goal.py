@@ -308,6 +308,19 @@ def test_the_notes_name_the_command_where_no_policy_adds_the_affinity(version, a
     assert ("--goal spread -f FILE" in text) == advised
 
 
+@pytest.mark.parametrize(
+    ("values", "labels", "redirected"),
+    [
+        ({"goal": "observe"}, False, False),
+        ({"goal": "pack"}, True, False),
+        ({"goal": "pack", **ALL_VENDORS}, True, True),
+    ],
+)
+def test_the_notes_name_the_price_of_labels_and_redirections(values, labels, redirected, tmp_path):
+    text = notes(values, tmp_path)
+    assert ("action: labeldrop" in text, "also on kubelets from 1.37" in text) == (labels, redirected)
+
+
 def test_an_observing_daemon_sees_all_that_a_packing_one_sees(tmp_path):
     observing, packing = (render(IMAGE | {"goal": goal}, tmp_path) for goal in ("observe", "pack"))
     assert observing.host_paths() == packing.host_paths()
