@@ -147,8 +147,8 @@ async def test_a_certain_rejection_is_denied_with_its_cause_until_the_limit(site
     site.pod()
     before, denial, after = datetime.now(UTC), await site.bind(), datetime.now(UTC)
     text = (
-        f"{REJECTED} From {{:%H:%M}} UTC it is bound anyway, and fails. If other nodes have its resources, "
-        "create it again with a node affinity that excludes this node."
+        f"{REJECTED} From {{:%H:%M}} UTC it is bound anyway, and fails. If it is too large for the hardware, "
+        "request less. If another node has room, recreate it with a node affinity that excludes this node."
     )
     assert denial in [text.format(now + timedelta(minutes=5)) for now in (before, after)]
     of_another_replica = text.format(before + timedelta(minutes=2))

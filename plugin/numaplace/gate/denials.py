@@ -59,8 +59,8 @@ class Denials:
         earlier = _DEADLINE.search(pod.scheduling_message)
         deadline = earlier[0] if earlier else f"From {datetime.now(UTC) + left:%H:%M} UTC"
         return (
-            f"{deadline} it is bound anyway, and fails. If other nodes have its resources, create it again "
-            "with a node affinity that excludes this node."
+            f"{deadline} it is bound anyway, and fails. If it is too large for the hardware, request less. "
+            "If another node has room, recreate it with a node affinity that excludes this node."
         )
 
     def record(self, pod: PendingPod) -> History:
