@@ -110,10 +110,10 @@
 - command: |-
     kubectl get --raw /api/v1/namespaces/numaplace/pods/<pod>:9477/proxy/metrics | grep -E 'decision_duration_seconds_(sum|count)'
   cluster: literally
-- {command: kubectl numaplace doctor --node worker-1 -o json >doctor.json, cluster: literally}
-- {command: kubectl numaplace inspect --node worker-1 -o json >inspect.json, cluster: literally}
-- {command: kubectl numaplace config check --node worker-1 -o json >config.json, cluster: literally}
-- {command: kubectl numaplace logs --node worker-1 --since 1h >daemon.log, cluster: literally}
+- {command: kubectl numaplace support worker-1 >numaplace-support.txt, cluster: literally}
+- {command: kubectl apply -f observe.yaml, test: e2e/cluster/test_guide.py}
+- {command: kubectl get -f observe.yaml -o name >kept.txt, test: e2e/cluster/test_guide.py}
+- {command: kubectl get -f pack.yaml --ignore-not-found -o name | grep -vxFf kept.txt | xargs kubectl -n numaplace delete, test: e2e/cluster/test_guide.py}
 - {command: kubectl delete pods --field-selector status.phase=Failed, cluster: literally}
 - {command: kubectl cordon worker-1, cluster: literally}
 - {command: kubectl -n numaplace delete pod -l app.kubernetes.io/name=numaplace --field-selector spec.nodeName=worker-1, cluster: literally}
