@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 import textwrap
 from collections.abc import Iterator, Mapping
 
 import pytest
 import yaml
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, SRIOV_OPERATOR, Fresh
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.manual import Section, wait_until_attached, write_values
 from cluster.testsite import merged
 from harness.hardware import NVIDIA, VF
@@ -18,13 +19,14 @@ from numaplace.core.model.names import MARKER
 
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
 FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
+VALUES = r"chart values:\n((?:  .*\n)+)"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(900)
 
 
 def printed_values(assessment: str) -> str:
-    (values,) = re.findall(r"chart values:\n((?:  .*\n)+)", assessment)
+    (values,) = re.findall(VALUES, assessment)
     return textwrap.dedent(values)
 
 
@@ -57,7 +59,7 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
         "goal": "pack",
         "config": {"cluster": {"legacyFitLabels": False}},
     }
-    readme.run()
+    readme.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
     assert node.held()[small] == before[0]
     fresh.shell(f"kubectl delete pod {large}")
@@ -65,6 +67,142 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     again = fresh.shell("kubectl numaplace assess").out
     assert '"pack" is already active.' in again
     assert "chart values" not in again
+
+
+def findings(fresh: Fresh) -> dict[str, dict[str, dict[str, str]]]:
+    """Return doctor's findings by node and code."""
+    reports = json.loads(fresh.shell(FINDINGS).out)
+    return {node: {one["code"]: one for one in report["findings"]} for node, report in reports.items()}
+
+
+def wait_until_serving(fresh: Fresh) -> None:
+    """Wait until the daemons of both nodes choose the GPUs and the VFs."""
+    for node in fresh.site.nodes:
+
+        def served(node=node) -> set[str]:
+            state = node.execute("numaplace", "state", "--config", "/etc/numaplace/config.yaml")
+            return set(json.loads(state)["served"])
+
+        until(lambda: {NVIDIA, VF} <= served(), f"{node.name} to serve", limit_seconds=120, every_seconds=2)
+    fresh.wait_for_devices(NVIDIA, VF)
+
+
+def wait_for_rollout(fresh: Fresh) -> None:
+    for workload in ("ds/numaplace", "deployment/numaplace-gate"):
+        fresh.shell(f"kubectl -n numaplace rollout status {workload}")
+    until(lambda: all(len(node.daemon_pods()) == 1 for node in fresh.site.nodes), "the old daemons to exit")
+
+
+def assessed(fresh: Fresh, *, containers: int) -> list[dict]:
+    """Return the groups of ``assess``, once each node's daemon has listed so many containers."""
+
+    def groups() -> list[dict] | None:
+        found = json.loads(fresh.shell("kubectl numaplace assess -o json").out)["groups"]
+        return found if [one["containers"] for one in found] == [containers] * 2 else None
+
+    return until(groups, "the daemons to list the pods", limit_seconds=120, every_seconds=2)
+
+
+def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> None:
+    (new, old), operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+    # Packing aligns the first two pods of a node, and has to split the third.
+    sizes = ({NVIDIA: 3, VF: 3}, {NVIDIA: 3, VF: 3}, {NVIDIA: 2, VF: 2})
+    for operator in operators:
+        fresh.deploy(operator)
+    for node in (new, old):
+        fresh.run(node, *sizes)
+    plugins = [fresh.plugin_pod(operator, new)["metadata"]["uid"] for operator in operators]
+    fresh.shell(f"kubectl label node {old.name} numaplace.io/enabled=true")
+    readme = Section(fresh, "README.md", "Install")
+    readme.run("install -m")
+
+    groups = assessed(fresh, containers=len(sizes))
+    assessment = readme.run("assess")
+    assert [(one["nodes"], one["oldKubelet"]) for one in groups] == [([new.name], False), ([old.name], True)]
+    assert "a recreated pod can be split again" in " ".join(
+        fresh.shell("kubectl numaplace report").out.split()
+    )
+    write_values(fresh, merged(*map(yaml.safe_load, re.findall(VALUES, assessment))))
+    readme.run("rollout status")
+    wait_for_rollout(fresh)
+    *preparation, restart = re.findall(r"(?m)^  (kubectl .*)", assessment)
+    for command in preparation:
+        fresh.shell(command)
+    assert "restart-plugins" in findings(fresh)[old.name]["plugin-not-redirected"]["advice"]
+    fresh.shell(restart)
+    wait_until_serving(fresh)
+    assert [fresh.plugin_pod(operator, new)["metadata"]["uid"] for operator in operators] == plugins
+    codes = findings(fresh)
+    assert {"plugin-attached", "gate-reached"} <= codes[new.name].keys()
+    assert {"plugin-serving", "gate-reached"} <= codes[old.name].keys()
+
+    fresh.shell("kubectl delete pods --all --grace-period=1")
+    assessed(fresh, containers=0)
+    pods = [pod for node in (new, old) for pod in fresh.run(node, *sizes)]
+    assessed(fresh, containers=len(sizes))
+    assert len(re.findall("no problem found", readme.run("doctor"))) == 2
+    assert f"Split over NUMA nodes: default/{pods[2]}\n" in readme.run("inspect")
+    assert "2 containers on more NUMA nodes than needed" in readme.run("report")
+    report = json.loads(fresh.shell("kubectl numaplace report -o json").out)
+    for group in groups:
+        assert_estimate_was_met(group, report)
+
+    # The policy of the advice outlives the release, and cleanup names it.
+    fresh.shell("helm uninstall numaplace --namespace numaplace --cascade foreground --wait")
+    (deletion,) = re.findall(r"kubectl delete .*", fresh.shell("kubectl numaplace cleanup", fails=1).err)
+    fresh.shell(deletion)
+    fresh.shell("kubectl numaplace cleanup")
+    fresh.wait_for_devices(NVIDIA, VF)
+    assert not any(fresh.fit_labels())
+
+
+def assert_estimate_was_met(group: dict, report: dict) -> None:
+    setting = {key: group["recommended"][key] for key in ("enforcement", "strategy")}
+    (estimate,) = (one for one in group["estimates"] if setting.items() <= one.items())
+    reported = {"splitContainers": sum(one["node"] in group["nodes"] for one in report["containers"])}
+    for key in ("gpusWithoutNearNic", "gpusSharingPort", "farNics"):
+        reported[key] = sum(one[key] for one in report["gpus"] if one["node"] in group["nodes"])
+    print(group["nodes"], "before:", group["now"], "estimate:", estimate, "report:", reported)
+    assert reported == {key: estimate[key] for key in reported}
+
+
+def test_going_back_with_kubectl_apply_leaves_every_node_its_devices(fresh: Fresh) -> None:
+    nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+    for operator in operators:
+        fresh.deploy(operator)
+    prepare(fresh)
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    template = "helm template numaplace charts/numaplace -n numaplace --kube-version 1.37.0"
+    template += f" --set image.repository={IMAGE_REPOSITORY},config.cluster.legacyFitLabels=false"
+    fresh.shell(f"{template} --set goal=observe >observe.yaml")
+    fresh.shell(f"{template} --set 'goal=pack,relay.vendors={{nvidia,sriov}}' >pack.yaml")
+    fresh.shell("kubectl apply -f pack.yaml")
+    wait_for_rollout(fresh)
+    old = fresh.site.other
+    advice = findings(fresh)[old.name]["plugin-not-redirected"]["advice"]
+    assert advice.startswith(f"kubectl numaplace restart-plugins {old.name} ")
+    assert "all its nodes" not in advice
+    fresh.shell(f"kubectl numaplace restart-plugins {old.name} --vendor nvidia,sriov")
+    wait_until_serving(fresh)
+    assert all(str(RELAY) in str(fresh.host_paths(operator, old)) for operator in operators)
+    running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1, VF: 1})]
+    held = [fresh.site.both.held()[pod] for pod in running]
+    until(lambda: all(fresh.fit_labels()), "the fit labels")
+    untouched = "No device plugin needs a restart.\nNo node has stale fit labels.\n"
+    assert fresh.shell("kubectl numaplace cleanup").out == untouched
+
+    page = Section(fresh, "docs/upgrade.md", "With GitOps")
+    page.run("rollout status")
+    left = {"plugins-stranded", "redirection-unused", "gate-unused", "fit-labels-abandoned"}
+    assert left <= findings(fresh)[old.name].keys()
+    page.run("cleanup")
+    fresh.wait_for_devices(NVIDIA, VF)
+    assert not any(fresh.fit_labels())
+    assert len(re.findall(HEALTHY, page.run())) == len(nodes)
+    assert [fresh.site.both.held()[pod] for pod in running] == held
+    for node in nodes:
+        fresh.run(node, {NVIDIA: 1, VF: 1})
+    fresh.shell("kubectl delete -f observe.yaml")
 
 
 def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
@@ -86,7 +224,8 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     guide.run("kubectl wait")
     until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
     assert "most-allocated" in guide.run("describe")
-    assert "default/numaplace-try" in fresh.shell(f"kubectl numaplace inspect {node.name}").out
+    assert "default/numaplace-try" in guide.run("inspect")
+    assert guide.run("report").startswith("0 containers")
     home = fresh.numa_nodes(running)
     pods = ["numaplace-try", *fresh.run(node, {NVIDIA: 1, VF: 2}, {NVIDIA: 4, VF: 4}, {NVIDIA: 1, VF: 2})]
     assert [fresh.numa_nodes(pod) for pod in pods] == [home, home, {0, 1} - home, home]
@@ -199,7 +338,7 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     page.run("deployment/numaplace-gate")
     until(lambda: node.allocatable().get(MARKER), "the marker")
     report = page.run()
-    assert "reaches the binding gate" in report
+    assert "gate-reached" in fresh.shell(FINDINGS).out
     assert re.search(HEALTHY, report)
 
     (unmarked,) = fresh.run(node, {"cpu": 1, **memory})
