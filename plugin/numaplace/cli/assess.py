@@ -69,7 +69,8 @@ REDIRECT_SOME = (
     "  kubectl apply -f docs/examples/redirect-vendor-plugins.yaml\n"
     "  kubectl label node {node} {labels}\n"
     "  kubectl numaplace restart-plugins {node} --vendor {vendors}\n"
-    "Helm does not remove that policy: delete it before you go back (docs/relay.md)."
+    "The policy takes effect after a few seconds, so repeat the last command if doctor advises it. "
+    "Helm does not remove the policy: delete it before you go back (docs/relay.md)."
 )
 WITHOUT_GATE = {"gate": {"enabled": False}}
 GATE_OPTIONAL = (
