@@ -24,13 +24,14 @@ LABELS = {"cluster": {"fitLabels": True}}
 PLUGINS = {one.vendor: one for one in KNOWN_PLUGINS}
 
 
-def policy(kind, name):
+def policy(kind, name, *, binding_suffix=""):
     return [
-        f"policy {kind}admission{one}.admissionregistration.k8s.io/{name}"
-        for one in ("policy", "policybinding")
+        f"policy {kind}admissionpolicy.admissionregistration.k8s.io/{name}",
+        f"policy {kind}admissionpolicybinding.admissionregistration.k8s.io/{name}{binding_suffix}",
     ]
 
 
+REDIRECT = policy("mutating", "np-redirect", binding_suffix="-nvidia-app")
 CONFINED, AFFINITY = policy("validating", "np-fit-labels"), policy("mutating", "np-affinity")
 
 
@@ -80,10 +81,11 @@ async def test_the_findings(patient, config, lines, expected, text):
     ("lines", "start"),
     [
         (
-            policy("mutating", "np-redirect-nvidia-app"),
+            REDIRECT,
             "kubectl numaplace restart-plugins n1 --vendor nvidia",
         ),
-        (policy("mutating", "np-redirect-sriov-app"), "to redirect only this node: kubectl apply"),
+        (REDIRECT[1:], "to redirect only this node"),
+        (policy("mutating", "np-redirect", binding_suffix="-sriov-app"), "to redirect only this node"),
         (policy("mutating", EXAMPLE_POLICY), "kubectl label node n1 numaplace.io/relay-nvidia=true"),
     ],
 )

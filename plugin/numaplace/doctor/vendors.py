@@ -53,13 +53,17 @@ def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
         )
     if Listing.MUTATING in objects.unserved:
         return by_hand
-    if any(f"-redirect-{plugin.vendor}-" in name for name in objects.mutating.bindings):
+    # The chart names each binding after its policy and the vendor.
+    prefixes = tuple(
+        f"{name}-{plugin.vendor}-" for name in objects.mutating.names if name.endswith("-redirect")
+    )
+    if any(name.startswith(prefixes) for name in objects.mutating.bindings):
         return f"{restart} (the chart's relay.vendors redirects only new pods of the plugin)"
     by_label = f"kubectl label node {objects.node} numaplace.io/relay-{plugin.vendor}=true; {restart}"
     if EXAMPLE_POLICY in objects.mutating.names:
         return by_label
     return (
-        f"to redirect only this node: kubectl apply -f docs/examples/redirect-vendor-plugins.yaml; "
+        "to redirect only this node: kubectl apply -f docs/examples/redirect-vendor-plugins.yaml; "
         f"{by_label}. For all nodes with a daemon, use the chart's relay.vendors with relay.redirect"
     )
 
