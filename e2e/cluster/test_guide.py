@@ -198,7 +198,7 @@ def test_going_back_with_kubectl_apply_leaves_every_node_its_devices(fresh: Fres
     page.run("cleanup")
     fresh.wait_for_devices(NVIDIA, VF)
     assert not any(fresh.fit_labels())
-    assert len(re.findall(HEALTHY, page.run())) == len(nodes)
+    assert "installation" not in page.run().splitlines(), "a check with findings has a heading"
     assert [fresh.site.both.held()[pod] for pod in running] == held
     for node in nodes:
         fresh.run(node, {NVIDIA: 1, VF: 1})
