@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from numaplace.core.model.device import Device, natural_key
+from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.core.model.pairs import usual_kind
-from numaplace.core.model.pci import NOWHERE, DeviceKind, Site, site_of
+from numaplace.core.model.pci import NOWHERE, DeviceKind, PciPath, Site, site_of
 
 Placed = tuple[DeviceId, Site]
 """A device and its site."""
@@ -64,16 +66,21 @@ NOT_LOCATED = Located(DeviceKind.OTHER, {}, {}, {})
 def locate(resource: ResourceName, devices: Iterable[Device]) -> Located:
     """Locate devices. The kind is that of the first one that has any; without PCI paths, the name's."""
     kind = DeviceKind.OTHER
+    # Hundreds of VFs or time slices have only a few positions.
+    by_position: dict[tuple[PciPath, tuple[int, ...], str], list[Device]] = defaultdict(list)
+    for device in devices:
+        by_position[device.pci_path, device.nodes, device.group].append(device)
     ports: dict[Port, list[DeviceId]] = {}
     sites, port_of = {}, {}
-    for device in devices:
+    for (path, nodes, group), there in by_position.items():
         if kind is DeviceKind.OTHER:
-            kind = device.kind
-        name = device.group or "".join(device.pci_path[-1:])
-        port = Port(site_of(device.pci_path, device.mask), name, device.mask)
-        ports.setdefault(port, []).append(device.id)
-        if device.pci_path:
-            sites[device.id], port_of[device.id] = port.site, name
+            kind = next((device.kind for device in there if device.kind is not kind), kind)
+        mask, name, ids = mask_of(nodes), group or "".join(path[-1:]), [device.id for device in there]
+        port = Port(site_of(path, mask), name, mask)
+        ports.setdefault(port, []).extend(ids)
+        if path:
+            sites.update(dict.fromkeys(ids, port.site))
+            port_of.update(dict.fromkeys(ids, name))
     if kind is DeviceKind.OTHER and not sites:
         kind = usual_kind(resource)
     ordered = sorted(ports, key=lambda port: natural_key(min(ports[port])))
