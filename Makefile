@@ -73,12 +73,15 @@ e2e: $(STAMP)
 e2e-guest: $(STAMP)
 	e2e/guest/run.sh
 
-# The chart and the image on a real cluster (e2e/cluster/README.md). Each suite deletes the logs of the one before.
+# The chart and the image on a real cluster (e2e/cluster/README.md). Each suite has its own cluster and logs.
+# JOBS=2 runs two suites at a time. Two suites must not build the same program, so use it only once all are cached.
+JOBS ?= 1
+SUITES := default guide attached releases upgrades daemon_pod attached_gate gate_faults gate_kep cause oldest twin dra fit_workloads fit_waves
 e2e-cluster: $(STAMP)
-	for suite in '' attached attached_gate cause daemon_pod dra fit_waves fit_workloads gate_faults gate_kep guide oldest releases twin upgrades; do \
-	    e2e/cluster/run.sh $${suite:+--$$suite} && continue; \
-	    failed="$$failed $${suite:=default}"; rm -rf e2e/logs/cluster-$$suite; mv e2e/logs/cluster e2e/logs/cluster-$$suite; \
-	done; [ -z "$$failed" ] || { echo "failed suites:$$failed" >&2; exit 1; }
+	$(MAKE) --no-print-directory --keep-going --jobs $(JOBS) --output-sync $(SUITES:%=e2e-cluster-%)
+
+e2e-cluster-%: $(STAMP)
+	NUMAPLACE_E2E_SUITE=$* e2e/cluster/run.sh $(filter-out --default,--$*)
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)

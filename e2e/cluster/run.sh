@@ -133,7 +133,7 @@ cri=$(../cri.sh)
 
 scratch=$(mktemp -d /tmp/npc.XXXXXX)
 group=$(basename "$scratch")
-logs=$here/../logs/cluster
+logs=$here/../logs/cluster${NUMAPLACE_E2E_SUITE:+-$NUMAPLACE_E2E_SUITE}
 pid=
 mapfile -t cgroups < <(cgroup_folders)
 trap clean_up EXIT
