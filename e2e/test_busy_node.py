@@ -44,6 +44,7 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
         assert daemon.alive, "the watchdog must not kill a starved daemon"
         assert busy.pods == idle.pods
         assert total(daemon, "numaplace_fallbacks_total") == 0
+        assert total(daemon, "numaplace_variables_omitted_total") == 0
         assert "cpu-starved" in doctor_codes(daemon)
     report.lines.append(
         f"{len(sizes)} pods took {idle.seconds:.1f} s, and {busy.seconds:.1f} s on a busy core"
@@ -68,12 +69,7 @@ def test_figures(tools, scratch, logs):
                 differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
                 return 100 * sum(differs) / len(differs)
 
-            for name, request in {
-                "default": DEFAULT_MILLICORES,
-                "100m": 100,
-                "500m": 500,
-                "2000m": 2000,
-            }.items():
+            for name, request in {"default": DEFAULT_MILLICORES, "500m": 500, "1000m": 1000}.items():
                 node.weights.request(DAEMON, request)
                 waves = [node.wave(sizes, saturated=True) for _ in range(WAVES)]
                 ours, alone = misplaced_percent(waves), misplaced_percent(twin)

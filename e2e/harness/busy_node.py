@@ -92,7 +92,12 @@ class BusyNode:
     @contextlib.contextmanager
     def daemon(self) -> Iterator[Daemon]:
         """Run the daemon with the chart's CPU request and deadline."""
-        settings = {"resources": [], "relay": {"attach": True}, "deadline": _DEFAULT_DEADLINE}
+        settings = {
+            "resources": [],
+            "relay": {"attach": True},
+            "variables": True,
+            "deadline": _DEFAULT_DEADLINE,
+        }
         config = self.site.configuration("least-allocated", pods_api=True) | self.cluster.config | settings
         daemon = Daemon(self.site.node.folder / unique("daemon"), config, env=self.cluster.env)
 

@@ -77,7 +77,7 @@ def _on_all_nodes(recipe: str, facts: Facts) -> str:
     )
     return (
         "redirect the plugin on all its nodes, but only after a daemon runs on each, or the others lose "
-        f"their devices: {change} (docs/relay.md, On all nodes)"
+        f"their devices: {change} (docs/older-clusters.md, On all nodes)"
     )
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Collection, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
@@ -36,6 +37,7 @@ from numaplace.daemon.features.variables.recipients import Recipients
 from numaplace.daemon.preference.decider import ClaimSource
 from numaplace.metrics.labels import Omission
 from numaplace.util.errors import PeerError
+from numaplace.util.patience import patient_timeout
 from numaplace.util.threads import in_thread
 
 LEAST_LIMIT_SECONDS = 0.5
@@ -100,7 +102,9 @@ class VariablesFeature(Feature):
         if IDS in present and NIC_PCI in present:
             return {}
         found: Found = {}
-        await self._guarded(self._at_creation(found, pod, container), limit_seconds, pod="/".join(key))
+        # The runtime's own limit runs on the wall clock, also while the daemon waits for a CPU.
+        limit = asyncio.timeout(limit_seconds)
+        await self._guarded(self._at_creation(found, pod, container), limit, pod="/".join(key))
         if IDS in present and present[IDS] != found.get(IDS):
             # Further entries would not line up with those that the container has.
             return {}
@@ -110,15 +114,17 @@ class VariablesFeature(Feature):
     def _limit_seconds(self) -> float:
         return max(LEAST_LIMIT_SECONDS, self.services.config().deadline_seconds)
 
-    async def _guarded(self, search: Awaitable[None], limit_seconds: float, **subject: str) -> None:
+    async def _guarded(
+        self, search: Awaitable[None], limit: AbstractAsyncContextManager[object], **subject: str
+    ) -> None:
         """Run a search within the time limit. Count and log any failure."""
         try:
-            async with asyncio.timeout(limit_seconds):
+            async with limit:
                 await search
         except OmittedError as error:
             self._omitted(error.reason, str(error), subject)
         except TimeoutError:
-            self._omitted(Omission.DEADLINE, f"not done within {limit_seconds:g} s", subject)
+            self._omitted(Omission.DEADLINE, "the time limit has passed", subject)
         except PeerError as error:
             self._omitted(Omission.ERROR, str(error), subject)
         except Exception as error:  # noqa: BLE001 - an error would fail the pod
@@ -133,7 +139,8 @@ class VariablesFeature(Feature):
         # gRPC sends a call in a task of its own. The call to the vendor plugin leaves first.
         await asyncio.sleep(0)
         found: Found = {}
-        await self._guarded(self._for_call(found, call), self._limit_seconds, resource=call.resource)
+        limit = patient_timeout(self._limit_seconds)
+        await self._guarded(self._for_call(found, call), limit, resource=call.resource)
         return found
 
     async def _for_call(self, found: Found, call: DeviceBlock) -> None:
