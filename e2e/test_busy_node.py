@@ -12,6 +12,7 @@ from harness.cpu_weights import DAEMON
 from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
 from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.doctor.checks.daemon import LEAST_STARVED
 
 WAVES = int(os.environ.get("NUMAPLACE_E2E_BUSY_WAVES", "0"))
 CORES = {max(os.sched_getaffinity(0))}
@@ -36,15 +37,17 @@ def doctor_codes(daemon):
 
 @pytest.mark.timeout(300)
 def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, report):
-    sizes = (1, 2, 2, 1)
+    sizes, busy = (1, 2, 2, 1), None
     with busy_node(tools, scratch, logs=logs, cores=CORES) as node, node.daemon() as daemon:
         idle = node.wave(sizes, saturated=False)
         assert [(one.numa_nodes, one.paired) for one in idle.pods] == [({n}, True) for n in (0, 1, 0, 1)]
-        busy = node.wave(sizes, saturated=True)
-        assert daemon.alive, "the watchdog must not kill a starved daemon"
-        assert busy.pods == idle.pods
-        assert total(daemon, "numaplace_fallbacks_total") == 0
-        assert total(daemon, "numaplace_variables_omitted_total") == 0
+        # The kernel decides which calls wait. One wave usually has enough of them.
+        while total(daemon, "numaplace_starved_decisions_total") < LEAST_STARVED or not busy:
+            busy = node.wave(sizes, saturated=True)
+            assert daemon.alive, "the watchdog must not kill a starved daemon"
+            assert busy.pods == idle.pods
+            assert total(daemon, "numaplace_fallbacks_total") == 0
+            assert total(daemon, "numaplace_variables_omitted_total") == 0
         assert "cpu-starved" in doctor_codes(daemon)
     report.lines.append(
         f"{len(sizes)} pods took {idle.seconds:.1f} s, and {busy.seconds:.1f} s on a busy core"
