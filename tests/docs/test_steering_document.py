@@ -40,7 +40,8 @@ def test_every_reason_is_explained() -> None:
 
 
 def test_every_mode_is_explained() -> None:
-    assert first_cells("When it acts") - {"steering.mode"} == {mode.value for mode in SteeringMode}
+    page = (DOCS / "older-clusters.md").read_text().replace("### ", "## ")
+    assert first_cells("When it acts", page) - {"steering.mode"} == {mode.value for mode in SteeringMode}
 
 
 def test_doctor_says_what_to_do_where_the_document_does() -> None:
