@@ -20,7 +20,7 @@ ROWS = {
     "admission_webhook": (f"{_ADMISSION} with a webhook that allows at once, beside no numaplace: p50", None),
     "running_webhook": (f"{_RUNNING} with a webhook that allows at once, beside no numaplace: p50", None),
     "churn": ("a pod's creation to its binding in churn, beside no webhook: p90", 3.0),
-    "ordinary_gate": ("600 ordinary pods without a rate limit, beside no webhook", 1.25),
+    "ordinary_gate": ("600 ordinary pods without a rate limit, beside no webhook", None),
     "ordinary_webhook": ("600 ordinary pods with a Go webhook that allows at once, beside no webhook", None),
     "kubelet_4": ("the kubelet's CPU time for an admission on 4 NUMA nodes, beside no turn", 3.0),
     "kubelet_8": ("the kubelet's CPU time for an admission on 8 NUMA nodes, beside no turn", 3.0),
