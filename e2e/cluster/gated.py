@@ -462,6 +462,7 @@ def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) ->
     (rendered,) = cluster.rendered("ConfigMap")["data"].values()
     configuration = {
         "strategy": STRATEGY,
+        "variables": True,
         "gate": yaml.safe_load(rendered)["gate"],
         "resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)],
         "kubelet": kubelet.paths,
