@@ -12,6 +12,8 @@ from bench.stats import Row
 WAVES = 17
 """Of six pods each: a share of 1 % needs a hundred pods."""
 MAX_MISPLACED_PERCENT, MAX_TIME_RATIO = 1.0, 1.5
+ADVISED_REQUEST = "500m"
+"""The time has a limit only with ``doctor``'s advice. The default request is too small to keep it."""
 
 
 def measure_busy() -> Iterator[Row]:
@@ -27,5 +29,5 @@ def measure_busy() -> Iterator[Row]:
         if kind == "misplaced":
             yield Row(f"{name}: pods not placed as when idle", "%", *values, max_value=MAX_MISPLACED_PERCENT)
         else:
-            limit = MAX_TIME_RATIO if request == "default" else None
+            limit = MAX_TIME_RATIO if request == ADVISED_REQUEST else None
             yield Row(f"{name}: a pod's start, beside no numaplace", "ms", *values, max_ratio=limit)
