@@ -119,6 +119,21 @@ class Kubelet:
         self._process = Process(self._space.command(*command), self._log)
         until(self._ready, f"the node {name} to be Ready", limit_seconds=90)
 
+    def remove_torn_memory_state(self) -> None:
+        """Remove the memory manager's checkpoint if the kubelet has exited between two writes of it.
+
+        ``staticPolicy.Allocate`` stores the NUMA nodes' totals, and then the container's blocks. If only one
+        is stored, the kubelet does not start until an administrator removes the file.
+        """
+        file = self._space.outside(STATE) / "memory_manager_state"
+        stored = json.loads(file.read_text())
+        state = json.loads(stored["data"]) if "data" in stored else stored
+        containers = [blocks for pod in state.get("entries", {}).values() for blocks in pod.values()]
+        assigned = sum(len(block["numaAffinity"]) for blocks in containers for block in blocks)
+        if assigned != sum(node["numberOfAssignments"] for node in state["machineState"].values()):
+            print(f"removing the inconsistent {file.name}")
+            file.unlink()
+
     def _ready(self) -> bool:
         name = self._space.spec.name
         assert self._process is not None

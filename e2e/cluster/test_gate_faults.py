@@ -97,6 +97,8 @@ def _fault(cluster: GatedCluster, party: str, how: signal.Signals) -> Iterator[N
             one.signal(signal.SIGCONT)
             continue
         cluster.wait(lambda one=one: one.exit_code is not None, f"the {party} to exit")
+        if party == "kubelet":
+            worker.kubelet.remove_torn_memory_state()
         if program:
             program.start()
         else:
