@@ -194,8 +194,7 @@ class EmulatedNodes:
 
     def _true_labels(self, node: str) -> dict[str, str]:
         """Return some labels. The others are written in the same request."""
-        pods = [one for one in list(self.running.values()) if one.node == node]
-        held = sum((one.held for one in pods), Counter())
+        pods, held = self._running_on(node).values(), self._held_on(node)
         resource, each = SHARED if self.kinds[node] is Kind.SHARES else self.resource, EACH[self.resource]
         key = resource.replace("/", ".numaplace.io/")
         if self.kinds[node] is Kind.DRA:
@@ -206,6 +205,31 @@ class EmulatedNodes:
         if resource == VF:
             true["free.numaplace.io/cpu"] = EACH["cpu"] - min(held[0, "cpu"], held[1, "cpu"])
         return {key: str(value) for key, value in true.items()}
+
+    def _running_on(self, node: str) -> dict[str, Placed]:
+        return {name: one for name, one in list(self.running.items()) if one.node == node}
+
+    def _held_on(self, node: str) -> Counter[tuple[int, str]]:
+        return sum((one.held for one in self._running_on(node).values()), Counter())
+
+    def with_room(self, request: Mapping[str, int]) -> list[str]:
+        """Return the nodes on which one NUMA node holds the whole request."""
+
+        def fits(held: Counter[tuple[int, str]]) -> bool:
+            return any(
+                all(held[numa, name] + n <= EACH[name] for name, n in request.items()) for numa in (0, 1)
+            )
+
+        return [node for node in self.kubelets if fits(self._held_on(node))]
+
+    def describe(self, node: str) -> str:
+        """Return the node as its kubelet and as the scheduler see it, for the message of a failed test."""
+        bound = self._api.items(f"{PODS}?fieldSelector=spec.nodeName={node},status.phase!=Failed")
+        not_running = {one["metadata"]["name"] for one in bound} - self._running_on(node).keys()
+        labels = fit_labels(self._api.get(f"/api/v1/nodes/{node}"))
+        return (
+            f"{node}: held {dict(self._held_on(node))}, bound but not running {not_running}, labels {labels}"
+        )
 
     def writes(self) -> int:
         name = "numaplace_fit_label_writes_total"
@@ -232,6 +256,9 @@ class EmulatedNodes:
         main = ContainerSpec("main", {} if claimed else devices, int(limits.get("cpu", 0)))
         admission = await self.kubelets[node].admit(PodSpec("default", name, (main,)))
         if not admission.admitted:
+            # Until the pod has failed, the scheduler and the daemon count its request.
+            status = {"phase": "Failed", "reason": admission.reason, "message": admission.message}
+            await self._patch(f"{PODS}/{name}/status", {"status": status})
             self.rejected.add(name)
             return
         held = Counter(
@@ -252,7 +279,7 @@ class EmulatedNodes:
         """Do the kubelets' part at the API server until ``api`` is closed."""
         self._session = api
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._renew_leases(api))
+            tasks.create_task(self._renew_leases())
             version = ""
             # The API server closes the watches of slow readers.
             while True:
@@ -274,14 +301,16 @@ class EmulatedNodes:
         elif any(one.get("reason") == "Unschedulable" for one in pod["status"].get("conditions", ())):
             self.unschedulable.add(name)
 
-    async def _renew_leases(self, api: aiohttp.ClientSession) -> None:
-        merge = {"Content-Type": "application/merge-patch+json"}
+    async def _renew_leases(self) -> None:
         while True:
             await asyncio.sleep(10)
-            body = json.dumps(_renewal())
             for name in list(self.kubelets):
-                async with api.patch(f"{_LEASES}/{name}", data=body, headers=merge) as response:
-                    await response.read()
+                await self._patch(f"{_LEASES}/{name}", _renewal())
+
+    async def _patch(self, path: str, changes: Json) -> None:
+        merge = {"Content-Type": "application/merge-patch+json"}
+        async with self._session.patch(path, data=json.dumps(changes), headers=merge) as response:
+            await response.read()
 
     def close(self) -> None:
         for name, daemon in self.daemons.items():

@@ -141,21 +141,17 @@ class Waves:
         """Wait until each denied pod has reached a kubelet, or no NUMA node of the cluster holds it."""
         nodes = self._nodes
 
-        def misled() -> list[str]:
-            held = {node: Counter() for node in nodes.kubelets}
-            for one in list(nodes.running.values()):
-                held[one.node].update(one.held)
+        def misled() -> dict[str, list[str]]:
+            waiting = nodes.denied.intersection(requests).difference(nodes.placed, nodes.rejected)
+            return {pod: found for pod in waiting if (found := nodes.with_room(requests[pod]))}
+
+        def detail() -> list[str]:
             return [
-                pod
-                for pod in nodes.denied.intersection(requests).difference(nodes.placed, nodes.rejected)
-                if any(
-                    all(used[numa, name] + amount <= EACH[name] for name, amount in requests[pod].items())
-                    for used in held.values()
-                    for numa in (0, 1)
-                )
+                f"{pod} with {requests[pod]} fits {nodes.describe(found[0])}"
+                for pod, found in misled().items()
             ]
 
-        until(lambda: not misled(), "the denied pods", limit_seconds=120, every_seconds=0.25, detail=misled)
+        until(lambda: not misled(), "the denied pods", limit_seconds=120, every_seconds=0.25, detail=detail)
 
     def _create(self, request: Request) -> str:
         self.created += 1
@@ -226,6 +222,31 @@ def test_pods_with_exclusive_cpus_start_after_a_denial_in_a_burst(gated: GatedCl
     """
     on, _ = _compared(gated, VF_PODS, PolicyName.SINGLE_NUMA_NODE, "spread")
     assert on.retried > 0
+
+
+def test_a_rejected_pod_leaves_its_room_to_the_next_pod(gated: GatedCluster) -> None:
+    """In an overloaded cluster, bindings pass without a turn. A pod with ``nodeName`` stands for those."""
+    strict = PolicyName.SINGLE_NUMA_NODE
+    with (
+        emulated_nodes(gated, 2, resource=VF, policy=strict, goal="spread") as nodes,
+        policies(gated, "spread"),
+    ):
+        nodes.set_labels(on=True)
+
+        def bind(node: str, cpus: int) -> str:
+            pod = Pod.of(name := unique("bound"), {VF: 1, "cpu": cpus, "memory": "1Gi"}).manifest()
+            pod["spec"]["nodeName"] = node
+            gated.api.create(PODS, pod)
+            until(lambda: name in nodes.placed or name in nodes.rejected, "the kubelet's decision")
+            return name
+
+        # That leaves 4 + 4 CPUs on e0, and 6 + 2 on e1.
+        for node, cpus in (("e0", 28), ("e0", 28), ("e1", 26), ("e1", 30)):
+            assert bind(node, cpus) in nodes.running
+        assert bind("e1", 8) in nodes.rejected
+        [pod], _ = Waves(gated, nodes, VF_PODS).in_a_row([{VF: 1, "cpu": 6}])
+        until(lambda: pod in nodes.running, "the pod to run", detail=lambda: nodes.describe("e1"))
+        assert nodes.running[pod].node == "e1"
 
 
 @pytest.mark.parametrize(("at_once", "share"), [(True, 0.9), (False, 1 / 3)], ids=["at-once", "in-a-row"])
