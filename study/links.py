@@ -16,15 +16,14 @@ from numaplace.core.model.names import DeviceId, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.placement.settings import PlacementSettings
-from numaplace.simulate.scenario.records import Create, Delete, Enforcement, Scenario
-from numaplace.simulate.simulator.results import Created
+from numaplace.simulate.scenario.records import Enforcement, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
 from study.__main__ import table_parser
 from study.best_linked import best_linked, by_numa_node
-from study.play import pod_of
+from study.play import admissions
 from study.stats import estimate
-from study.traces import events, generate
+from study.traces import generate
 from study.worlds import GPU, Request, World, machine_of
 
 SEEDS, JOBS, WARM_UP, GPUS = 20, 400, 40, 8
@@ -95,19 +94,11 @@ def play(row: Row, arm: Arm, *, seed: int, jobs: int) -> float:
     )
     simulator = Simulator(scenario, answer=plugin_alone, vendors={GPU: plugin})
     trace = generate(world, row.load, seed=seed, jobs=WARM_UP + jobs)
-    running, unlinked = set[int](), list[bool]()
-    for step, (_, arrives, number) in enumerate(events(trace)):
-        pod = pod_of(number, trace[number].amounts)
-        if not arrives:
-            if number in running:
-                simulator.play(Delete(pod.name), number=step)
-            continue
-        created = simulator.play(Create(pod), number=step)
-        if isinstance(created, Created) and created.admitted:
-            running.add(number)
-            ids = created.containers[0].devices[GPU].ids
-            if number >= WARM_UP and len(ids) == 2:
-                unlinked.append(len({pair_of[gpu] for gpu in ids}) > 1)
+    unlinked = []
+    for number, _, created in admissions(simulator, trace):
+        ids = created.containers[0].devices[GPU].ids
+        if number >= WARM_UP and len(ids) == 2:
+            unlinked.append(len({pair_of[gpu] for gpu in ids}) > 1)
     return 100 * sum(unlinked) / max(len(unlinked), 1)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from numaplace.core.managers.kubelet import Answer
@@ -128,6 +128,20 @@ def simulator_of(world: World, arm: Arm, seed: str) -> Simulator:
 
 def _answer(world: World, arm: Arm, seed: str) -> Answer:
     return best_linked_answer(seed, node_of=gpu_nodes(world)) if arm.linked else random_picks(seed)
+
+
+def admissions(simulator: Simulator, trace: Sequence[Job]) -> Iterator[tuple[int, Pod, Created]]:
+    """Play the trace, and yield each admitted job with its number, before the next event."""
+    running = set[int]()
+    for step, (_, arrives, number) in enumerate(events(trace)):
+        pod = pod_of(number, trace[number].amounts)
+        if arrives:
+            created = simulator.play(Create(pod), number=step)
+            if isinstance(created, Created) and created.admitted:
+                running.add(number)
+                yield number, pod, created
+        elif number in running:
+            simulator.play(Delete(pod.name), number=step)
 
 
 def pod_of(number: int, amounts: Amounts) -> Pod:

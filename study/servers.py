@@ -13,15 +13,14 @@ from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.simulate.scenario.load import load_scenario
-from numaplace.simulate.scenario.records import Create, Delete, Enforcement, Machine, Scenario
-from numaplace.simulate.simulator.results import Created
+from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
 from study.__main__ import table_parser
 from study.best_linked import best_linked_answer, best_linked_vendor
-from study.play import pod_of
+from study.play import admissions
 from study.stats import estimate
-from study.traces import events, generate
+from study.traces import generate
 from study.worlds import GPU, Request, World
 
 SEEDS, JOBS, WARM_UP, LOAD = 10, 300, 40, 1.0
@@ -88,21 +87,11 @@ def play(row: Row, seed: int, jobs: int, *, numaplace: bool) -> Mapping[str, flo
         vendors={GPU: best_linked_vendor(node_of)},
     )
     trace = generate(world_of(row, machine), LOAD, seed=seed, jobs=WARM_UP + jobs)
-    node, running, total = simulator.node, set[int](), Counter[str]()
-    for step, (_, arrives, number) in enumerate(events(trace)):
-        pod = pod_of(number, trace[number].amounts)
-        if not arrives:
-            if number in running:
-                simulator.play(Delete(pod.name), number=step)
-            continue
-        created = simulator.play(Create(pod), number=step)
-        if isinstance(created, Created) and created.admitted:
-            running.add(number)
-            if number >= WARM_UP and len(trace[number].amounts) > 1:
-                [own] = (
-                    one for one in gpu_nics(node.view().snapshot, node.located) if one.pod.key == pod.key
-                )
-                total.update(gpus=own.gpus, near=own.gpus - own.far, sharing=own.sharing)
+    node, total = simulator.node, Counter[str]()
+    for number, pod, _ in admissions(simulator, trace):
+        if number >= WARM_UP and len(trace[number].amounts) > 1:
+            [own] = (one for one in gpu_nics(node.view().snapshot, node.located) if one.pod.key == pod.key)
+            total.update(gpus=own.gpus, near=own.gpus - own.far, sharing=own.sharing)
     return {key: 100 * total[key] / max(total["gpus"], 1) for key in ("near", "sharing")}
 
 
