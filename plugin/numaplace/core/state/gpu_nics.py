@@ -48,6 +48,14 @@ def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
     return min((topology.distance(a, b) for a in nodes_of(one) for b in nodes_of(other)), default=0)
 
 
+def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: int) -> tuple[Level, int]:
+    """Return the rank of a NIC that is ``level`` away from a GPU. The NICs of the lowest rank are *near*.
+
+    All NICs within reach of GPUDirect RDMA rank alike. Those on other NUMA nodes rank by the NUMA distance.
+    """
+    return max(level, GPUDIRECT), numa_distance(topology, gpu_mask, nic_mask) if level is Level.SYS else 0
+
+
 def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
     """Return each container with GPUs and NICs, and together those that have only one of the two."""
     has = [(one, _PAIR & {kind_of(block.resource, kinds) for block in one.devices}) for one in pod.containers]
@@ -124,10 +132,9 @@ class _Machine:
 
     def _find_nearest(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:
         far = {
-            port: (level, numa_distance(self._topology, gpu.mask, port.mask) if level is Level.SYS else 0)
+            port: remoteness(self._topology, level_between(gpu.site, port.site), gpu.mask, port.mask)
             for name in resources
             for port in self.nics[name]
-            for level in [max(level_between(gpu.site, port.site), GPUDIRECT)]
         }
         least = min(far.values(), default=None)
         return {port for port in far if far[port] == least}

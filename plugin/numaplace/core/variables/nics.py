@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from numaplace.core.model.pci import GPUDIRECT, Level, PciPath, level_between
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.gpu_nics import numa_distance
+from numaplace.core.state.gpu_nics import remoteness
 from numaplace.core.variables.function import Function, pci_order
 
 _Near = Mapping[Function, Mapping[Function, Level]]
@@ -53,12 +53,9 @@ def _is_position_known(gpu: Function, levels: Mapping[Function, Level]) -> bool:
 def _near(topology: NumaTopology, gpu: Function, nics: Sequence[Function]) -> dict[Function, Level]:
     site = gpu.site
     levels = {nic: level_between(site, nic.site) for nic in nics}
-    reach = max(min(levels.values()), GPUDIRECT)
-    if reach is not Level.SYS:
-        return {nic: level for nic, level in levels.items() if level <= reach}
-    distances = {nic: numa_distance(topology, gpu.mask, nic.mask) for nic in nics}
-    least = min(distances.values())
-    return {nic: Level.SYS for nic in nics if distances[nic] == least}
+    ranks = {nic: remoteness(topology, level, gpu.mask, nic.mask) for nic, level in levels.items()}
+    lowest = min(ranks.values())
+    return {nic: level for nic, level in levels.items() if ranks[nic] == lowest}
 
 
 def _divide(near: _Near) -> dict[Function, list[Function]]:
