@@ -7,38 +7,18 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-import servers
-from doubles.host import FakeHost
 from harness.backend import Tools
 from harness.equipped import EquippedNode, equipped_node
 from harness.flows import run_burst
-from harness.hardware import NVIDIA, SOURCES, VF, Hardware
+from harness.hardware import NVIDIA, VF, xe9680
 from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.personas import PersonaProcess
 from harness.pods import Pod, unique
-from harness.topology import SimulatedTopology
 from harness.waiters import until
 from numaplace.core.model.device import Device
 from personas import NVIDIA as NVIDIA_PLUGIN
 from personas import SRIOV
-
-ROOT_PORTS: dict[str, tuple[str, ...]] = {}
-
-
-def xe9680(root: Path, _topology: SimulatedTopology) -> Hardware:
-    found = servers.install(FakeHost(root), servers.XE9680, vfs=8)
-    ROOT_PORTS.update({id_: one.path[:2] for id_, one in found.items()})
-    devices = {
-        resource: {id_: one.numa for id_, one in found.items() if one.letter == letter}
-        for resource, letter in ((NVIDIA, "G"), (VF, "N"))
-    }
-    return Hardware(
-        root,
-        devices,
-        {id_: found[id_].name for id_ in devices[VF]},
-        {name: SOURCES[name] for name in devices},
-    )
 
 
 @pytest.fixture(scope="module")
@@ -76,7 +56,7 @@ def relayed(site: EquippedNode) -> Iterator[None]:
         until(
             lambda: (
                 {id_ for one in daemon.page("/topology")["devices"] for id_ in one["ids"]}
-                == ROOT_PORTS.keys()
+                == site.hardware.root_port_of.keys()
             ),
             "the devices to be located",
             detail=daemon.tail,
@@ -95,5 +75,6 @@ def test_each_gpu_gets_the_port_of_its_switch(site: EquippedNode, serving) -> No
             for pod, size in zip(pods, sizes, strict=True):
                 gpus, vfs = (placed.ids(pod.name, resource) for resource in (NVIDIA, VF))
                 assert len({site.hardware.port_of[one] for one in vfs}) == size
-                assert {ROOT_PORTS[one] for one in vfs} == {ROOT_PORTS[one] for one in gpus}
+                root_port_of = site.hardware.root_port_of
+                assert {root_port_of[one] for one in vfs} == {root_port_of[one] for one in gpus}
             site.node.clear()

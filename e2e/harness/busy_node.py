@@ -13,9 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import personas
-import servers
 import yaml
-from doubles.host import FakeHost
 from numaplace.config.schema import Config
 from numaplace.core.model.device import Device
 
@@ -24,7 +22,7 @@ from harness.backend import Tools
 from harness.cpu_weights import DAEMON, SYSTEM, WeightedNode, millicores, weighted_node
 from harness.daemon import Daemon
 from harness.equipped import EquippedNode, equipped_node
-from harness.hardware import NVIDIA, VF, Hardware
+from harness.hardware import NVIDIA, VF, xe9680
 from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.personas import PersonaProcess
@@ -123,21 +121,10 @@ class BusyNode:
 @contextlib.contextmanager
 def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection[int]) -> Iterator[BusyNode]:
     """Start the kubelet and the plugins on these cores of the machine."""
-    switch_of: dict[str, tuple[str, ...]] = {}
-
-    def equip(root: Path, _topology: object) -> Hardware:
-        found = servers.install(FakeHost(root), servers.XE9680, vfs=8)
-        switch_of.update({id_: one.path[:2] for id_, one in found.items()})
-        devices = {
-            resource: {id_: one.numa for id_, one in found.items() if one.letter == letter}
-            for resource, letter in ((NVIDIA, "G"), (VF, "N"))
-        }
-        return Hardware(root, devices, {}, {})
-
     with contextlib.ExitStack() as stack:
         weights = stack.enter_context(weighted_node(cores))
         site = stack.enter_context(
-            equipped_node(tools, scratch, numa_nodes=2, options=KubeletOptions(), logs=logs, equip=equip)
+            equipped_node(tools, scratch, numa_nodes=2, options=KubeletOptions(), logs=logs, equip=xe9680)
         )
         node, pid = site.node, site.node.kubelet.pid
         weights.move(pid, SYSTEM)
@@ -151,4 +138,6 @@ def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection
             plugin.start()
             node.wait_for_devices(vendor.resource, len(devices))
             weights.move(plugin.process.pid, SYSTEM)
-        yield BusyNode(site, stack.enter_context(fake_cluster(node.folder)), weights, switch_of)
+        yield BusyNode(
+            site, stack.enter_context(fake_cluster(node.folder)), weights, site.hardware.root_port_of
+        )

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import servers
 import yaml
 from doubles.host import FakeHost
 
@@ -35,13 +36,15 @@ SOURCES: Mapping[str, Mapping[str, object]] = {
 class Hardware:
     """The cards under ``root``: the NUMA node of each device id, per resource; the port of each VF.
 
-    ``sources`` are the daemon's settings for finding them, per resource.
+    ``sources`` are the daemon's settings for finding them, per resource. ``root_port_of`` has the PCI path
+    of each device up to its root port, on the layout of a real server.
     """
 
     root: Path
     devices: Mapping[str, Mapping[str, int]]
     port_of: Mapping[str, str]
     sources: Mapping[str, Mapping[str, object]] = field(default_factory=lambda: SOURCES)
+    root_port_of: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def node_of(self) -> dict[str, int]:
@@ -49,6 +52,22 @@ class Hardware:
 
     def count(self, resource: str) -> int:
         return len(self.devices[resource])
+
+
+def xe9680(root: Path, _topology: SimulatedTopology) -> Hardware:
+    """Put the cards of a Dell PowerEdge XE9680 under ``root``: a port with 8 VFs on each GPU's switch."""
+    found = servers.install(FakeHost(root), servers.XE9680, vfs=8)
+    devices = {
+        resource: {id_: one.numa for id_, one in found.items() if one.letter == letter}
+        for resource, letter in ((NVIDIA, "G"), (VF, "N"))
+    }
+    return Hardware(
+        root,
+        devices,
+        port_of={id_: found[id_].name for id_ in devices[VF]},
+        sources={name: SOURCES[name] for name in devices},
+        root_port_of={id_: one.path[:2] for id_, one in found.items()},
+    )
 
 
 def install(root: Path, topology: SimulatedTopology, *, vfs_per_port: int = VFS_PER_PORT) -> Hardware:
