@@ -3,8 +3,8 @@ from __future__ import annotations
 import asyncio
 import time
 
-from daemon_site import until
 from numaplace.util.paced import Paced
+from waiting import until
 
 
 async def test_a_call_that_is_wanted_all_the_time_leaves_the_others_their_time() -> None:

@@ -9,8 +9,8 @@ import weakref
 from typing import Any
 
 import pytest
-from daemon_site import until
 from numaplace.util.threads import MAX_LEFT_BEHIND, in_thread
+from waiting import until
 
 
 async def test_calls_that_hang_are_bounded() -> None:
