@@ -447,31 +447,6 @@ async def test_no_nomination_for_a_forged_request_or_a_pod_that_never_preempts(t
         assert not [method for method, _, _ in site.api.requests if method == "PATCH"]
 
 
-async def test_only_pods_that_may_need_a_turn_are_read(site):
-    devices = [{"name": "init", "resources": {"limits": {VF: "1"}}}]
-    kinds = {
-        "guaranteed": ("Guaranteed", {}),
-        "init": ("Burstable", {"initContainers": devices}),
-        "best-effort": ("BestEffort", {}),
-        "burstable": ("Burstable", {}),
-    }
-    for name, (qos, spec) in kinds.items():
-        site.pod(name, {"cpu": "1", "memory": "1Gi"}, status={"qosClass": qos}, **spec)
-        site.api.put(site.api.objects.by_path[f"{PODS}/{name}"])
-
-    async def reads_of(name):
-        before = len(site.api.requests)
-        assert await site.bind(name) == ""
-        return sum(path == f"{PODS}/{name}" for _, path, _ in site.api.requests[before:])
-
-    async def watched():
-        return not await reads_of("burstable")
-
-    await until(watched)
-    assert [await reads_of(name) for name in kinds] == [1, 1, 0, 0]
-    assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["guaranteed", "init"]
-
-
 async def test_a_burst_of_connections_waits_instead_of_ending_earlier_handshakes(
     tmp_path, monkeypatch, unhurried
 ):

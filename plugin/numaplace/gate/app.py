@@ -21,8 +21,8 @@ from numaplace.gate.daemons import Daemons
 from numaplace.gate.decide import Decider
 from numaplace.gate.denials import Denials
 from numaplace.gate.nomination import Nominator
-from numaplace.gate.ordinary import OrdinaryPods
 from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
+from numaplace.gate.unbound import UnboundPods
 from numaplace.metrics.gate import GateMetrics, Problem
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
@@ -84,11 +84,11 @@ class Gate:
         """Serve until ``stopping`` is set."""
         settings, metrics, log = self._settings, self._metrics, self._log
         nominator = Nominator(self._client, self._daemons, metrics=metrics, log=log, clock=self._clock)
-        ordinary, daemons = OrdinaryPods(), Selection.labelled(settings.namespace, settings.daemon_selector)
+        unbound, daemons = UnboundPods(), Selection.labelled(settings.namespace, settings.daemon_selector)
         decider = Decider(
             self._client,
             self._daemons,
-            ordinary=ordinary.uids,
+            unbound=unbound,
             denials=Denials(settings.deny_schedulers, self._clock),
             nominator=nominator if settings.nominate else None,
             problems=lambda: list(self._problems.values()),
@@ -98,7 +98,7 @@ class Gate:
         work: dict[str, Callable[[], Awaitable[None]]] = {
             "certificate": self._keep_certificate,
             "watch": self._watch(Problem.DAEMONS, "the daemons' pods", daemons, self._daemons).run,
-            "pods": self._watch(Problem.PODS, "unbound pods", Selection.on_node(""), ordinary).run,
+            "pods": self._watch(Problem.PODS, "unbound pods", Selection.on_node(""), unbound).run,
             "probe": self._daemons.probe,
         }
         async with AsyncExitStack() as stack:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
@@ -16,8 +16,9 @@ from numaplace.gate.budget import Budget
 from numaplace.gate.daemons import AWAY, Daemon, Daemons
 from numaplace.gate.denials import Denials
 from numaplace.gate.nomination import Nominator
-from numaplace.gate.pod import DENIAL_PREFIX, PendingPod, read_pod
+from numaplace.gate.pod import DENIAL_PREFIX, PendingPod, pending_pod, read_pod
 from numaplace.gate.review import Binding
+from numaplace.gate.unbound import UnboundPods
 from numaplace.metrics.gate import BindingResult, GateMetrics
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.logs import EventLog
@@ -46,14 +47,14 @@ class Decision:
 
 
 class Decider:
-    """``ordinary`` has the UIDs of pods that need no turn. ``problems`` returns the gate's, for the probe."""
+    """``problems`` returns the gate's problems, for the probe."""
 
     def __init__(
         self,
         client: ApiClient,
         daemons: Daemons,
         *,
-        ordinary: Container[str],
+        unbound: UnboundPods,
         denials: Denials,
         nominator: Nominator | None,
         problems: Callable[[], list[str]],
@@ -62,7 +63,7 @@ class Decider:
     ) -> None:
         self._client = client
         self._daemons = daemons
-        self._ordinary = ordinary
+        self._unbound = unbound
         self._denials = denials
         self._nominator = nominator
         self._problems = problems
@@ -98,7 +99,7 @@ class Decider:
             return Decision(BindingResult.IGNORED, report)
         if daemon is None:
             return Decision(BindingResult.NO_DAEMON)
-        if binding.uid in self._ordinary:
+        if self._unbound.is_ordinary(binding.uid):
             return Decision(BindingResult.IGNORED)
         key = (binding.uid, binding.node)
         if key in self._reviewed:
@@ -111,7 +112,7 @@ class Decider:
             self._reviewed.remove(key)
 
     async def _decide_pod(self, binding: Binding, daemon: Daemon, deadline: float) -> Decision:
-        pod = await self._read(binding)
+        pod = self._watched(binding) or await self._read(binding)
         if pod is None or not pod.takes_numa_resources:
             return Decision(BindingResult.IGNORED)
         size = len(pod.for_daemon)
@@ -126,11 +127,16 @@ class Decider:
             return Decision(BindingResult.BUSY)
         return Decision(BindingResult.STEERED if response.steered else BindingResult.UNSTEERED)
 
+    def _watched(self, binding: Binding) -> PendingPod | None:
+        """Return the watch's copy if it can be bound. Scheduling gates may have been removed since."""
+        text = self._unbound.pop_new(binding.uid)
+        return None if text is None else pending_pod(text, binding)
+
     async def _read(self, binding: Binding) -> PendingPod | None:
         own = self._reads_of.setdefault(binding.namespace, asyncio.Semaphore(MAX_READS_OF_NAMESPACE))
         async with own, self._reads:
             # The watch may have shown the pod meanwhile.
-            return None if binding.uid in self._ordinary else await read_pod(self._client, binding)
+            return None if self._unbound.is_ordinary(binding.uid) else await read_pod(self._client, binding)
 
     async def _turn(
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool

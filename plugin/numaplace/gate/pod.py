@@ -114,20 +114,29 @@ class PendingPod:
 
 
 async def read_pod(client: ApiClient, binding: Binding) -> PendingPod | None:
-    """Return the binding's pod, or ``None`` if it is gone, replaced, bound or has scheduling gates.
-
-    Raises ``PeerError``, also for a spec beyond the limits of a daemon.
-    """
+    """Return ``pending_pod`` of the stored pod, or ``None`` if it is gone. Raises ``PeerError``."""
     try:
         text = await client.request("GET", binding.pod_path, limit_bytes=MAX_POD_BYTES)
-        pod, known = decode(text, _Pod), POD.read(msgspec.Raw(text))
-        if known is None or known.uid != binding.uid or pod.metadata.deletion_timestamp:
-            return None
-        return None if pod.spec.node_name or pod.spec.scheduling_gates else _pending(pod, known)
     except PeerError as error:
         if error.code == "404":
             return None
         raise
+    return pending_pod(text, binding)
+
+
+def pending_pod(text: bytes | bytearray, binding: Binding) -> PendingPod | None:
+    """Return the pod, or ``None`` if it is not the binding's, is deleted or bound, or has scheduling gates.
+
+    Raises ``PeerError`` for malformed JSON, and for a spec beyond the limits of a daemon.
+    """
+    try:
+        pod, known = decode(text, _Pod), POD.read(msgspec.Raw(text))
+        wanted = (binding.namespace, binding.name, binding.uid)
+        if known is None or (known.namespace, known.name, known.uid) != wanted:
+            return None
+        if pod.metadata.deletion_timestamp or pod.spec.node_name or pod.spec.scheduling_gates:
+            return None
+        return _pending(pod, known)
     except ValueError as error:
         raise PeerError(f"pod {binding.pod_key} cannot be read: {error}") from error
 

@@ -1,0 +1,124 @@
+"""The pods that the gate takes from its watch instead of reading them."""
+
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+from gate.gate_site import PODS, REJECT, VF, gate_site
+from numaplace.gate import unbound
+from waiting import until
+
+CREATED, CREATED_SECONDS = {"creationTimestamp": "1970-01-01T00:01:00Z"}, 60
+_numbers = count()
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = SimpleNamespace(now=CREATED_SECONDS + 1, time=lambda: clock.now)
+    monkeypatch.setattr(unbound, "time", clock)
+    return clock
+
+
+@pytest.fixture
+async def site(tmp_path, clock):
+    async with gate_site(tmp_path) as running:
+        yield running
+
+
+def stored(site, name="p"):
+    return site.api.objects.by_path[f"{PODS}/{name}"]
+
+
+async def reads_of(site, name="p"):
+    """Bind the pod, and return how often the gate has read it for that."""
+    before = len(site.api.requests)
+    assert await site.bind(name) == ""
+    return sum(path == f"{PODS}/{name}" for _, path, _ in site.api.requests[before:])
+
+
+async def show(site, *names):
+    """Send the stored pods through the watch, and wait until the gate has seen an ordinary pod after them."""
+    last = f"last-{next(_numbers)}"
+    site.pod(last, {}, status={"qosClass": "BestEffort"})
+    for name in (*names, last):
+        site.api.put(stored(site, name))
+
+    async def seen():
+        return not await reads_of(site, last)
+
+    await until(seen)
+
+
+async def test_only_pods_that_may_need_a_turn_are_read(site):
+    devices = [{"name": "init", "resources": {"limits": {VF: "1"}}}]
+    kinds = {
+        "guaranteed": ("Guaranteed", {}),
+        "init": ("Burstable", {"initContainers": devices}),
+        "best-effort": ("BestEffort", {}),
+        "burstable": ("Burstable", {}),
+    }
+    for name, (qos, spec) in kinds.items():
+        site.pod(name, {"cpu": "1", "memory": "1Gi"}, status={"qosClass": qos}, **spec)
+    await show(site, *kinds)
+    assert [await reads_of(site, name) for name in kinds] == [1, 1, 0, 0]
+    assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["guaranteed", "init"]
+
+
+async def test_a_new_pod_gets_the_same_turn_without_a_read_once(site):
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    assert [await reads_of(site), await reads_of(site)] == [0, 1]
+    watched, read = site.daemons["n1"].turns
+    assert watched["pod"] == read["pod"]
+
+
+@pytest.mark.parametrize("age", [-1, unbound.NEW_SECONDS])
+async def test_a_lagging_watch_does_not_hide_a_later_preemption(site, clock, age):
+    site.daemons["n1"].response = REJECT
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    site.status()["nominatedNodeName"] = "n1"
+    clock.now = CREATED_SECONDS + age
+    assert await site.bind() == ""
+
+
+@pytest.mark.parametrize(("padding", "reads"), [(0, 0), (unbound.MAX_NEW_POD_BYTES, 1)])
+async def test_a_change_replaces_the_copy(site, padding, reads):
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    stored(site)["metadata"]["annotations"] = {"numaplace.io/strategy": "none", "other": "x" * padding}
+    await show(site, "p")
+    assert await reads_of(site) == reads
+    assert site.daemons["n1"].turns[0]["pod"]["metadata"]["annotations"] == {"numaplace.io/strategy": "none"}
+
+
+async def test_a_pod_takes_a_turn_before_the_watch_shows_its_scheduling_gate_removed(site):
+    site.pod(metadata=CREATED, schedulingGates=[{"name": "example.com/quota"}])
+    await show(site, "p")
+    del stored(site)["spec"]["schedulingGates"]
+    assert (await reads_of(site), len(site.daemons["n1"].turns)) == (1, 1)
+
+
+async def test_a_pod_that_has_left_the_watch_takes_no_turn(site):
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    site.api.delete("default", "p")
+    await show(site)
+    stored(site)["spec"]["nodeName"] = "n2"
+    assert (await reads_of(site), site.daemons["n1"].turns) == (1, [])
+
+
+@pytest.mark.parametrize("forged", [{"name": "other"}, {"namespace": "other"}])
+async def test_a_review_with_the_uid_of_another_pod_starts_no_turn(site, forged):
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    assert (await site.bind(uid="uid-p", **forged), site.daemons["n1"].turns) == ("", [])
+
+
+async def test_the_copies_are_bounded(site):
+    names = [f"p{number}" for number in range(unbound.MAX_NEW_PODS + 1)]
+    await show(site)
+    for name in names:
+        site.pod(name, metadata=CREATED)
+    await show(site, *names)
+    assert [await reads_of(site, name) for name in names[:2]] == [1, 0]
