@@ -735,6 +735,23 @@ async def test_a_pod_that_is_admitted_after_its_deletion_costs_the_next_pod_noth
         assert await bind(site, served, spec("next")) == [1]
 
 
+@pytest.mark.parametrize("still_admitted", [False, True])
+async def test_the_deletion_of_a_bound_pod_costs_the_pods_before_it_nothing(root, api, still_admitted):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        await running(site, served, spec("first"))
+        ahead, deleted, behind = gpus("ahead", 1, cpus=2), spec("deleted"), gpus("behind", 2)
+        for pod in (ahead, deleted, behind):
+            await allowed_and_stored(api, served, pod)
+        api.delete("default", "deleted")
+        await ended(served, "gone")
+        await served.listed(2)
+        assert homes(await site.kubelet.admit(ahead)) == [1]
+        assert not served.exposure.withheld
+        for pod in (deleted, behind) if still_admitted else (behind,):
+            assert homes(await site.kubelet.admit(pod)) == [0]
+
+
 async def test_a_pod_is_not_mistaken_for_its_listed_predecessor(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:

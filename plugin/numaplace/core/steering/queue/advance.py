@@ -27,8 +27,8 @@ The rows for ``Listed`` assume that the kubelet has made the pod's Allocate call
 The queue has three responses to a surprise, from the mildest to the strongest:
 
 - ``_stop_planning``: the predicted state is in doubt. The existing plans run, but no plan is added.
-- ``_expect_unplanned``: a pod without a plan may be bound before the other unbound pods, and would then meet
-  their topology. So those pods lose their plans. Bound pods are ahead of it, and keep theirs.
+- ``_drop_steps``: the order is in doubt from some place on, because a bound pod is deleted, or because a pod
+  without a plan may overtake the unbound pods. The pods from there on get the true topology.
 - ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
 """
 
@@ -439,7 +439,7 @@ class _Change:
     def _expect_unplanned(self, pod: Pod, why: Refusal, *, by_gate: bool) -> None:
         """Expect a pod without a plan. It may overtake the unbound pods, so they lose their plans."""
         state, overtaken = self.queue.state, [one.plan for one in self.queue.unbound if one.plan]
-        self._interrupt(_UNANNOUNCED, up_to=Phase.ALLOWED)
+        self._drop_steps(self.queue.unbound, _UNANNOUNCED)
         if len(self.queue.expected) >= MAX_EXPECTED:
             return
         if state is not None and self.queue.steps and by_gate:
@@ -451,10 +451,13 @@ class _Change:
         entry = Entry(pod, self.now, phase=Phase.ALLOWED, refusal=why, by_gate=by_gate)
         self.queue = replace(self.queue, expected=(*self.queue.expected, entry))
 
-    def _interrupt(self, why: Refusal, up_to: Phase = Phase.LISTED) -> None:
-        """Drop the steps of the pods up to this phase, so that they get the true topology."""
-        for one in self.queue.expected:
-            if (plan := one.plan) and plan.steps and one.phase <= up_to:
+    def _interrupt(self, why: Refusal) -> None:
+        self._drop_steps(self.queue.expected, why)
+
+    def _drop_steps(self, entries: Sequence[Entry], why: Refusal) -> None:
+        """Give these pods the true topology. They must be the last of the expected pods."""
+        for one in entries:
+            if (plan := one.plan) and plan.steps:
                 lost = why if plan.turn.steers else None
                 self._put(replace(one, plan=replace(plan, steps=()), interrupted=lost))
         self._stop_planning(Stopped.INTERRUPTED)
@@ -473,8 +476,12 @@ class _Change:
                 elif self.queue.state is not None:
                     self._plan_on(last.plan.before)
                 entry = self._swap(entry, last)
+            elif entry.phase is Phase.BOUND:
+                # Each later pod would get its predecessor's topology. The earlier pods are not affected.
+                expected = self.queue.expected
+                self._drop_steps(expected[expected.index(entry) :], _OFF_PLAN)
             else:
-                self._interrupt(_OFF_PLAN)  # Each later pod would get its predecessor's topology.
+                self._interrupt(_OFF_PLAN)  # The pod may have overtaken others.
         self.queue = replace(self.queue, listed_at=-inf)  # The last List may still have the pod.
         self._remove(entry)
         return entry
