@@ -118,7 +118,7 @@ class World:
         yield 3, self._list
         yield 1, self._deliver
         yield 1, partial(self._sleep, one([0.02, 0.15, 1.7] if self.trouble else [0.02, 0.15]))
-        yield self.trouble, partial(self.send, m.Interrupted(Refusal(Reason.KUBELET_STARTED)))
+        yield self.trouble, self._restart
 
     def story(self, problem):
         return "\n".join([problem, *self.log])
@@ -235,6 +235,12 @@ class World:
         return [pod for pod in self.watched.values() if pod.uid not in known]
 
     # The kubelet.
+
+    def _restart(self):
+        """Steered pods get other NUMA nodes, so the plans that withhold nothing are outdated too."""
+        self.log.append("the kubelet restarts")
+        self.unsteered |= {one.pod.uid for one in self.queue.expected}
+        self.send(m.Interrupted(Refusal(Reason.KUBELET_STARTED)))
 
     def _deliver(self):
         self.machine.devices.publish(GPU, self.gpus.sent)
