@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import secrets
 import socket
-from contextlib import ExitStack
+from itertools import cycle, islice
 
 _BELOW_CLIENTS = range(20_000, 32_000)
 """Linux gives clients 32768 and above: a port from there may be a client's before its server is back."""
 
+_CANDIDATES = cycle(secrets.SystemRandom().sample(_BELOW_CLIENTS, len(_BELOW_CLIENTS)))
+"""A port looks free until its server has started, so it is offered again only after all others."""
+
 
 def free_ports(count: int) -> list[int]:
-    """Return ports that no server has, all different."""
-    ports: list[int] = []
-    with ExitStack() as probes:
-        while len(ports) < count:
-            port = secrets.choice(_BELOW_CLIENTS)
-            probe = probes.enter_context(socket.socket())
-            try:
-                probe.bind(("", port))
-            except OSError:
-                continue
-            ports.append(port)
-    return ports
+    """Return ports that no server has, and that differ from each other and from those of earlier calls."""
+    return list(islice(filter(_is_free, _CANDIDATES), count))
+
+
+def _is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        try:
+            probe.bind(("", port))
+        except OSError:
+            return False
+    return True
