@@ -3,6 +3,9 @@
 Every provider offers every NUMA node set of at least some width, those of that width preferred: the worst
 case. The reference is kubelet 1.38, which also tries preferred hints first. If no result is preferred, it
 tries every combination.
+
+Each side is timed on its second run in a row. The other side has just emptied the CPU's caches, which would
+more than double the time of whichever strategy is measured first.
 """
 
 from __future__ import annotations
@@ -97,7 +100,7 @@ def _rows(program: str, machine: Machine, merge: Merge) -> Iterator[Row]:
     theirs: list[float] = []
     ours: dict[Strategy, list[float]] = {strategy: [] for strategy in STRATEGIES}
     while len(theirs) < (SLOW_TURNS if min(theirs, default=0) > SLOW_SECONDS else TURNS):
-        theirs.append(_in_go(program, [merge])[0].seconds)
+        theirs.append(_in_go(program, [merge, merge])[1].seconds)
         for strategy, seconds in ours.items():
             seconds.append(_timed(merge, strategy))
     for strategy, seconds in ours.items():
@@ -121,6 +124,7 @@ def _all_sets(machine: Machine) -> Merge:
 
 
 def _timed(merge: Merge, strategy: Strategy) -> float:
+    _merged(merge, strategy)
     started = time.perf_counter()
     _answer(_merged(merge, strategy))
     return time.perf_counter() - started
