@@ -35,7 +35,8 @@ def measure_admission() -> Iterator[Row]:
     figures = {
         **_figures("--admission_time", NODES="5"),
         **_figures("--gate_churn", "-k", "test_churn", NODES="1"),
-        **_figures("--gate_cost", "-k", "ordinary", NODES="1"),
+        # Twice each of the six orders of the three setups. Single bursts differ by more than the limit.
+        **_figures("--gate_cost", "-k", "ordinary", NODES="1", BURSTS="12"),
         **_figures("--gate_cost", "-k", "kubelets_work", NODES="1", POLICY="best-effort"),
     }
     for key, (name, max_ratio) in ROWS.items():
