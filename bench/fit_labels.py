@@ -28,6 +28,6 @@ def measure_fit_labels() -> Iterator[Row]:
     if not found:
         raise RuntimeError(f"{command}: {done.stdout[-4000:]}")
     on, off, writes = map(float, found.groups())
-    name = "fit labels: the scheduler's time for a pod of a wave, beside no labels"
+    name = "fit labels: the scheduler's time for a bound pod, beside no labels"
     yield Row(name, "ms", 1000 / on, 1000 / off, max_ratio=1 / MIN_THROUGHPUT)
     yield Row("fit labels: writes of its Node in a pod's life", "writes", writes, 0, max_value=MAX_WRITES)

@@ -41,6 +41,7 @@ class Result:
     """The pods of the waves, without the first fill. ``seconds`` is the time until the scheduler was done."""
 
     pods: int = 0
+    bound: int = 0
     split: int = 0
     denied: int = 0
     retried: int = 0
@@ -51,7 +52,8 @@ class Result:
 
     @property
     def rate(self) -> float:
-        return self.pods / self.seconds
+        """Bindings a second. A pod that finds no node costs little, and only the twin has many of those."""
+        return self.bound / self.seconds
 
 
 class Waves:
@@ -82,6 +84,7 @@ class Waves:
             nodes.delete([pod for pod in pods if pod not in nodes.running])
             if wave:
                 result.pods += len(pods)
+                result.bound += len(nodes.bound.keys() & pods)
                 result.split += sum(pod in nodes.placed and nodes.placed[pod].split for pod in pods)
                 result.denied += len(nodes.denied.intersection(pods))
                 result.retried += len(nodes.denied.intersection(pods, nodes.placed))
