@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from bench.parts import ROOT, printed_figures
 from bench.stats import Row
 
-WAVES = 17
-"""Of six pods each: a share of 1 % needs a hundred pods."""
+ROUNDS = 9
+"""Of twelve pods for each request: a share of 1 % needs a hundred pods."""
 MAX_MISPLACED_PERCENT, MAX_TIME_RATIO = 1.0, 1.5
 ADVISED_REQUEST = "500m"
 """The time has a limit only with ``doctor``'s advice. The default request is too small to keep it."""
@@ -22,7 +22,7 @@ def measure_busy() -> Iterator[Row]:
         print("bench: skipped the saturated node, which needs root", file=sys.stderr)
         return
     command = [str(ROOT / "e2e/run.sh"), "--capture=no", "test_busy_node.py::test_figures"]
-    figures = printed_figures(command, {"NUMAPLACE_E2E_BUSY_WAVES": str(WAVES), **os.environ})
+    figures = printed_figures(command, {"NUMAPLACE_E2E_BUSY_ROUNDS": str(ROUNDS), **os.environ})
     for key, values in figures.items():
         kind, request = key.split("_")
         name = f"saturated cores, CPU request {request}"

@@ -14,7 +14,7 @@ from harness.kubelet import kubelet_minor
 from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.doctor.checks.daemon import LEAST_STARVED
 
-WAVES = int(os.environ.get("NUMAPLACE_E2E_BUSY_WAVES", "0"))
+ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
 CORES = {max(os.sched_getaffinity(0))}
 """The node has one core, so that other tests keep theirs. More cores with a job each give the same share."""
 
@@ -54,28 +54,34 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
     )
 
 
-@pytest.mark.skipif(not WAVES, reason="a measurement for `python -m bench --only busy`")
-@pytest.mark.timeout(300 + 120 * WAVES)
+@pytest.mark.skipif(not ROUNDS, reason="a measurement for `python -m bench --only busy`")
+@pytest.mark.timeout(300 + 240 * ROUNDS)
 def test_figures(tools, scratch, logs):
-    sizes = (1, 2, 2, 1, 1, 1)
-
-    def pod_ms(waves):
-        return 1000 * sum(one.seconds for one in waves) / (WAVES * len(sizes))
+    """The twin and the requests alternate, because a machine's speed drifts by more than the daemon costs."""
+    sizes, waves_of_round = (1, 2, 2, 1, 1, 1), 2
+    # The slow default comes last, so that the others run within seconds of their twin.
+    requests = {"500m": 500, "1000m": 1000, "default": DEFAULT_MILLICORES}
+    twin, waves_with = [], {name: [] for name in requests}
 
     with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
         node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
-        twin = [node.wave(sizes, saturated=True) for _ in range(WAVES)]
-        with node.daemon() as daemon:
-            idle = node.wave(sizes, saturated=False)
+        for _ in range(ROUNDS):
+            twin += [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
+            with node.daemon() as daemon:
+                idle = node.wave(sizes, saturated=False)
+                for name, request in requests.items():
+                    node.weights.request(DAEMON, request)
+                    waves_with[name] += [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
+                assert daemon.terminate() == 0
 
-            def misplaced_percent(waves):
-                differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
-                return 100 * sum(differs) / len(differs)
+    def pod_ms(waves):
+        return 1000 * sum(one.seconds for one in waves) / (len(waves) * len(sizes))
 
-            for name, request in {"default": DEFAULT_MILLICORES, "500m": 500, "1000m": 1000}.items():
-                node.weights.request(DAEMON, request)
-                waves = [node.wave(sizes, saturated=True) for _ in range(WAVES)]
-                ours, alone = misplaced_percent(waves), misplaced_percent(twin)
-                print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
-                print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
-            assert daemon.alive
+    def misplaced_percent(waves):
+        differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
+        return 100 * sum(differs) / len(differs)
+
+    for name, waves in waves_with.items():
+        ours, alone = misplaced_percent(waves), misplaced_percent(twin)
+        print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
+        print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
