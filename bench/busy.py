@@ -13,7 +13,7 @@ ROUNDS = 9
 """Of twelve pods for each request: a share of 1 % needs a hundred pods."""
 MAX_MISPLACED_PERCENT, MAX_TIME_RATIO = 1.0, 1.5
 ADVISED_REQUEST = "500m"
-"""The time has a limit only with ``doctor``'s advice. The default request is too small to keep it."""
+"""The time has a limit only with ``doctor``'s advice. The default request misses it by seconds."""
 
 
 def measure_busy() -> Iterator[Row]:
