@@ -10,9 +10,8 @@ from kubelet_side import plain_pods, pod
 from numaplace.adapters.kubelet.api import podresources_pb2 as pr
 from numaplace.adapters.kubelet.podresources.convert import (
     MAX_FORMS,
+    AllocatableDecoder,
     ListDecoder,
-    decode_allocatable,
-    decoding_allocatable,
     decoding_pod,
 )
 from numaplace.core.model.names import MARKER
@@ -57,6 +56,10 @@ replies = st.lists(pods, max_size=4).map(
 
 
 often = settings(max_examples=examples(60))
+
+
+def decode_allocatable(raw):
+    return AllocatableDecoder().decode(raw)
 
 
 def decode_pod(raw: bytes) -> PodUse | None:
@@ -189,6 +192,44 @@ def test_allocatable_keeps_all_blocks_of_one_marker():
     assert found.devices == (DeviceBlock("x/y", ("0",), (0,)),)
 
 
+def capacity(*, nodes=(0, 0, 1), cpus=(0, 1, 2), gib=(8, 16), reverse=False):
+    """Return a response with a VF on each of ``nodes``, and with so much memory on two NUMA nodes."""
+    order, message = reversed if reverse else list, pr.AllocatableResourcesResponse()
+    message.cpu_ids.extend(order(cpus))
+    for number, node in order(list(enumerate(nodes))):
+        message.devices.add(resource_name="x/vf", device_ids=[str(number)]).topology.nodes.add(ID=node)
+    for node, size in order(list(enumerate(gib))):
+        message.memory.add(memory_type="memory", size=size << 30).topology.nodes.add(ID=node)
+    return message.SerializeToString()
+
+
+def test_a_capacity_in_another_order_is_the_same_object():
+    decoder = AllocatableDecoder()
+    assert capacity() != capacity(reverse=True)
+    assert decoder.decode(capacity()) is decoder.decode(capacity(reverse=True))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"nodes": (0, 0)}, {"nodes": (0, 0, 1, 1)}, {"nodes": (0, 1, 0)}, {"cpus": (0, 1)}, {"gib": (16, 8)}],
+    ids=str,
+)
+def test_each_change_of_the_capacity_is_decoded(change):
+    decoder = AllocatableDecoder()
+    before, changed, again = map(decoder.decode, (capacity(), capacity(**change), capacity()))
+    assert changed == decode_allocatable(capacity(**change))
+    assert changed != before == again
+
+
+def test_an_invalid_capacity_is_rejected_each_time():
+    decoder = AllocatableDecoder()
+    before = decoder.decode(capacity())
+    for _ in range(2):
+        with pytest.raises(PeerError, match="CPUs -1 to 0"):
+            decoder.decode(capacity(cpus=(-1, 0)))
+    assert decoder.decode(capacity()) == before
+
+
 @pytest.mark.parametrize("decode", [ListDecoder().decode, decode_allocatable, decode_pod])
 def test_nonsense_is_named_as_such(decode):
     with pytest.raises(PeerError) as caught:
@@ -245,7 +286,7 @@ def test_a_large_reply_is_decoded_in_many_steps() -> None:
     assert len(list(ListDecoder().decoding(raw))) >= 300
     devices = [pr.ContainerDevices(resource_name="a.com/x", device_ids=[str(one)]) for one in range(5000)]
     raw = pr.AllocatableResourcesResponse(devices=devices).SerializeToString()
-    assert len(list(decoding_allocatable(raw))) >= 10
+    assert len(list(AllocatableDecoder().decoding(raw))) >= 10
 
 
 CONTAINERS = [pr.ContainerResources(devices=[pr.ContainerDevices(device_ids=["d"])] * 4) for _ in range(10)]

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n1numaplace/adapters/kubelet/api/podresources.proto\x12\x02v1\"\x1d\n\x1b\x41llocatableResourcesRequest\"{\n\x1c\x41llocatableResourcesResponse\x12%\n\x07\x64\x65vices\x18\x01 \x03(\x0b\x32\x14.v1.ContainerDevices\x12\x0f\n\x07\x63pu_ids\x18\x02 \x03(\x03\x12#\n\x06memory\x18\x03 \x03(\x0b\x32\x13.v1.ContainerMemory\"\x19\n\x17ListPodResourcesRequest\"C\n\x18ListPodResourcesResponse\x12\'\n\rpod_resources\x18\x01 \x03(\x0b\x32\x10.v1.PodResources\"\x1a\n\nListedPods\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"\x91\x01\n\x0cPodResources\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12*\n\ncontainers\x18\x03 \x03(\x0b\x32\x16.v1.ContainerResources\x12\x0f\n\x07\x63pu_ids\x18\x04 \x03(\x03\x12#\n\x06memory\x18\x05 \x03(\x0b\x32\x13.v1.ContainerMemory\"\xaf\x01\n\x12\x43ontainerResources\x12\x0c\n\x04name\x18\x01 \x01(\t\x12%\n\x07\x64\x65vices\x18\x02 \x03(\x0b\x32\x14.v1.ContainerDevices\x12\x0f\n\x07\x63pu_ids\x18\x03 \x03(\x03\x12#\n\x06memory\x18\x04 \x03(\x0b\x32\x13.v1.ContainerMemory\x12.\n\x11\x64ynamic_resources\x18\x05 \x03(\x0b\x32\x13.v1.DynamicResource\"X\n\x0f\x43ontainerMemory\x12\x13\n\x0bmemory_type\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x04\x12\"\n\x08topology\x18\x03 \x01(\x0b\x32\x10.v1.TopologyInfo\"a\n\x10\x43ontainerDevices\x12\x15\n\rresource_name\x18\x01 \x01(\t\x12\x12\n\ndevice_ids\x18\x02 \x03(\t\x12\"\n\x08topology\x18\x03 \x01(\x0b\x32\x10.v1.TopologyInfo\"+\n\x0cTopologyInfo\x12\x1b\n\x05nodes\x18\x01 \x03(\x0b\x32\x0c.v1.NUMANode\"\x16\n\x08NUMANode\x12\n\n\x02ID\x18\x01 \x01(\x03\"j\n\x0f\x44ynamicResource\x12\x12\n\nclaim_name\x18\x02 \x01(\t\x12\x17\n\x0f\x63laim_namespace\x18\x03 \x01(\t\x12*\n\x0f\x63laim_resources\x18\x04 \x03(\x0b\x32\x11.v1.ClaimResource\"\x94\x01\n\rClaimResource\x12\"\n\x0b\x63\x64i_devices\x18\x01 \x03(\x0b\x32\r.v1.CDIDevice\x12\x13\n\x0b\x64river_name\x18\x02 \x01(\t\x12\x11\n\tpool_name\x18\x03 \x01(\t\x12\x13\n\x0b\x64\x65vice_name\x18\x04 \x01(\t\x12\x15\n\x08share_id\x18\x05 \x01(\tH\x00\x88\x01\x01\x42\x0b\n\t_share_id\"\x19\n\tCDIDevice\x12\x0c\n\x04name\x18\x01 \x01(\t\"A\n\x16GetPodResourcesRequest\x12\x10\n\x08pod_name\x18\x01 \x01(\t\x12\x15\n\rpod_namespace\x18\x02 \x01(\t\"B\n\x17GetPodResourcesResponse\x12\'\n\rpod_resources\x18\x01 \x01(\x0b\x32\x10.v1.PodResources2\xfb\x01\n\x12PodResourcesLister\x12\x43\n\x04List\x12\x1b.v1.ListPodResourcesRequest\x1a\x1c.v1.ListPodResourcesResponse\"\x00\x12^\n\x17GetAllocatableResources\x12\x1f.v1.AllocatableResourcesRequest\x1a .v1.AllocatableResourcesResponse\"\x00\x12@\n\x03Get\x12\x1a.v1.GetPodResourcesRequest\x1a\x1b.v1.GetPodResourcesResponse\"\x00\x42)Z\'k8s.io/kubelet/pkg/apis/podresources/v1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n1numaplace/adapters/kubelet/api/podresources.proto\x12\x02v1\"\x1d\n\x1b\x41llocatableResourcesRequest\"{\n\x1c\x41llocatableResourcesResponse\x12%\n\x07\x64\x65vices\x18\x01 \x03(\x0b\x32\x14.v1.ContainerDevices\x12\x0f\n\x07\x63pu_ids\x18\x02 \x03(\x03\x12#\n\x06memory\x18\x03 \x03(\x0b\x32\x13.v1.ContainerMemory\"F\n\x12\x41llocatableEntries\x12\x0f\n\x07\x64\x65vices\x18\x01 \x03(\x0c\x12\x0f\n\x07\x63pu_ids\x18\x02 \x03(\x03\x12\x0e\n\x06memory\x18\x03 \x03(\x0c\"\x19\n\x17ListPodResourcesRequest\"C\n\x18ListPodResourcesResponse\x12\'\n\rpod_resources\x18\x01 \x03(\x0b\x32\x10.v1.PodResources\"\x1a\n\nListedPods\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"\x91\x01\n\x0cPodResources\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12*\n\ncontainers\x18\x03 \x03(\x0b\x32\x16.v1.ContainerResources\x12\x0f\n\x07\x63pu_ids\x18\x04 \x03(\x03\x12#\n\x06memory\x18\x05 \x03(\x0b\x32\x13.v1.ContainerMemory\"\xaf\x01\n\x12\x43ontainerResources\x12\x0c\n\x04name\x18\x01 \x01(\t\x12%\n\x07\x64\x65vices\x18\x02 \x03(\x0b\x32\x14.v1.ContainerDevices\x12\x0f\n\x07\x63pu_ids\x18\x03 \x03(\x03\x12#\n\x06memory\x18\x04 \x03(\x0b\x32\x13.v1.ContainerMemory\x12.\n\x11\x64ynamic_resources\x18\x05 \x03(\x0b\x32\x13.v1.DynamicResource\"X\n\x0f\x43ontainerMemory\x12\x13\n\x0bmemory_type\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x04\x12\"\n\x08topology\x18\x03 \x01(\x0b\x32\x10.v1.TopologyInfo\"a\n\x10\x43ontainerDevices\x12\x15\n\rresource_name\x18\x01 \x01(\t\x12\x12\n\ndevice_ids\x18\x02 \x03(\t\x12\"\n\x08topology\x18\x03 \x01(\x0b\x32\x10.v1.TopologyInfo\"+\n\x0cTopologyInfo\x12\x1b\n\x05nodes\x18\x01 \x03(\x0b\x32\x0c.v1.NUMANode\"\x16\n\x08NUMANode\x12\n\n\x02ID\x18\x01 \x01(\x03\"j\n\x0f\x44ynamicResource\x12\x12\n\nclaim_name\x18\x02 \x01(\t\x12\x17\n\x0f\x63laim_namespace\x18\x03 \x01(\t\x12*\n\x0f\x63laim_resources\x18\x04 \x03(\x0b\x32\x11.v1.ClaimResource\"\x94\x01\n\rClaimResource\x12\"\n\x0b\x63\x64i_devices\x18\x01 \x03(\x0b\x32\r.v1.CDIDevice\x12\x13\n\x0b\x64river_name\x18\x02 \x01(\t\x12\x11\n\tpool_name\x18\x03 \x01(\t\x12\x13\n\x0b\x64\x65vice_name\x18\x04 \x01(\t\x12\x15\n\x08share_id\x18\x05 \x01(\tH\x00\x88\x01\x01\x42\x0b\n\t_share_id\"\x19\n\tCDIDevice\x12\x0c\n\x04name\x18\x01 \x01(\t\"A\n\x16GetPodResourcesRequest\x12\x10\n\x08pod_name\x18\x01 \x01(\t\x12\x15\n\rpod_namespace\x18\x02 \x01(\t\"B\n\x17GetPodResourcesResponse\x12\'\n\rpod_resources\x18\x01 \x01(\x0b\x32\x10.v1.PodResources2\xfb\x01\n\x12PodResourcesLister\x12\x43\n\x04List\x12\x1b.v1.ListPodResourcesRequest\x1a\x1c.v1.ListPodResourcesResponse\"\x00\x12^\n\x17GetAllocatableResources\x12\x1f.v1.AllocatableResourcesRequest\x1a .v1.AllocatableResourcesResponse\"\x00\x12@\n\x03Get\x12\x1a.v1.GetPodResourcesRequest\x1a\x1b.v1.GetPodResourcesResponse\"\x00\x42)Z\'k8s.io/kubelet/pkg/apis/podresources/v1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,34 +36,36 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ALLOCATABLERESOURCESREQUEST']._serialized_end=86
   _globals['_ALLOCATABLERESOURCESRESPONSE']._serialized_start=88
   _globals['_ALLOCATABLERESOURCESRESPONSE']._serialized_end=211
-  _globals['_LISTPODRESOURCESREQUEST']._serialized_start=213
-  _globals['_LISTPODRESOURCESREQUEST']._serialized_end=238
-  _globals['_LISTPODRESOURCESRESPONSE']._serialized_start=240
-  _globals['_LISTPODRESOURCESRESPONSE']._serialized_end=307
-  _globals['_LISTEDPODS']._serialized_start=309
-  _globals['_LISTEDPODS']._serialized_end=335
-  _globals['_PODRESOURCES']._serialized_start=338
-  _globals['_PODRESOURCES']._serialized_end=483
-  _globals['_CONTAINERRESOURCES']._serialized_start=486
-  _globals['_CONTAINERRESOURCES']._serialized_end=661
-  _globals['_CONTAINERMEMORY']._serialized_start=663
-  _globals['_CONTAINERMEMORY']._serialized_end=751
-  _globals['_CONTAINERDEVICES']._serialized_start=753
-  _globals['_CONTAINERDEVICES']._serialized_end=850
-  _globals['_TOPOLOGYINFO']._serialized_start=852
-  _globals['_TOPOLOGYINFO']._serialized_end=895
-  _globals['_NUMANODE']._serialized_start=897
-  _globals['_NUMANODE']._serialized_end=919
-  _globals['_DYNAMICRESOURCE']._serialized_start=921
-  _globals['_DYNAMICRESOURCE']._serialized_end=1027
-  _globals['_CLAIMRESOURCE']._serialized_start=1030
-  _globals['_CLAIMRESOURCE']._serialized_end=1178
-  _globals['_CDIDEVICE']._serialized_start=1180
-  _globals['_CDIDEVICE']._serialized_end=1205
-  _globals['_GETPODRESOURCESREQUEST']._serialized_start=1207
-  _globals['_GETPODRESOURCESREQUEST']._serialized_end=1272
-  _globals['_GETPODRESOURCESRESPONSE']._serialized_start=1274
-  _globals['_GETPODRESOURCESRESPONSE']._serialized_end=1340
-  _globals['_PODRESOURCESLISTER']._serialized_start=1343
-  _globals['_PODRESOURCESLISTER']._serialized_end=1594
+  _globals['_ALLOCATABLEENTRIES']._serialized_start=213
+  _globals['_ALLOCATABLEENTRIES']._serialized_end=283
+  _globals['_LISTPODRESOURCESREQUEST']._serialized_start=285
+  _globals['_LISTPODRESOURCESREQUEST']._serialized_end=310
+  _globals['_LISTPODRESOURCESRESPONSE']._serialized_start=312
+  _globals['_LISTPODRESOURCESRESPONSE']._serialized_end=379
+  _globals['_LISTEDPODS']._serialized_start=381
+  _globals['_LISTEDPODS']._serialized_end=407
+  _globals['_PODRESOURCES']._serialized_start=410
+  _globals['_PODRESOURCES']._serialized_end=555
+  _globals['_CONTAINERRESOURCES']._serialized_start=558
+  _globals['_CONTAINERRESOURCES']._serialized_end=733
+  _globals['_CONTAINERMEMORY']._serialized_start=735
+  _globals['_CONTAINERMEMORY']._serialized_end=823
+  _globals['_CONTAINERDEVICES']._serialized_start=825
+  _globals['_CONTAINERDEVICES']._serialized_end=922
+  _globals['_TOPOLOGYINFO']._serialized_start=924
+  _globals['_TOPOLOGYINFO']._serialized_end=967
+  _globals['_NUMANODE']._serialized_start=969
+  _globals['_NUMANODE']._serialized_end=991
+  _globals['_DYNAMICRESOURCE']._serialized_start=993
+  _globals['_DYNAMICRESOURCE']._serialized_end=1099
+  _globals['_CLAIMRESOURCE']._serialized_start=1102
+  _globals['_CLAIMRESOURCE']._serialized_end=1250
+  _globals['_CDIDEVICE']._serialized_start=1252
+  _globals['_CDIDEVICE']._serialized_end=1277
+  _globals['_GETPODRESOURCESREQUEST']._serialized_start=1279
+  _globals['_GETPODRESOURCESREQUEST']._serialized_end=1344
+  _globals['_GETPODRESOURCESRESPONSE']._serialized_start=1346
+  _globals['_GETPODRESOURCESRESPONSE']._serialized_end=1412
+  _globals['_PODRESOURCESLISTER']._serialized_start=1415
+  _globals['_PODRESOURCESLISTER']._serialized_end=1666
 # @@protoc_insertion_point(module_scope)

@@ -12,7 +12,7 @@ from typing import Protocol
 
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.calls import CallObserver, SocketCalls
-from numaplace.adapters.kubelet.podresources.convert import ListDecoder, decoding_allocatable, decoding_pod
+from numaplace.adapters.kubelet.podresources.convert import AllocatableDecoder, ListDecoder, decoding_pod
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.util.errors import InputError, PeerError
 
@@ -60,6 +60,7 @@ class SocketPodResources:
             path, api="PodResources", service="v1.PodResourcesLister", methods=_METHODS, observe=observe
         )
         self._decoder = ListDecoder()
+        self._capacity = AllocatableDecoder()
 
     async def list(self, *, timeout_seconds: float) -> tuple[PodUse, ...]:
         request = pb.ListPodResourcesRequest()
@@ -79,7 +80,7 @@ class SocketPodResources:
     async def allocatable(self, *, timeout_seconds: float) -> Allocatable:
         request = pb.AllocatableResourcesRequest()
         return await self._calls.call(
-            "GetAllocatableResources", request, decoding_allocatable, timeout_seconds=timeout_seconds
+            "GetAllocatableResources", request, self._capacity.decoding, timeout_seconds=timeout_seconds
         )
 
     async def close(self) -> None:

@@ -165,6 +165,16 @@ def _check_size(*, parts: int = 0, resources: int) -> None:
         raise too_large(f"more than {MAX_PARTS} containers, blocks, devices and groups of CPUs")
 
 
+def _check_devices(count: int) -> None:
+    if count > MAX_DEVICES:
+        raise too_large(f"more than {MAX_DEVICES} devices")
+
+
+def _check_cpus(count: int) -> None:
+    if count > MAX_CPU + 1:
+        raise too_large(f"a list of more than {MAX_CPU + 1} CPUs")
+
+
 def _split(raw: bytes) -> list[bytes]:
     """Return the bytes of each pod of a List reply."""
     forms = parsed(pb.ListedPods(), raw).pods[:]
@@ -174,16 +184,38 @@ def _split(raw: bytes) -> list[bytes]:
     return forms
 
 
-def decode_allocatable(raw: bytes) -> Allocatable:
-    return at_once(decoding_allocatable(raw))
+class AllocatableDecoder:
+    """Decodes GetAllocatableResources responses. An unchanged capacity gives the same object as before.
+
+    The attached relay reads the capacity after each allocation, and the gate with each List, but it seldom
+    changes. The kubelet sends one entry for each device, in a new order each time. Sorting those entries as
+    bytes costs a small part of decoding them.
+    """
+
+    def __init__(self) -> None:
+        self._entries: tuple[list[bytes], list[int], list[bytes]] | None = None
+        self._allocatable = Allocatable()
+
+    def decode(self, raw: bytes) -> Allocatable:
+        """Return the capacity; ``PeerError`` if the response is invalid or too large."""
+        return at_once(self.decoding(raw))
+
+    def decoding(self, raw: bytes) -> Generator[None, None, Allocatable]:
+        """Do as ``decode`` in steps, of which none takes long."""
+        message = parsed(pb.AllocatableEntries(), raw)
+        _check_devices(len(message.devices))
+        _check_cpus(len(message.cpu_ids))
+        entries = sorted(message.devices[:]), sorted(message.cpu_ids[:]), sorted(message.memory[:])
+        if entries != self._entries:
+            yield
+            self._allocatable = yield from _allocatable_of(parsed(pb.AllocatableResourcesResponse(), raw))
+            self._entries = entries
+        return self._allocatable
 
 
-def decoding_allocatable(raw: bytes) -> Generator[None, None, Allocatable]:
-    """Return a GetAllocatableResources reply as a value; ``PeerError`` if it is invalid or too large."""
-    message = parsed(pb.AllocatableResourcesResponse(), raw)
-    blocks = _with_one_marker(message.devices) if len(message.devices) <= MAX_DEVICES else None
-    if blocks is None or sum(len(one.device_ids) for one in blocks) > MAX_DEVICES:
-        raise too_large(f"more than {MAX_DEVICES} devices")
+def _allocatable_of(message: pb.AllocatableResourcesResponse) -> Generator[None, None, Allocatable]:
+    blocks = _with_one_marker(message.devices)
+    _check_devices(sum(len(one.device_ids) for one in blocks))
     devices: list[DeviceBlock] = []
     for start in range(0, len(blocks), _ENTRIES_AT_ONCE):
         devices += _blocks(blocks[start : start + _ENTRIES_AT_ONCE])
@@ -281,8 +313,7 @@ def _cpus(
     """Return the CPUs; ``PeerError`` for ids that no CPU has: to count with them takes all memory."""
     if not message.cpu_ids:
         return _NO_CPUS
-    if len(message.cpu_ids) > MAX_CPU + 1:
-        raise too_large(f"a list of more than {MAX_CPU + 1} CPUs")
+    _check_cpus(len(message.cpu_ids))
     cpus = frozenset(message.cpu_ids)
     if min(cpus) < 0 or max(cpus) > MAX_CPU:
         raise PeerError(f"the kubelet's response has CPUs {min(cpus)} to {max(cpus)}", code="DECODE")

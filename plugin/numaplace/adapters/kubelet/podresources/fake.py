@@ -13,7 +13,7 @@ from google.protobuf import json_format
 from google.protobuf.message import Message
 
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
-from numaplace.adapters.kubelet.podresources.convert import ListDecoder, decode_allocatable
+from numaplace.adapters.kubelet.podresources.convert import AllocatableDecoder, ListDecoder
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.util.errors import PeerError
 
@@ -36,7 +36,7 @@ class FakePodResources:
 
     async def allocatable(self, *, timeout_seconds: float) -> Allocatable:
         message = self._read("GetAllocatableResources", "allocatable.json", pb.AllocatableResourcesResponse())
-        return decode_allocatable(message.SerializeToString())
+        return AllocatableDecoder().decode(message.SerializeToString())
 
     async def close(self) -> None:
         """Nothing is open."""

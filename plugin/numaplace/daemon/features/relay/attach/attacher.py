@@ -42,6 +42,7 @@ from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.relay import NotAttached, UnattachedResource
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
@@ -121,7 +122,8 @@ class Attacher:
         self._due = asyncio.Event()
         self._retry = False
         self._obstacles: Mapping[ResourceName, UnattachedResource] = {}
-        self._allocatable: frozenset[ResourceName] = frozenset()
+        self._devices: Mapping[ResourceName, Sequence[Device]] = {}
+        self._devices_basis: tuple[Allocatable, Collection[int]] | None = None
         self._bypasses: deque[tuple[ResourceName, float]] = deque(maxlen=MAX_RECENT)
         self._connections_read_at = self._clock()
         self._crash_loop: CrashLoop
@@ -222,7 +224,7 @@ class Attacher:
             plugin.front.end("a pod got devices without a call to numaplace")
 
     def _rivals(self, plugin: AttachedPlugin) -> list[Path]:
-        return plugin.survey.rivals(self._relay.rules, self._allocatable - {plugin.name})
+        return plugin.survey.rivals(self._relay.rules, self._devices.keys() - {plugin.name})
 
     async def _leave_disconnected_plugins(self) -> None:
         """Leave each plugin whose stream to the kubelet has ended, although its process still listens."""
@@ -265,12 +267,11 @@ class Attacher:
         except PeerError:
             self._retry = True
             return
-        devices = healthy_devices(allocatable, known_nodes=self._context.vendors.known_nodes())
-        self._allocatable = frozenset(devices)
         attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
-        changed = [plugin.take(devices.get(plugin.name, ())) for plugin in attached]
+        changed = self._take_devices(allocatable, attached)
+        devices = self._devices
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
-        if any(changed) or (attached and uncalled):
+        if changed or (attached and uncalled):
             # Also lists the pods, which shows a bypass.
             facts.poller.refresh_allocatable()
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
@@ -285,6 +286,19 @@ class Attacher:
             if obstacle != self._obstacles.get(name):
                 self._report.not_attached(name, obstacle.code, obstacle.reason)
         self._obstacles = obstacles
+
+    def _take_devices(self, allocatable: Allocatable, attached: Collection[AttachedPlugin]) -> bool:
+        """Give each plugin its healthy devices; return whether those of any plugin have changed.
+
+        Most scans follow an allocation and find the same capacity, so they skip the work for each device.
+        """
+        known_nodes = self._context.vendors.known_nodes()
+        if (allocatable, known_nodes) == self._devices_basis:
+            return False
+        self._devices_basis = allocatable, known_nodes
+        self._devices = healthy_devices(allocatable, known_nodes=known_nodes)
+        changed = [plugin.take(self._devices.get(plugin.name, ())) for plugin in attached]
+        return any(changed)
 
     def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
         """Return whether no endpoint of a numaplace can have kept the devices healthy during the scan."""
@@ -368,7 +382,7 @@ class Attacher:
             name: tuple(one.sockets) for name, one in self._relay.resources.items() if one.redirected
         }
         take = partial(
-            take_survey, socket, self._relay.rules, allocatable=self._allocatable, redirected=redirected
+            take_survey, socket, self._relay.rules, allocatable=self._devices.keys(), redirected=redirected
         )
         async with asyncio.timeout(READ_SECONDS):
             return await in_thread(take, name="plugin sockets")
