@@ -14,7 +14,6 @@ from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import lru_cache
 
 from numaplace.core.model.device import Device, DeviceTable, natural_key
 from numaplace.core.model.names import DeviceId, ResourceName
@@ -26,13 +25,9 @@ PickOrder = Callable[[Iterable[DeviceId]], Sequence[DeviceId]]
 NO_DEVICES: frozenset[DeviceId] = frozenset()
 
 
-_cached_key = lru_cache(maxsize=1024)(natural_key)
-"""A simulation sorts the same ids for each container."""
-
-
 def natural_order(ids: Iterable[DeviceId]) -> Sequence[DeviceId]:
     """Return the ids in natural order: the repeatable ``PickOrder``."""
-    return sorted(ids, key=_cached_key)
+    return sorted(ids, key=natural_key)
 
 
 class AllocationFailure(StrEnum):

@@ -143,10 +143,12 @@ _PCI_NAME = r"[0-9a-f]{4,8}:[0-9a-f]{2}(?::[0-9a-f]{2}\.[0-7])?"
 _NUMBER = re.compile(rf"({_PCI_NAME}|\d+)")
 
 
+@lru_cache(maxsize=1024)
 def natural_key(text: str) -> tuple[tuple[int, int, str], ...]:
     """Return a sort key under which ``vf2`` comes before ``vf10``; ties are broken by the plain text.
 
-    PCI addresses are hexadecimal: ``0000:0f:00.0`` comes after ``0000:07:00.0``, as everywhere else.
+    PCI addresses are hexadecimal: ``0000:0f:00.0`` comes after ``0000:07:00.0``, as everywhere else. The keys
+    are cached, because the same ids are sorted for each container.
     """
     parts = (
         # By length, then by digits: int() refuses thousands of them.

@@ -205,15 +205,18 @@ class VariablesFeature(Feature):
         limits = recipient.container.limits
         requested = [name for name in limits if limits[name] and is_device(name)]
         paired = {*self._of_kind(DeviceKind.GPU, requested), *self._of_kind(DeviceKind.NIC, requested)}
-        if not paired <= self._resources_with_capacity():
+        if self._without_capacity(paired):
             # Either its plugin has just registered, or it is an extended resource without devices.
             await self.services.poller.live_with_capacity(timeout_seconds=self._limit_seconds)
-        return {name: set[DeviceId]() for name in sorted(paired & self._resources_with_capacity())} | held
+        return {name: set[DeviceId]() for name in sorted(paired - self._without_capacity(paired))} | held
 
-    def _resources_with_capacity(self) -> set[ResourceName]:
+    def _without_capacity(self, resources: set[ResourceName]) -> set[ResourceName]:
         state = self.services.state.now
-        allocatable = state.observation.allocatable.devices if state.observation else ()
-        return {*state.devices, *state.claims.devices, *(block.resource for block in allocatable)}
+        others = resources.difference(state.devices, state.claims.devices)
+        if others and state.observation:
+            # The kubelet reports a block for each device, so its blocks are searched last.
+            others.difference_update(block.resource for block in state.observation.allocatable.devices)
+        return others
 
     async def _claimed(self, recipient: Recipient) -> tuple[DeviceBlock, ...]:
         pod = recipient.pod
