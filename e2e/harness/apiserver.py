@@ -5,13 +5,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 import yaml
 from doubles.apiserver import FakeApiServer
+from numaplace.gate.certificates import self_signed
 
 from harness.kubelet import NODE_NAME, Kubelet
 from harness.pods import Pod
+
+_SERVER_NAME = "kubernetes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +38,10 @@ class Cluster:
         spec = {**manifest["spec"], "nodeName": NODE_NAME}
         self.api.put({**manifest, "metadata": metadata, "spec": spec, "status": {"phase": "Pending"}})
 
+    def serve_configz(self, kubelet: Kubelet) -> None:
+        """Serve the kubelet's configuration. Without it, a daemon repeats its request."""
+        self.api.kubelets[NODE_NAME] = kubelet.configz()
+
     def mirror(self, kubelet: Kubelet) -> None:
         """Have the kubelet's pods as they are now: a kubelet with an API server does so by mirror pods."""
         items = kubelet.pod_objects()
@@ -46,13 +54,19 @@ class Cluster:
 
 @contextlib.contextmanager
 def fake_cluster(folder: Path) -> Iterator[Cluster]:
-    """Serve while the context is open; ``folder`` gets a kubeconfig."""
-    server = FakeApiServer()
-    with server.serving() as url:
-        file = folder / "kubeconfig"
+    """Serve while the context is open; ``folder`` gets a kubeconfig.
+
+    As in a real cluster, the server has an authority of its own. Without one, the daemon would load all of
+    the system's authorities each minute, which takes a starved daemon longer than its limit.
+    """
+    server, pair = FakeApiServer(), self_signed(_SERVER_NAME, datetime.now(UTC))
+    with server.serving(tls=pair.context) as url:
+        file, authority = folder / "kubeconfig", folder / "authority.crt"
+        authority.write_bytes(pair.pem)
+        cluster = {"server": url, "certificate-authority": str(authority), "tls-server-name": _SERVER_NAME}
         document = {
             "current-context": "c",
-            "clusters": [{"name": "k", "cluster": {"server": url}}],
+            "clusters": [{"name": "k", "cluster": cluster}],
             "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
             "users": [{"name": "u", "user": {"token": "t"}}],
         }

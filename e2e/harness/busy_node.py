@@ -138,6 +138,6 @@ def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection
             plugin.start()
             node.wait_for_devices(vendor.resource, len(devices))
             weights.move(plugin.process.pid, SYSTEM)
-        yield BusyNode(
-            site, stack.enter_context(fake_cluster(node.folder)), weights, site.hardware.root_port_of
-        )
+        cluster = stack.enter_context(fake_cluster(node.folder))
+        cluster.serve_configz(node.kubelet)
+        yield BusyNode(site, cluster, weights, site.hardware.root_port_of)

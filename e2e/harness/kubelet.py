@@ -225,6 +225,9 @@ class Kubelet:
         """Return the pods of the kubelet's own /pods page, whole."""
         return json.loads(self._page("pods")).get("items") or []
 
+    def configz(self) -> dict[str, Any]:
+        return json.loads(self._page("configz"))["kubeletconfig"]
+
     def metrics(self) -> str:
         """Return the kubelet's own metrics page."""
         return self._page("metrics").decode()
