@@ -28,6 +28,8 @@ def measure_busy() -> Iterator[Row]:
         name = f"saturated cores, CPU request {request}"
         if kind == "misplaced":
             yield Row(f"{name}: pods not placed as when idle", "%", *values, max_value=MAX_MISPLACED_PERCENT)
+        elif kind == "bare":
+            yield Row(f"{name}: a pod's start with a bare relay, beside no numaplace", "ms", *values)
         else:
             limit = MAX_TIME_RATIO if request == ADVISED_REQUEST else None
             yield Row(f"{name}: a pod's start, beside no numaplace", "ms", *values, max_ratio=limit)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from collections import defaultdict
 
 import pytest
 from harness.busy_node import DEFAULT_MILLICORES, busy_node
@@ -61,18 +62,26 @@ def test_figures(tools, scratch, logs):
     sizes, waves_of_round = (1, 2, 2, 1, 1, 1), 2
     # The slow default comes last, so that the others run within seconds of their twin.
     requests = {"500m": 500, "1000m": 1000, "default": DEFAULT_MILLICORES}
-    twin, waves_with = [], {name: [] for name in requests}
+    twin, waves_with, waves_with_bare_relay = [], defaultdict(list), defaultdict(list)
+
+    def saturated_waves():
+        return [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
 
     with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
         node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
         for _ in range(ROUNDS):
-            twin += [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
+            twin += saturated_waves()
             with node.daemon() as daemon:
                 idle = node.wave(sizes, saturated=False)
                 for name, request in requests.items():
                     node.weights.request(DAEMON, request)
-                    waves_with[name] += [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
+                    waves_with[name] += saturated_waves()
                 assert daemon.terminate() == 0
+            with node.bare_relay():
+                node.wave(sizes, saturated=False)
+                for name in ("default", "500m"):
+                    node.weights.request(DAEMON, requests[name])
+                    waves_with_bare_relay[name] += saturated_waves()
 
     def pod_ms(waves):
         return 1000 * sum(one.seconds for one in waves) / (len(waves) * len(sizes))
@@ -85,3 +94,5 @@ def test_figures(tools, scratch, logs):
         ours, alone = misplaced_percent(waves), misplaced_percent(twin)
         print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
         print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
+    for name, waves in waves_with_bare_relay.items():
+        print(f"figure bare_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")

@@ -7,6 +7,7 @@ attaches to them, as with ``goal: spread``. The plugins share the kubelet's cgro
 from __future__ import annotations
 
 import contextlib
+import sys
 import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ import yaml
 from numaplace.config.schema import Config
 from numaplace.core.model.device import Device
 
+from harness import bare_relay
 from harness.apiserver import Cluster, fake_cluster
 from harness.backend import Tools
 from harness.cpu_weights import DAEMON, SYSTEM, WeightedNode, millicores, weighted_node
@@ -27,11 +29,13 @@ from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.personas import PersonaProcess
 from harness.pods import Pod, unique
+from harness.process import Process
 from harness.waiters import until
 
 _VALUES = yaml.safe_load((Path(__file__).parents[2] / "charts/numaplace/values.yaml").read_text())
 DEFAULT_MILLICORES = millicores(_VALUES["resources"]["requests"]["cpu"])
 _DEFAULT_DEADLINE = _VALUES["config"].get("deadline", f"{Config().deadline_seconds}s")
+_VENDORS = (personas.NVIDIA, personas.SRIOV)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +121,26 @@ class BusyNode:
             finally:
                 daemon.kill()
 
+    @contextlib.contextmanager
+    def bare_relay(self) -> Iterator[None]:
+        """Run a relay that only forwards the kubelet's calls, in the daemon's cgroup."""
+        node = self.site.node
+        plugins = [f"{vendor.resource}={vendor.socket}" for vendor in _VENDORS]
+        command = [sys.executable, bare_relay.__file__, str(node.kubelet.device_plugins), *plugins]
+        relay = Process(command, node.folder / unique("bare-relay"))
+        try:
+            until(
+                lambda: bare_relay.ATTACHED in relay.log.read_text().splitlines(),
+                "the bare relay to attach",
+                detail=relay.log.read_text,
+            )
+            self.weights.move(relay.pid, DAEMON)
+            yield
+        finally:
+            relay.kill()
+            for socket in node.kubelet.device_plugins.glob("bare-*"):
+                socket.unlink()
+
 
 @contextlib.contextmanager
 def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection[int]) -> Iterator[BusyNode]:
@@ -130,7 +154,7 @@ def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection
         weights.move(pid, SYSTEM)
         # The daemon learns the kubelet's version from its process.
         (site.hardware.root / f"proc/{pid}").symlink_to(f"/proc/{pid}")
-        for vendor in (personas.NVIDIA, personas.SRIOV):
+        for vendor in _VENDORS:
             plugin = PersonaProcess(vendor, node.kubelet.device_plugins, node.folder)
             devices = site.hardware.devices[vendor.resource]
             plugin.set_devices([Device(id_, (numa,)) for id_, numa in devices.items()])
