@@ -221,6 +221,15 @@ def test_each_change_of_the_capacity_is_decoded(change):
     assert changed != before == again
 
 
+def test_a_change_of_only_the_markers_is_decoded():
+    """Such capacities compare as equal, but steering reads from the markers which list the kubelet uses."""
+    decoder = AllocatableDecoder()
+    for node in (0, 1):
+        message = pr.AllocatableResourcesResponse()
+        message.devices.add(resource_name=MARKER, device_ids=["0"]).topology.nodes.add(ID=node)
+        assert decoder.decode(message.SerializeToString()).markers == (DeviceBlock(MARKER, ("0",), (node,)),)
+
+
 def test_an_invalid_capacity_is_rejected_each_time():
     decoder = AllocatableDecoder()
     before = decoder.decode(capacity())
