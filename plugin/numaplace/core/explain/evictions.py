@@ -51,9 +51,10 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
         pod for pod in now.pods if any(one.devices or one.cpus or one.memory for one in pod.containers)
     )
     now, members = merged_sharers(replace(now, pods=tuple(holding)))
+    capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
     # Pods that have to leave together weigh more than any single pod.
     weights = {
-        pod.key: _weight(now, pod) + (len(members[pod.key]) - 1) * len(now.tallies) for pod in now.pods
+        pod.key: _weight(now, pod, capacity) + (len(members[pod.key]) - 1) * len(capacity) for pod in now.pods
     }
     freed: dict[PodKey, list[Held]] = {pod.key: [] for pod in now.pods}
     for pod in now.pods:
@@ -159,9 +160,8 @@ def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
     return replace(container, devices=tuple(blocks))
 
 
-def _weight(now: Snapshot, pod: PodUse) -> float:
-    """Return the share of the node that a pod has, summed over the resources."""
-    capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
+def _weight(now: Snapshot, pod: PodUse, capacity: Amounts) -> float:
+    """Return the share of the node's ``capacity`` that a pod has, summed over the resources."""
     return sum(
         amount / (capacity.get(name) or 1)
         for container in pod.containers
