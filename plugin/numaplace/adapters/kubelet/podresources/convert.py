@@ -187,9 +187,9 @@ def _split(raw: bytes) -> list[bytes]:
 class AllocatableDecoder:
     """Decodes GetAllocatableResources responses. An unchanged capacity gives the same object as before.
 
-    The attached relay reads the capacity after each allocation, and the gate with each List, but it seldom
-    changes. The kubelet sends one entry for each device, in a new order each time. Sorting those entries as
-    bytes costs a small part of decoding them.
+    The attached relay reads the capacity after each allocation, but it seldom changes. The kubelet sends one
+    entry for each device, in a new order each time. Sorting those entries as bytes costs a small part of
+    decoding them.
     """
 
     def __init__(self) -> None:
