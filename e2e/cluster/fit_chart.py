@@ -40,7 +40,7 @@ def policies(cluster: GatedCluster, goal: str) -> Iterator[None]:
     apply_roles(cluster, objects)
     cluster.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(own))
     try:
-        cluster.wait(lambda: _terms(cluster) == (6 if goal == "pack" else 1), "the policy to act")
+        cluster.wait(lambda: _terms(cluster) == (7 if goal == "pack" else 2), "the policy to act")
         yield
     finally:
         apply_roles(cluster, cluster.chart)

@@ -54,7 +54,7 @@ spec:
         variables.spreadConstraints.exists(constraint, constraint.whenUnsatisfiable == "ScheduleAnyway") ||
         ["nodeAffinity", "podAffinity", "podAntiAffinity"].exists(kind,
           size(variables.affinity[?kind].?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) > 0)
-    # Karpenter would drop all required terms but the last before it drops a preferred term.
+    # Their order is a preference too: Karpenter tries them one after the other.
     - name: hasAlternatives
       expression: >-
         size(variables.affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution
@@ -216,10 +216,13 @@ spec:
             [leftover, variables.packSteps[0]] + variables.knownToFit)
     - name: weightedTerms
       expression: >-
-        variables.fitsWithoutDevices.map(term, [dyn(3), dyn(term)]) +
-        variables.leadingFits.map(term, [dyn(size(variables.whole) == 1 ? 3 : 1), dyn(term)]) +
-        variables.restFits.map(term, [dyn(2), dyn(term)]) +
-        variables.fuller.map(term, [dyn(3), dyn(term)])
+        variables.fitsWithoutDevices.map(term, [dyn(99), dyn(term)]) +
+        variables.leadingFits.map(term, [dyn(size(variables.whole) == 1 ? 99 : 33), dyn(term)]) +
+        variables.restFits.map(term, [dyn(66), dyn(term)]) +
+        variables.fuller.map(term, [dyn(99), dyn(term)])
+    # Karpenter requires the heaviest term. Schedulers skip an empty one.
+    - name: emptyTerm
+      expression: '{"weight": dyn(100), "preference": dyn({})}'
 
     # 5. The invocation.
 
@@ -246,7 +249,7 @@ spec:
             JSONPatch{
               op: "add",
               path: "/spec/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution",
-              value: variables.weightedTerms.map(term,
+              value: [variables.emptyTerm] + variables.weightedTerms.map(term,
                 {"weight": dyn(term[0]), "preference": dyn({"matchExpressions": term[1]})})
             }
           ]

@@ -12,12 +12,11 @@ from numaplace.cli.claimed_devices import ClaimTemplates
 from numaplace.cli.console import Console, add_output_option, command_parser, file_text
 from numaplace.cli.manifest import manifest_text
 from numaplace.config.yamlfile.document import items_at, text_at
-from numaplace.core.scheduling.affinity import Requirement, Term, preferred_terms
+from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferred_terms
 from numaplace.core.scheduling.choice import CHOICE_LABEL, DEFAULT_SCHEDULER, Choice, default_choice
 from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _REPLICA_OWNERS = ("ReplicaSet", "StatefulSet", "ReplicationController")
 _BATCH_KINDS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster")
 """Kinds with such an ending create no replicas. Any other kind may create one of ``_REPLICA_OWNERS``."""
@@ -53,7 +52,8 @@ def main(argv: Sequence[str], console: Console) -> int:
         request, choice = _request(workload, templates), _choice(workload)
         terms = preferred_terms(request, pack=choice is Choice.PACK and arguments.goal == "pack")
         if terms and choice is not Choice.NONE:
-            found.append({"kind": workload.kind, "name": workload.pod.name, "affinity": _affinity(terms)})
+            affinity = {"nodeAffinity": {PREFERRED: for_pod_spec(terms)}}
+            found.append({"kind": workload.kind, "name": workload.pod.name, "affinity": affinity})
         if terms or request.uncounted:
             notes += (
                 f"{workload.kind} {workload.pod.name}: {note}" for note in _notes(workload, request, choice)
@@ -107,23 +107,10 @@ def _has_own_preference(workload: Workload) -> bool:
     template = workload.template_section
     constraints = items_at(template, "spec", "topologySpreadConstraints")
     return any(text_at(one, "whenUnsatisfiable") == "ScheduleAnyway" for one in constraints) or any(
-        items_at(template, "spec", "affinity", kind, _PREFERRED)
+        items_at(template, "spec", "affinity", kind, PREFERRED)
         for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
     )
 
 
 def _text(found: dict[str, Any]) -> str:
     return f"# {found['kind']} {found['name']}\n{file_text({'affinity': found['affinity']}, 'yaml')}"
-
-
-def _affinity(terms: Sequence[Term]) -> dict[str, Any]:
-    preferred = [
-        {"weight": term.weight, "preference": {"matchExpressions": list(map(_expression, term.requirements))}}
-        for term in terms
-    ]
-    return {"nodeAffinity": {_PREFERRED: preferred}}
-
-
-def _expression(requirement: Requirement) -> dict[str, Any]:
-    values = {"values": list(map(str, requirement.values))} if requirement.values else {}
-    return {"key": requirement.key, "operator": str(requirement.operator), **values}

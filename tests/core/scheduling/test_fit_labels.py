@@ -11,7 +11,7 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import MARKER, MEMORY
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.scheduling.affinity import FITS, LEADING_FITS, preferred_terms, score
+from numaplace.core.scheduling.affinity import FITS, FULLER, LEADING_FITS, preferred_terms, score
 from numaplace.core.scheduling.keys import MAX_DOMAIN_LENGTH, MAX_RESOURCES, is_fit_label
 from numaplace.core.scheduling.labels import fit_labels, unlabelled_resources
 from numaplace.core.scheduling.request import Request
@@ -49,7 +49,7 @@ def test_the_labels_of_a_node_with_exclusive_cpus():
 
 @pytest.mark.parametrize(
     ("free", "packing", "spreading"),
-    [((1, 1), 0, 0), ((4, 4), 3, 3), ((3, 4), 9, 3), ((2, 4), 12, 3), ((2, 0), 18, 3)],
+    [((1, 1), 0, 0), ((4, 4), 99, 99), ((3, 4), 297, 99), ((2, 4), 396, 99), ((2, 0), 594, 99)],
 )
 def test_the_points_for_two_gpus(free, packing, spreading):
     node = view((4 - free[0], 4 - free[1]))
@@ -97,10 +97,10 @@ def test_pinned_memory_counts(kind, held, gib, fits):
 @pytest.mark.parametrize(("policy", "drawn"), [(PolicyName.NONE, False), (PolicyName.BEST_EFFORT, True)])
 def test_a_kubelet_that_pins_cpus_without_aligning_them_draws_no_such_pod(policy, drawn):
     node = replace(view((4, 0), (4, 0)), policy=AlignmentPolicy(policy))
-    assert points(node, {GPU: 1}, {"cpu": 4}) == (9 if drawn else FITS)
+    assert points(node, {GPU: 1}, {"cpu": 4}) == (FITS + 2 * FULLER if drawn else FITS)
 
 
-@pytest.mark.parametrize(("policy", "expected"), [(PolicyName.NONE, 6), (PolicyName.SINGLE_NUMA_NODE, 0)])
+@pytest.mark.parametrize(("policy", "expected"), [(PolicyName.NONE, 198), (PolicyName.SINGLE_NUMA_NODE, 0)])
 def test_a_node_with_one_gpu_per_numa_node_is_filled_unless_it_rejects_the_pod(policy, expected):
     node = holding(devices(1, [(n,) for n in range(8)]), ["0.0"], NumaTopology(tuple(range(8))))
     assert points(replace(node, policy=AlignmentPolicy(policy)), {GPU: 2}) == expected
@@ -118,7 +118,7 @@ def test_a_node_with_one_gpu_per_numa_node_is_filled_unless_it_rejects_the_pod(p
 def test_shares_draw_no_pods(resource, pattern, nodes, drawn):
     hardware = {name: Device(name, nodes) for name in map(pattern.format, range(4))}
     node = holding(hardware, [pattern.format(0)], NumaTopology((0,)), resource)
-    assert points(node, {resource: 1}) == (6 if drawn else FITS)
+    assert points(node, {resource: 1}) == (FITS + FULLER if drawn else FITS)
 
 
 @pytest.mark.parametrize("used", [(1, 0), (4, 0), (4, 2), (4, 4)])
@@ -183,7 +183,7 @@ def test_first_fit_must_take_gpus_and_nics_of_the_same_numa_node(nics, expected)
 
 def test_a_small_pod_spares_the_whole_numa_node_that_first_fit_would_take_next():
     found = [points(NO_PLUGINS, {GPU: 1}, claims=claims("12345670", held)) for held in ("", "0123", "1")]
-    assert found == [FITS, 6, 15]
+    assert found == [FITS, FITS + FULLER, FITS + 4 * FULLER]
 
 
 def test_a_pod_counts_once_before_and_after_its_claim_is_read():

@@ -9,8 +9,8 @@ The scheduler adds up the weights of the terms that a node matches, and scales t
 points. Its preference for idle nodes has at most 100. For a pod with 2 GPUs, on nodes with 4 + 4:
 
     free GPUs    1 + 1    4 + 4    no daemon    3 + 4    2 + 4    2 + 0
-    avoid            0        3            3        3        3        3
-    pack             0        0            0        6        9       15
+    avoid            0       99           99       99       99       99
+    pack             0        0            0      198      297      495
 
 The chart's ``affinity-policy.yaml`` builds the same terms from variables with the same names, and
 ``e2e/cluster/test_fit_labels.py`` compares both on generated pods.
@@ -26,10 +26,15 @@ from numaplace.core.model.names import CPU, Amounts, ResourceName
 from numaplace.core.scheduling.keys import ALIGNED, COMPUTE, FIRST, LEFTOVER, OTHER, PACK, PACK_STEPS, key_of
 from numaplace.core.scheduling.request import Request
 
-LEADING_FITS, REST_FITS = 1, 2
+LEADING_FITS, REST_FITS = 33, 66
 """A node that holds only the GPUs together loses two thirds of the points, more than idleness can gain."""
 FITS = LEADING_FITS + REST_FITS
-FULLER = 3
+"""Only the ratios of the weights matter to kube-scheduler. Volcano up to 1.15.0 does not scale their sum, so
+they are as large as they can be below ``MAX_WEIGHT``."""
+FULLER = FITS
+MAX_WEIGHT = 100
+
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 class Operator(StrEnum):
@@ -82,6 +87,25 @@ def preferred_terms(request: Request, *, pack: bool) -> tuple[Term, ...]:
         return tuple(_avoid_without_devices(request))
     packing = _pack(request) if pack and not request.uncounted else ()
     return (*_avoid(request), *packing)
+
+
+def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
+    """Return the value of ``PREFERRED`` in a pod's ``nodeAffinity``: an empty term, and then ``terms``.
+
+    Karpenter requires the heaviest term that an existing or a new node meets (``newPodRequirements``). With
+    one of ours, it would launch and keep nodes for the sake of their fit labels. The empty term outweighs
+    them, and requires nothing. Schedulers skip it (``NewPreferredSchedulingTerms``).
+    """
+    written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {}}]
+    for term in terms:
+        expressions = list(map(_expression, term.requirements))
+        written.append({"weight": term.weight, "preference": {"matchExpressions": expressions}})
+    return written
+
+
+def _expression(requirement: Requirement) -> dict[str, object]:
+    values = {"values": list(map(str, requirement.values))} if requirement.values else {}
+    return {"key": requirement.key, "operator": str(requirement.operator), **values}
 
 
 def score(terms: Iterable[Term], labels: Mapping[str, str]) -> int:
