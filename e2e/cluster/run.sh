@@ -6,6 +6,7 @@
 #   e2e/cluster/run.sh --NAME ...             test_NAME.py with its output shown, such as --chaos or --gate
 #   e2e/cluster/run.sh --cluster kind ...     the same tests on kind, where there is docker (e2e/kind/README.md)
 #
+# NUMAPLACE_E2E_SERVERS=1.34 (or 1.30) replaces the control plane, as NUMAPLACE_KUBELET=FILE does the kubelet.
 # Needs root and a .venv (`make e2e-cluster` makes it).
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -118,7 +119,12 @@ wanted=" "
 for file in ${files:-$(sed -n 's/^testpaths = //p' pytest.ini)}; do wanted+="${needs[$file]:-$site} "; done
 [[ $wanted != *" shellcheck "* ]] || install_missing "shellcheck shellcheck"
 [[ $wanted != *" crio "* ]] || install_missing "conmon conmon"
-built=$(./build.sh "$wanted") || die "the build failed"
+case ${NUMAPLACE_E2E_SERVERS:-} in
+"") servers= ;;
+1.30 | 1.34) servers=servers_${NUMAPLACE_E2E_SERVERS#1.} ;;
+*) die "NUMAPLACE_E2E_SERVERS=$NUMAPLACE_E2E_SERVERS: must be 1.30 or 1.34" ;;
+esac
+built=$(./build.sh "$wanted $servers") || die "the build failed"
 if [[ $wanted == *" image "* ]]; then
     [ -n "${NUMAPLACE_IMAGE:-}" ] || install_missing $'debootstrap debootstrap\nbuildah buildah'
     built+=$'\n'image=${NUMAPLACE_IMAGE:-$(./image.sh)}
@@ -128,6 +134,7 @@ for name in $wanted; do
 done
 while IFS='=' read -r name path; do export "NUMAPLACE_CLUSTER_${name^^}=$path"; done <<<"$built"
 [[ $wanted != *" controlplane "* ]] || export NUMAPLACE_CLUSTER_KUBECTL=$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl
+[ -z "$servers" ] || NUMAPLACE_CLUSTER_CONTROLPLANE=$(sed -n "s/^$servers=//p" <<<"$built")
 cri=$(../cri.sh)
 [ -z "$prepare" ] || exit 0
 
