@@ -1,12 +1,21 @@
 """docs/examples/bind-rank, run with this machine's CPUs. e2e/guest runs it in a pod, on real NUMA nodes."""
 
 import os
+import re
+import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
 WRAPPER = Path(__file__).resolve().parents[2] / "docs/examples/bind-rank"
+IN_DIRECTORY = [
+    "bash",
+    "--norc",
+    "-c",
+    re.sub("/(?=sys/|dev/(?!null))", "", WRAPPER.read_text()),
+    "bind-rank",
+]
 ALL = os.sched_getaffinity(0)
 FIRST, LAST = min(ALL), max(ALL)
 TWO_GPUS = {
@@ -17,24 +26,33 @@ TWO_GPUS = {
     "NUMAPLACE_GPU_NIC_RDMA": "mlx5_0 mlx5_4,mlx5_5",
 }
 
-pytestmark = pytest.mark.skipif(
-    FIRST == LAST or Path("/dev/kfd").exists(), reason="needs two CPUs, and a machine without AMD GPUs"
-)
+PCI = "sys/bus/pci/devices/0000"
+
+pytestmark = pytest.mark.skipif(FIRST == LAST, reason="needs two CPUs")
+
+
+def write(path, text=""):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(text)
 
 
 @pytest.fixture(autouse=True)
-def sysfs(tmp_path, monkeypatch):
-    """Create the NICs in the working directory, where ``wrapped`` lets the script look for them."""
+def devices(tmp_path, monkeypatch):
+    """Create the devices in the working directory, where ``IN_DIRECTORY`` lets the script look for them."""
     monkeypatch.chdir(tmp_path)
-    for address, name in (("1a:00.0", "mlx5_0"), ("9c:00.0", "mlx5_4"), ("9c:00.1", "mlx5_5")):
-        Path(f"sys/bus/pci/devices/0000:{address}/infiniband/{name}").mkdir(parents=True)
+    for address in ("19:00.0", "9b:00.0"):
+        write(f"{PCI}:{address}/class", "0x030200")
+        write(f"{PCI}:{address}/vendor", "0x10de")
+    for address, number in (("1a:00.0", 0), ("9c:00.0", 4), ("9c:00.1", 5)):
+        write(f"{PCI}:{address}/infiniband/mlx5_{number}/ports/1/state", "4: ACTIVE")
+        write(f"{PCI}:{address}/infiniband_verbs/uverbs{number}/dev")
+        write(f"dev/infiniband/uverbs{number}")
 
 
 def wrapped(placement=TWO_GPUS, **more):
     """Return the CPUs of the wrapped command, the variables that the wrapper changed, and its message."""
     given = {"PATH": os.environ["PATH"], **placement, **more}
-    wrapper = ["bash", "--norc", "-c", WRAPPER.read_text().replace("/sys/", "sys/"), "bind-rank"]
-    command = [*wrapper, "sh", "-c", "sed -n 's/^Cpus_allowed:\\s*/MASK=/p' /proc/self/status; env"]
+    command = [*IN_DIRECTORY, "sh", "-c", "sed -n 's/^Cpus_allowed:\\s*/MASK=/p' /proc/self/status; env"]
     done = subprocess.run(command, env=given, capture_output=True, text=True, check=True)
     seen = dict(line.split("=", 1) for line in done.stdout.splitlines())
     mask = int(seen.pop("MASK").replace(",", ""), 16)
@@ -114,12 +132,50 @@ def test_a_rank_that_cannot_be_bound_still_runs(variables, reason):
     assert reason in message
 
 
+@pytest.mark.parametrize(
+    ("file", "text"), [("dev/kfd", ""), (f"{PCI}:19:00.0/vendor", "0x1da3")], ids=["AMD", "Gaudi"]
+)
+def test_vllm_gets_no_mapping_for_gpus_that_it_cannot_look_up(file, text):
+    write(file, text)
+    assert wrapped()[1].keys() == {"CUDA_DEVICE_ORDER", "NCCL_IB_HCA"}
+
+
+@pytest.mark.parametrize("rank", ["", "0", "1"])
+def test_a_gpu_without_an_rdma_device_node_restricts_no_library(rank):
+    Path("dev/infiniband/uverbs0").unlink()
+    assert wrapped(LOCAL_RANK=rank)[1].keys() == {"CUDA_DEVICE_ORDER"}
+
+
+@pytest.mark.parametrize("fault", ["no device node", "link down"])
+def test_an_unusable_nic_beside_a_usable_one_is_left_out(fault):
+    if fault == "link down":
+        write(f"{PCI}:9c:00.0/infiniband/mlx5_4/ports/1/state", "1: DOWN")
+    else:
+        Path("dev/infiniband/uverbs4").unlink()
+    cpus, changed, _ = wrapped(LOCAL_RANK="1")
+    assert (cpus, changed["NCCL_IB_HCA"], changed["UCX_NET_DEVICES"]) == (
+        {LAST},
+        "=mlx5_0,mlx5_5",
+        "mlx5_5:1",
+    )
+    assert wrapped()[1]["VLLM_GPU_NIC_PCIE_MAPPING"].endswith("=0000:9c:00.1")
+
+
+@pytest.mark.parametrize("other_class", ["", "0x060400"], ids=["no such address", "a bridge at the address"])
+def test_in_a_virtual_machine_nothing_changes(other_class):
+    shutil.rmtree(f"{PCI}:9b:00.0")
+    if other_class:
+        write(f"{PCI}:9b:00.0/class", other_class)
+    assert wrapped(LOCAL_RANK="0")[:2] == (ALL, {})
+
+
 def test_without_numaplace_nothing_changes():
     assert wrapped({}, LOCAL_RANK="0")[:2] == (ALL, {})
 
 
-def test_arguments_and_the_exit_code_pass_through():
-    command = [WRAPPER, "sh", "-c", 'echo "$1"; exit 7', "name", "two  words *"]
+@pytest.mark.parametrize("wrapper", [IN_DIRECTORY, [WRAPPER]], ids=["bound", "not bound"])
+def test_arguments_and_the_exit_code_pass_through(wrapper):
+    command = [*wrapper, "sh", "-c", 'echo "$1"; exit 7', "name", "two  words *"]
     env = os.environ | TWO_GPUS | {"LOCAL_RANK": "0"}
     done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (7, "two  words *\n")

@@ -7,8 +7,11 @@ from dataclasses import replace
 import pytest
 import servers
 from expected_variables import ours
+from numaplace.core.model.device import Device
+from numaplace.core.model.located import locate
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.variables.function import Function
+from numaplace.core.variables.networks import networks_of
 from numaplace.core.variables.values import MAX_DEVICES, variables_of
 
 TOPOLOGY = NumaTopology(
@@ -28,8 +31,8 @@ def cards(layout):
 
 
 def values(gpus, nics=()):
-    found = variables_of(TOPOLOGY, gpus, nics)
-    assert variables_of(TOPOLOGY, gpus[::-1], nics[::-1]) == found
+    found = variables_of(TOPOLOGY, gpus, [nics])
+    assert variables_of(TOPOLOGY, gpus[::-1], [nics[::-1]]) == found
     return ours(found)
 
 
@@ -50,6 +53,35 @@ def values(gpus, nics=()):
 )
 def test_each_gpu_gets_its_nearest_nics(layout, names):
     assert values(*cards(layout))["NIC_RDMA"] == names
+
+
+@pytest.mark.parametrize(
+    ("layout", "resources", "names"),
+    [
+        pytest.param(["(GGNNNN)"], "compute store compute store", "N0,N1 N2,N3", id="two pools"),
+        pytest.param(["(GGNNN)"], "disk net net", "N1,N0 N2,N0", id="the larger network is first"),
+        pytest.param(["N (GN)", "(GN)"], "disk net net", "N1,N0 N2,N0", id="a far network is last"),
+        pytest.param(["(GGNN)"], "compute store", "N0,N1 N0,N1", id="two networks of one card each"),
+        pytest.param(["(GGNN)", "NN"], "net1 net2 -net1 -net2", "N0,N1 N0,N1", id="numbered pools"),
+        pytest.param(["(GGNN)", "(GN) N"], "rail0 rail1 rail2 rail3", "N0 N1 N2", id="rails"),
+        pytest.param(["(GNN) (GN)"], "ib_a store ib_b", "N0,N1 N2,N1", id="rails and storage"),
+    ],
+)
+def test_each_gpu_gets_a_nic_of_each_network(layout, resources, names):
+    """``resources`` has each NIC's resource. The container lacks the NICs with a minus."""
+    gpus, nics = cards(layout)
+    held, devices = {}, {}
+    for nic, resource in zip(nics, resources.split(), strict=True):
+        devices.setdefault(resource.lstrip("-"), []).append(Device(nic.id, nic.nodes, pci_path=nic.path))
+        if not resource.startswith("-"):
+            held.setdefault(resource, []).append(nic)
+    networks = networks_of(held, {name: locate(name, own) for name, own in devices.items()})
+    assert ours(variables_of(TOPOLOGY, gpus, networks))["NIC_RDMA"] == names
+
+
+def test_a_nic_of_two_shared_resources_is_listed_once():
+    _, nics = cards(["(GN) (GN)"])
+    assert networks_of({"rdma/all": nics, "rdma/same": nics}, {}) == [nics]
 
 
 def test_vfs_of_one_port_stay_with_one_gpu():

@@ -1,7 +1,7 @@
-"""Divides a container's NICs among its GPUs.
+"""Divides a container's NICs among its GPUs, each network by itself.
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
-GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if the container has no nearer one, and all NICs
+GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if its network has no nearer one, and all NICs
 within reach of GPUDirect RDMA are near. A GPU only gets near NICs, so it shares a port rather than lose
 GPUDirect RDMA.
 
@@ -18,6 +18,7 @@ from numaplace.core.model.pci import GPUDIRECT, Level, PciPath, level_between
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.gpu_nics import remoteness
 from numaplace.core.variables.function import Function, pci_order
+from numaplace.core.variables.networks import Network
 
 _Near = Mapping[Function, Mapping[Function, Level]]
 """The near NICs of each GPU in the order of their addresses, with their levels."""
@@ -32,17 +33,39 @@ def one_per_port(nics: Iterable[Function]) -> list[Function]:
 
 
 def nics_of_gpus(
-    topology: NumaTopology, gpus: Sequence[Function], nics: Iterable[Function]
+    topology: NumaTopology, gpus: Sequence[Function], networks: Sequence[Network]
 ) -> list[list[Function]]:
-    """Return the NICs of each GPU, in the order of their addresses. NICs with RDMA exclude those without."""
-    ordered = sorted(nics, key=pci_order)
-    if not ordered or not all(nic.path for nic in ordered):
+    """Return the NICs of each GPU, network by network. NICs with RDMA exclude those without.
+
+    Some programs take only a GPU's first NIC. So all GPUs have the networks in the same order: the nearest
+    first, and of equally near ones that with more NICs.
+    """
+    nics = [nic for network in networks for nic in network]
+    if not all(nic.path for nic in nics):
         # A NIC without a position may be the nearest.
         return [[] for _ in gpus]
-    usable = [nic for nic in ordered if nic.has_rdma] or ordered
-    near = {gpu: _near(topology, gpu, usable) for gpu in gpus if gpu.path}
+    usable = {nic for nic in nics if nic.has_rdma} or set(nics)
+    divisions = [
+        _within_network(topology, gpus, sorted(own, key=pci_order))
+        for network in networks
+        if (own := usable.intersection(network))
+    ]
+
+    def rank(division: Mapping[Function, Sequence[Function]]) -> tuple[int, int]:
+        levels = (level_between(gpu.site, own[0].site) for gpu, own in division.items() if own)
+        return sum(levels), -len({nic for own in division.values() for nic in own})
+
+    divisions.sort(key=rank)
+    return [[nic for division in divisions for nic in division[gpu]] for gpu in gpus]
+
+
+def _within_network(
+    topology: NumaTopology, gpus: Sequence[Function], nics: Sequence[Function]
+) -> dict[Function, list[Function]]:
+    """Return each GPU's NICs of one network, in the order of their addresses."""
+    near = {gpu: _near(topology, gpu, nics) for gpu in gpus if gpu.path}
     divided = _divide({gpu: levels for gpu, levels in near.items() if _is_position_known(gpu, levels)})
-    return [sorted(divided.get(gpu, near.get(gpu, ())), key=pci_order) for gpu in gpus]
+    return {gpu: sorted(divided.get(gpu, near.get(gpu, ())), key=pci_order) for gpu in gpus}
 
 
 def _is_position_known(gpu: Function, levels: Mapping[Function, Level]) -> bool:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.variables.function import Function, pci_order
+from numaplace.core.variables.networks import Network
 from numaplace.core.variables.nics import nics_of_gpus
 
 IDS = "NUMAPLACE_GPU_IDS"
@@ -35,7 +36,7 @@ _BOOKED_ELSEWHERE = re.compile(r"GPU-[0-9a-f-]{36}(-_)?-\d+")
 
 
 def variables_of(
-    topology: NumaTopology, gpus: Collection[Function], nics: Collection[Function] = ()
+    topology: NumaTopology, gpus: Collection[Function], networks: Sequence[Network] = ()
 ) -> dict[str, str]:
     """Return the variables that have a known entry; none if the ids say nothing about the GPUs' positions."""
     if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
@@ -51,8 +52,8 @@ def variables_of(
         NUMA: [",".join(map(str, own)) for own in nodes],
         CPUS: [_cpu_list(*[topology.cpus.get(node, frozenset()) for node in own]) for own in nodes],
     }
-    if 0 < len(nics) <= MAX_DEVICES:
-        matched = nics_of_gpus(topology, distinct, nics)
+    if 0 < sum(map(len, networks)) <= MAX_DEVICES:
+        matched = nics_of_gpus(topology, distinct, networks)
         entries[NIC_PCI] = [_entry([nic.address for nic in own]) for own in matched]
         entries[NIC_RDMA] = [
             _entry([name for nic in own for name in nic.rdma_names or ("",)]) for own in matched

@@ -165,6 +165,34 @@ async def test_the_hosts_network_gives_its_ports_and_only_a_privileged_container
             assert given(admission) == {key: full[key] for key in full if key not in absent}
 
 
+async def test_a_containers_own_vfs_come_before_the_hosts_network(site, api):
+    site.pods_api = False
+    async with connected(site, api, variables=True) as served:
+        announce(api, "p", container={"resources": {"limits": {GPU: "2", VF: "2"}}}, hostNetwork=True)
+        await known(served, "p")
+        admission = await site.admit("p", {GPU: 2, VF: 2})
+    assert given(admission) == right(site, admission)
+
+
+async def test_each_gpu_lists_its_vf_and_a_shared_nic_of_another_network(site):
+    async with site.serving(variables=True), shared_plugin(site, PORTS[-1:]):
+        admission = await site.admit("p", {GPU: 2, VF: 2, SHARED: 1})
+    vfs = right(site, admission)["NIC_PCI"].split()
+    assert given(admission)["NIC_PCI"].split() == [f"{vf},{PORTS[-1]}" for vf in vfs]
+
+
+async def test_a_call_that_two_containers_may_wait_for_gets_no_nics(site, api):
+    """By its spec, the first pod still waits for a GPU. Only that pod may use the host's NICs."""
+    site.pods_api = False
+    async with connected(site, api, variables=True, resources=ONLY_GPUS) as served:
+        for name, amounts in (("first", {}), ("second", {GPU: 1})):
+            announce(api, name, container={"resources": {"limits": {GPU: "1"}}}, hostNetwork=name == "first")
+            await known(served, name)
+            admission = await site.admit(name, amounts)
+        assert given(admission) == right(site, admission, nics=())
+        assert served.count(OMITTED, reason="container-unknown") == 1
+
+
 @pytest.mark.parametrize("has_file", [False, True])
 async def test_a_flat_bus_gives_all_near_nics_unless_a_topology_file_has_the_pairs(site, has_file):
     gpus, nics = ["0001:00:00.0", "0002:00:00.0"], ["0101:00:00.0", "0102:00:00.0"]
@@ -255,6 +283,7 @@ async def test_nri_adds_the_nics_of_a_plugin_that_is_not_relayed(site):
             name: full[name] for name in ("NIC_PCI", "NIC_RDMA")
         }
         assert added(await create(node.runtime, "p", admission.uid, {"IDS": "others"})) == {}
+        assert added(await create(node.runtime, "p", "the-uid-of-a-successor", {})) == {}
 
 
 async def test_without_nri_such_nics_are_known_only_if_they_come_first(site):

@@ -28,6 +28,7 @@ from numaplace.core.state.claims import NO_API_SERVER
 from numaplace.core.state.gpu_nics import kind_of
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.variables.function import Function
+from numaplace.core.variables.networks import Network
 from numaplace.core.variables.recipient import Recipient
 from numaplace.core.variables.values import IDS, NAMES, NIC_PCI, variables_of
 from numaplace.daemon.feature import Feature, NodeServices
@@ -182,13 +183,14 @@ class VariablesFeature(Feature):
             if name in gpu_ids or not self._hardware.can_request(name):
                 raise OmittedError(Omission.NOT_RELAYED, f"the container's devices of {name} are unknown")
         pod = recipient.pod
+        networks: list[Network]
         if pod.host_network and not nic_ids:
-            nics = await self._hardware.host_nics(privileged=recipient.container.name in pod.privileged)
+            networks = [await self._hardware.host_nics(privileged=recipient.container.name in pod.privileged)]
         else:
-            nics = await self._hardware.nics(nic_ids)
-        if nics:
+            networks = await self._hardware.nics(nic_ids)
+        if any(networks):
             # The work grows with the product of GPUs and NICs.
-            matching = partial(variables_of, self.services.state.now.topology, gpus, nics)
+            matching = partial(variables_of, self.services.state.now.topology, gpus, networks)
             found.update(await in_thread(matching, name="variables"))
 
     async def _add_gpus(self, found: Found, held: Held) -> list[Function]:

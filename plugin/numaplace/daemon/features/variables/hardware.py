@@ -16,6 +16,7 @@ from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.variables.function import Function, as_stated
+from numaplace.core.variables.networks import Network, networks_of
 from numaplace.core.variables.nics import one_per_port
 from numaplace.core.variables.values import MAX_DEVICES
 from numaplace.daemon.feature import NodeServices
@@ -61,14 +62,14 @@ class Hardware:
             found += [known[id_] for id_ in ids]
         return found
 
-    async def nics(self, held: Held) -> list[Function]:
-        """Return the NICs of all resources; ``OmittedError`` if some are unknown, since they may be nearer.
+    async def nics(self, held: Held) -> list[Network]:
+        """Return the NICs by network; ``OmittedError`` if some are unknown, since they may be nearer.
 
         A shared resource needs no ids.
         """
         _check_number(held)
-        found = [nic for resource, ids in held.items() for nic in await self._nics_of(resource, ids)]
-        return list({nic.address: nic for nic in found}.values())
+        found = {resource: await self._nics_of(resource, ids) for resource, ids in held.items()}
+        return networks_of(found, self._services.state.now.located)
 
     async def host_nics(self, *, privileged: bool) -> list[Function]:
         """Return the NICs of the host's network. Only a privileged container can open their RDMA devices."""

@@ -1,0 +1,39 @@
+"""Groups a container's NICs into networks, within which one NIC can stand in for another.
+
+The cabling is unknown, so each resource counts as a network. *Rails* are the exception: resources of one card
+each, whose names differ only in numbers or in a final letter, such as ``rail0`` and ``rail1``, or ``ib_a``
+and ``ib_b``. The names matter because the PCI tree cannot tell two rails from a compute card and a storage
+card. Rails that are not recognised only lengthen each GPU's list.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources
+from numaplace.core.model.names import ResourceName
+from numaplace.core.model.pci import Level
+from numaplace.core.variables.function import Function
+
+Network = Collection[Function]
+
+_RAIL_NUMBER = re.compile(r"\d[\da-f]*|(?<=[-_.])[a-zA-Z]$")
+
+
+def networks_of(
+    nics: Mapping[ResourceName, Collection[Function]], located: LocatedResources
+) -> list[Network]:
+    """Return the networks in the order of their names. A NIC of several resources counts in the first.
+
+    A resource that is not ``located`` is a shared one, of which the container has all NICs.
+    """
+    networks: dict[str, list[Function]] = {}
+    seen: set[str] = set()
+    for resource, own in sorted(nics.items()):
+        cards = {port.site[Level.CARD] for port in located.get(resource, NOT_LOCATED).ports} - {""}
+        is_one_card = len(cards or {nic.site[Level.CARD] for nic in own}) == 1
+        name = _RAIL_NUMBER.sub("#", resource) if is_one_card else resource
+        networks.setdefault(name, []).extend(nic for nic in own if nic.address not in seen)
+        seen.update(nic.address for nic in own if nic.address)
+    return [network for network in networks.values() if network]
