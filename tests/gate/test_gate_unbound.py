@@ -49,7 +49,7 @@ async def show(site, *names):
     await until(seen)
 
 
-async def test_only_pods_that_may_need_a_turn_are_read(site):
+async def test_only_pods_that_may_need_a_turn_get_one(site):
     devices = [{"name": "init", "resources": {"limits": {VF: "1"}}}]
     kinds = {
         "guaranteed": ("Guaranteed", {}),
@@ -60,11 +60,13 @@ async def test_only_pods_that_may_need_a_turn_are_read(site):
     for name, (qos, spec) in kinds.items():
         site.pod(name, {"cpu": "1", "memory": "1Gi"}, status={"qosClass": qos}, **spec)
     await show(site, *kinds)
-    assert [await reads_of(site, name) for name in kinds] == [1, 1, 0, 0]
+    assert [await reads_of(site, name) for name in kinds] == [0, 0, 0, 0]
     assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["guaranteed", "init"]
 
 
-async def test_a_new_pod_gets_the_same_turn_without_a_read_once(site):
+@pytest.mark.parametrize("age", [1, 3600])
+async def test_a_watched_pod_gets_the_same_turn_without_a_read_once(site, clock, age):
+    clock.now = CREATED_SECONDS + age
     site.pod(metadata=CREATED)
     await show(site, "p")
     assert [await reads_of(site), await reads_of(site)] == [0, 1]
@@ -82,7 +84,45 @@ async def test_a_lagging_watch_does_not_hide_a_later_preemption(site, clock, age
     assert await site.bind() == ""
 
 
-@pytest.mark.parametrize(("padding", "reads"), [(0, 0), (unbound.MAX_NEW_POD_BYTES, 1)])
+@pytest.mark.parametrize(
+    ("age", "response", "readable", "result"),
+    [
+        (3600, {"steered": True}, False, "steered"),
+        (3600, {"verdict": "unavailable"}, False, "denied"),
+        (3600, REJECT, False, "error"),
+        (3600, REJECT, True, "denied"),
+        (1, REJECT, False, "denied"),
+    ],
+)
+async def test_only_an_older_pod_s_rejection_needs_a_read(site, clock, *, age, response, readable, result):
+    clock.now, site.daemons["n1"].response = CREATED_SECONDS + age, response
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    if not readable:
+        site.api.refuse["objects"] = 504
+    assert bool(await site.bind()) == (result == "denied")
+    assert ((await site.metric("bindings_total"))[result], len(site.daemons["n1"].turns)) == (1, 1)
+
+
+async def test_a_rejected_pod_that_differs_from_its_copy_is_judged_again(site, clock):
+    clock.now, site.daemons["n1"].response = CREATED_SECONDS + 3600, REJECT
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    changed = stored(site)["metadata"]["annotations"] = {"numaplace.io/strategy": "none"}
+    await site.bind()
+    assert [one["pod"]["metadata"]["annotations"] for one in site.daemons["n1"].turns] == [{}, changed]
+
+
+async def test_no_copy_is_used_after_the_watch_has_failed(site):
+    site.pod(metadata=CREATED)
+    await show(site, "p")
+    site.api.refuse["watch"] = 500
+    site.api.hang_up()
+    await site.wait_metric("problem", {"daemons": 1, "pods": 1})
+    assert await reads_of(site) == 1
+
+
+@pytest.mark.parametrize(("padding", "reads"), [(0, 0), (unbound.MAX_COPY_BYTES, 1)])
 async def test_a_change_replaces_the_copy(site, padding, reads):
     site.pod(metadata=CREATED)
     await show(site, "p")
@@ -115,10 +155,11 @@ async def test_a_review_with_the_uid_of_another_pod_starts_no_turn(site, forged)
     assert (await site.bind(uid="uid-p", **forged), site.daemons["n1"].turns) == ("", [])
 
 
-async def test_the_copies_are_bounded(site):
-    names = [f"p{number}" for number in range(unbound.MAX_NEW_PODS + 1)]
-    await show(site)
-    for name in names:
-        site.pod(name, metadata=CREATED)
-    await show(site, *names)
-    assert [await reads_of(site, name) for name in names[:2]] == [1, 0]
+async def test_the_copies_are_bounded(tmp_path, monkeypatch):
+    monkeypatch.setattr(unbound, "MAX_COPIES", 2)
+    async with gate_site(tmp_path) as site:
+        await show(site)
+        for name in "abc":
+            site.pod(name)
+        await show(site, *"abc")
+        assert [await reads_of(site, name) for name in "abc"] == [1, 0, 0]

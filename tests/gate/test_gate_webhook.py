@@ -28,6 +28,7 @@ def unhurried(monkeypatch):
     """On a busy machine, simultaneous connections would exceed their time limits."""
     monkeypatch.setattr(server, "_timeout_seconds", lambda *_: 1000)
     monkeypatch.setattr(server, "READ_SECONDS", 1000)
+    monkeypatch.setattr(server, "HANDSHAKE_SECONDS", 1000)
 
 
 async def test_the_daemon_gets_the_resources_of_the_stored_pod_and_no_secrets(site):
@@ -461,6 +462,24 @@ async def test_a_burst_of_connections_waits_instead_of_ending_earlier_handshakes
             assert (await reader.readline()).startswith(b"HTTP/1.1 400")
             writer.close()
             await writer.wait_closed()
+
+
+async def test_a_review_that_is_arriving_outlasts_an_idle_connection(tmp_path, monkeypatch, unhurried):
+    monkeypatch.setattr(server, "GRACE_SECONDS", 0.001)
+    monkeypatch.setattr("numaplace.gate.app.MAX_CONNECTIONS", 2)
+    body = json.dumps(review("p")).encode()
+    async with gate_site(tmp_path) as site:
+        (reader, writer), (_, idle) = [
+            await asyncio.open_connection("127.0.0.1", site.port, ssl=site.trust, server_hostname=HOST)
+            for _ in range(2)
+        ]
+        writer.write(b"POST /validate HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body))
+        await site.page("/healthz")
+        assert await site.bind("other") == ""
+        writer.write(body)
+        assert (await reader.readline()).startswith(b"HTTP/1.1 200")
+        for one in (writer, idle):
+            one.transport.abort()
 
 
 @pytest.mark.parametrize(("status", "result"), [(409, "skipped"), (404, "skipped"), (403, "error")])

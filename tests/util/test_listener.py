@@ -2,7 +2,9 @@
 
 import asyncio
 
+import pytest
 from numaplace.util.listener import Limits, Listener, listen_on
+from waiting import until
 
 HOUR = 3600.0
 
@@ -37,5 +39,29 @@ async def test_a_connection_in_use_makes_room_only_after_its_grace_period(monkey
     assert await echoed(*new)
     assert await old[0].read() == b""
     for _, writer in (old, new):
+        writer.close()
+    await listener.close()
+
+
+@pytest.mark.parametrize("is_read", [False, True], ids=["unread", "beyond-the-kept-ones"])
+async def test_an_idle_connection_makes_room_instead_of_an_older_one_with_a_request(is_read):
+    loop, served = asyncio.get_running_loop(), []
+
+    async def stall(client, _address):
+        served.append(asyncio.current_task())
+        if not is_read:
+            await asyncio.Future()
+        await loop.sock_recv(client, 1)
+        with listener.kept(asyncio.current_task()):
+            await asyncio.Future()
+
+    listener = Listener(listen_on("127.0.0.1", 0), stall, Limits(most=2, kept=0, grace_seconds=0.001))
+    writers = []
+    for request in (b"x", b"", b""):
+        writers.append((await asyncio.open_connection("127.0.0.1", listener.port))[1])
+        writers[-1].write(request)
+        await until(lambda: len(served) == len(writers))
+    assert [task.cancelled() for task in served] == [False, True, False]
+    for writer in writers:
         writer.close()
     await listener.close()

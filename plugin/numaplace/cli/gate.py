@@ -17,6 +17,7 @@ from numaplace.adapters.apiserver.responses import Limits
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.yamlfile.names import HTTP_ADDRESS
 from numaplace.util.errors import InputError
+from numaplace.util.heap import importing, keep_freed
 from numaplace.util.listener import listen_on
 from numaplace.util.logs import logging_to
 
@@ -133,8 +134,11 @@ async def _run(
     arguments: Namespace, credentials: Credentials, sockets: tuple[socket.socket, socket.socket]
 ) -> None:
     # Imported after the arguments are checked: a usage error is reported at once.
-    from numaplace.gate.app import Gate, Settings
-    from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
+    with importing():
+        from numaplace.gate.app import Gate, Settings
+        from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
+    # asyncio allocates 256 KiB for each TLS connection, and for each read from it.
+    keep_freed()
 
     # There are few replicas, and a burst is faster on open connections.
     client = ApiClient(

@@ -73,6 +73,7 @@ class Gate:
         self._daemons = Daemons(
             settings.daemon_port, token_file=settings.token_file, metrics=self._metrics, clock=clock
         )
+        self._unbound = UnboundPods()
         self._problems: dict[Problem, str] = {}
         self._troubles = {
             kind: TroubleLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
@@ -84,7 +85,7 @@ class Gate:
         """Serve until ``stopping`` is set."""
         settings, metrics, log = self._settings, self._metrics, self._log
         nominator = Nominator(self._client, self._daemons, metrics=metrics, log=log, clock=self._clock)
-        unbound, daemons = UnboundPods(), Selection.labelled(settings.namespace, settings.daemon_selector)
+        unbound, daemons = self._unbound, Selection.labelled(settings.namespace, settings.daemon_selector)
         decider = Decider(
             self._client,
             self._daemons,
@@ -133,6 +134,8 @@ class Gate:
         """Record a problem, or its end if ``problem`` is empty."""
         self._metrics.problem.at(kind).set(bool(problem))
         if problem:
+            if kind == Problem.PODS:
+                self._unbound.forget_copies()
             self._problems[kind] = problem
             self._troubles[kind].happened(problem, kind=kind.value, error=problem)
         else:

@@ -112,7 +112,7 @@ class Decider:
             self._reviewed.remove(key)
 
     async def _decide_pod(self, binding: Binding, daemon: Daemon, deadline: float) -> Decision:
-        pod = self._watched(binding) or await self._read(binding)
+        pod, is_current = await self._find(binding)
         if pod is None or not pod.takes_numa_resources:
             return Decision(BindingResult.IGNORED)
         size = len(pod.for_daemon)
@@ -121,16 +121,26 @@ class Decider:
                 return Decision(BindingResult.BUSY)
             with self._waiting.taking(binding.namespace) as may_wait:
                 response = await self._turn(daemon, pod, deadline=deadline, may_wait=may_wait)
+        if not is_current and response.verdict == Verdict.REJECT:
+            # The copy may lack a preemption, or a change of the pod that would alter the verdict.
+            judged, pod = pod, await self._read(binding)
+            if pod is None:
+                return Decision(BindingResult.IGNORED)
+            if pod.for_daemon != judged.for_daemon:
+                return await self._decide_pod(binding, daemon, deadline)
         if self._denials.may_deny(pod, response.verdict):
             return Decision(BindingResult.DENIED, self._deny(binding, pod, response))
         if response.verdict == Verdict.BUSY:
             return Decision(BindingResult.BUSY)
         return Decision(BindingResult.STEERED if response.steered else BindingResult.UNSTEERED)
 
-    def _watched(self, binding: Binding) -> PendingPod | None:
-        """Return the watch's copy if it can be bound. Scheduling gates may have been removed since."""
-        text = self._unbound.pop_new(binding.uid)
-        return None if text is None else pending_pod(text, binding)
+    async def _find(self, binding: Binding) -> tuple[PendingPod | None, bool]:
+        """Return the pod, and whether it is current enough for a denial."""
+        copy = self._unbound.pop_copy(binding.uid)
+        # A pod is also read if its copy cannot be bound: scheduling gates may have been removed since.
+        if copy is not None and (pod := pending_pod(copy.text, binding)):
+            return pod, copy.is_new()
+        return await self._read(binding), True
 
     async def _read(self, binding: Binding) -> PendingPod | None:
         own = self._reads_of.setdefault(binding.namespace, asyncio.Semaphore(MAX_READS_OF_NAMESPACE))

@@ -33,6 +33,9 @@ GRACE_SECONDS = 2.0
 """In a burst, the API server opens more connections than are served at a time, and can be a second late
 with a request. A review fails open if its connection is closed."""
 
+HANDSHAKE_SECONDS = 10.0
+"""The API server's own limit. It completes a handshake after its review's end, and sends a later review."""
+
 READ_SECONDS = 3.0
 MARGIN_SECONDS = 0.4
 """The gate responds this long before the API server would give up."""
@@ -58,12 +61,17 @@ class _Connection(web.RequestHandler):
         super().__init__(server, loop=loop, logger=_MUTED, auto_decompress=False, **limits)
         self.lost = asyncio.Event()
         self.kept = partial(listener.kept, asyncio.current_task())
+        self._used = partial(listener.used, asyncio.current_task())
         self._accepted_at: float | None = loop.time()
 
     def setup_seconds(self, now: float) -> float:
         """Return the time that the client spent on connecting for this request: 0 after the first."""
         accepted_at, self._accepted_at = self._accepted_at, None
         return 0.0 if accepted_at is None else min(now - accepted_at, MAX_SETUP_SECONDS)
+
+    def data_received(self, data: bytes) -> None:
+        self._used()
+        super().data_received(data)
 
     def connection_lost(self, exc: BaseException | None) -> None:
         super().connection_lost(exc)
@@ -91,7 +99,7 @@ def serve(
                 lambda: connection,
                 client.dup(),
                 ssl=context,
-                ssl_handshake_timeout=READ_SECONDS if context else None,
+                ssl_handshake_timeout=HANDSHAKE_SECONDS if context else None,
             )
             try:
                 await connection.lost.wait()

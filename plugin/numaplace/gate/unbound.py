@@ -5,10 +5,13 @@ slowest just when many pods start. The watch replaces that request for two kinds
 
 - An *ordinary* pod can get no devices, exclusive CPUs or pinned memory. Most pods of a cluster are such.
   Neither a pod's QoS class nor its extended resources can change, so its UID is enough, and is never wrong.
-- A *new* pod was created within ``NEW_SECONDS``, like most pods that find a node at once. Its JSON is kept
-  for one review. A watch can lag by any time, but the copy of a pod cannot be older than the pod.
+- Of any other pod, a *copy* of its JSON is kept for one review.
 
-Every other pod is read: a pod that has waited, for example for a preemption, or that the watch has not shown.
+A watch can lag by any time. That rarely matters for a turn, since a pending pod's resources seldom change.
+But a copy may lack a later preemption, after which the pod must not be denied. So only the copy of a *new*
+pod, which was created within ``NEW_SECONDS``, suffices for a denial: a copy cannot be older than its pod.
+
+A pod without a copy is read: the watch has not shown it, or it is too large, or too many pods are pending.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ from numaplace.adapters.apiserver.objects import Change, Kind
 from numaplace.util.recent import Recent
 
 MAX_ORDINARY_PODS = 20_000
-MAX_NEW_PODS, MAX_NEW_POD_BYTES = 128, 32 * 1024
+MAX_COPIES, MAX_COPY_BYTES = 512, 32 * 1024
 
 NEW_SECONDS = 2.0
 """A creation timestamp is rounded down to whole seconds, so a pod is new for one to two seconds."""
@@ -52,66 +55,69 @@ class _Pod(msgspec.Struct):
 
 
 @dataclass(frozen=True, slots=True)
-class _Watched:
-    """One version of a pod. ``text`` is its JSON, and is empty unless the pod is to be kept as new."""
+class WatchedPod:
+    """One version of a pod. ``text`` is its JSON, and is empty unless a copy is to be kept."""
 
     uid: str
     is_ordinary: bool
     created: datetime | None
     text: bytes
 
+    def is_new(self) -> bool:
+        """Return false also for a time in the future: the API server's clock then differs from ours."""
+        return self.created is not None and 0 <= time.time() - self.created.timestamp() < NEW_SECONDS
 
-def _watched(text: msgspec.Raw) -> _Watched:
+
+def _watched(text: msgspec.Raw) -> WatchedPod:
     pod = decode(text, _Pod)
     # Only the name of an extended resource has a slash.
     extended = any(b"/" in bytes(one.resources) for one in (*pod.spec.containers, *pod.spec.init_containers))
     is_ordinary = pod.status.qos_class in ("BestEffort", "Burstable") and not extended
     created = pod.metadata.creation_timestamp
-    is_kept = not is_ordinary and len(text) <= MAX_NEW_POD_BYTES and _is_new(created)
-    return _Watched(pod.metadata.uid[:128], is_ordinary, created, bytes(text) if is_kept else b"")
-
-
-def _is_new(created: datetime | None) -> bool:
-    """Return false also for a time in the future: the API server's clock then differs from ours."""
-    return created is not None and 0 <= time.time() - created.timestamp() < NEW_SECONDS
+    is_kept = not is_ordinary and len(text) <= MAX_COPY_BYTES
+    return WatchedPod(pod.metadata.uid[:128], is_ordinary, created, bytes(text) if is_kept else b"")
 
 
 class UnboundPods:
-    """The store of a ``Watch``, and its own listing: entries of a former list do no harm."""
+    """The store of a ``Watch``, and its own listing."""
 
     kind = Kind("pods", _watched)
 
     def __init__(self) -> None:
         self._ordinary = Recent[str, None](limit=MAX_ORDINARY_PODS)
-        self._new = Recent[str, _Watched](limit=MAX_NEW_PODS)
+        self._copies = Recent[str, WatchedPod](limit=MAX_COPIES)
 
     def is_ordinary(self, uid: str) -> bool:
         return uid in self._ordinary
 
-    def pop_new(self, uid: str) -> bytes | None:
-        """Return the JSON of a new pod, and forget it: a review ends with a change of the pod."""
-        pod = self._new.pop(uid, None)
-        return pod.text if pod is not None and _is_new(pod.created) else None
+    def pop_copy(self, uid: str) -> WatchedPod | None:
+        """Return a pod's copy, and forget it: a review ends with a change of the pod."""
+        return self._copies.pop(uid, None)
 
-    def apply(self, change: Change[_Watched]) -> None:
+    def forget_copies(self) -> None:
+        """Call this when the watch misses changes. Ordinary pods stay ordinary."""
+        self._copies.clear()
+
+    def apply(self, change: Change[WatchedPod]) -> None:
         if change.item and change.deleted:
             self._ordinary.pop(change.item.uid, None)
-            self._new.pop(change.item.uid, None)
+            self._copies.pop(change.item.uid, None)
         elif change.item:
             self._put(change.item)
 
-    def _put(self, pod: _Watched) -> None:
+    def _put(self, pod: WatchedPod) -> None:
         if pod.is_ordinary:
             self._ordinary.put(pod.uid, None)
         elif pod.text:
-            self._new.put(pod.uid, pod)
+            self._copies.put(pod.uid, pod)
         else:
-            self._new.pop(pod.uid, None)
+            self._copies.pop(pod.uid, None)
 
     def listing(self) -> UnboundPods:
+        self.forget_copies()
         return self
 
-    def take(self, pods: Iterable[_Watched]) -> Generator[None, None, None]:
+    def take(self, pods: Iterable[WatchedPod]) -> Generator[None, None, None]:
         for pod in pods:
             self._put(pod)
             yield

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import resource
+import select
 import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Network, ip_address
 from typing import Final, NamedTuple
 
@@ -37,8 +39,8 @@ Serve = Callable[[socket.socket, str], Awaitable[None]]
 class Limits(NamedTuple):
     """``kept``: further connections, which wait for a turn and must not make room for others.
 
-    No connection makes room within ``grace_seconds`` of its start or of its last ``kept`` request, because
-    its client may be sending the next request. New connections wait in the backlog meanwhile.
+    With ``grace_seconds``, a connection makes room only after it has been idle for that long, because its
+    client may be sending the next request. New connections wait in the backlog meanwhile.
     """
 
     most: int = MAX_CONNECTIONS
@@ -46,6 +48,21 @@ class Limits(NamedTuple):
     kept: int = 128
     at_once: int = 4
     grace_seconds: float = 0.0
+
+
+@dataclass(slots=True)
+class _Activity:
+    """``used_at`` is the time of the connection's start, or of its last use."""
+
+    client: socket.socket
+    used_at: float
+    in_request: bool = False
+
+    def carries_request(self) -> bool:
+        """Return whether a request is being served, or is unread, as when CPU time is short."""
+        unread = select.poll()
+        unread.register(self.client, select.POLLIN)
+        return self.in_request or bool(unread.poll(0))
 
 
 def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.socket:
@@ -91,7 +108,7 @@ class Listener:
         # Most descriptors are for the kubelet's sockets and for scans of the host.
         most = max(1, min(limits.most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
         self._limits = limits._replace(most=most, kept=limits.kept * most // limits.most)
-        self._used_at: dict[asyncio.Task[None], float] = {}
+        self._activity: dict[asyncio.Task[None], _Activity] = {}
         self._kept: set[asyncio.Task[None]] = set()
         self._of_trusted: set[asyncio.Task[None]] = set()
         self._trusted_until: dict[str, float] = {}
@@ -110,18 +127,28 @@ class Listener:
     @contextmanager
     def kept(self, task: asyncio.Task[None] | None) -> Iterator[bool]:
         """Exempt the task's connection from making room; yield False if too many are exempt."""
-        if task not in self._clients or len(self._kept) >= self._limits.kept:
+        if task not in self._clients:
             yield task in self._of_trusted
             return
-        share = self._clients.pop(task)
-        self._kept.add(task)
+        share, activity = self._clients[task], self._activity[task]
+        if len(self._kept) < self._limits.kept:
+            del self._clients[task]
+            self._kept.add(task)
+        activity.in_request = True
         try:
-            yield True
+            yield task in self._kept
         finally:
+            activity.in_request = False
             if task in self._kept:
                 self._kept.remove(task)
                 self._clients[task] = share
-                self._used_at[task] = self._loop.time()
+            self.used(task)
+
+    def used(self, task: asyncio.Task[None] | None) -> None:
+        """Restart the grace period of the task's connection, and make it the last to make room."""
+        if task in self._clients:
+            self._clients[task] = self._clients.pop(task)
+            self._activity[task].used_at = self._loop.time()
 
     def trust(self, address: str) -> None:
         self._trusted_until.pop(address, None)
@@ -146,7 +173,12 @@ class Listener:
 
     def _take(self) -> None:
         pause_seconds, left = PAUSE_SECONDS, self._limits.at_once
-        while left and not self._must_wait():
+        while left:
+            idle = None
+            if self._limits.grace_seconds and len(self._clients) >= self._limits.most:
+                idle = self._longest_idle()
+                if idle is None:
+                    break
             try:
                 client, (address, *_) = self._socket.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
@@ -159,26 +191,32 @@ class Listener:
                 self._of_trusted.add(self._start(client, address))
                 continue
             share, left = share_of(address), left - 1
-            self._make_room(share)
+            if displaced := idle or self._displaced_by(share):
+                del self._clients[displaced]
+                displaced.cancel()
             self._clients[self._start(client, address)] = share
         self._loop.remove_reader(self._socket)
         self._pause = self._loop.call_later(pause_seconds, self._listen)
 
-    def _must_wait(self) -> bool:
-        if not self._limits.grace_seconds or len(self._clients) < self._limits.most:
-            return False
-        return self._loop.time() < self._used_at[next(iter(self._clients))] + self._limits.grace_seconds
+    def _longest_idle(self) -> asyncio.Task[None] | None:
+        """Return the connection that has been idle the longest, if its grace period is over."""
+        latest = self._loop.time() - self._limits.grace_seconds
+        for task in self._clients:
+            activity = self._activity[task]
+            if activity.used_at > latest:
+                break
+            if not activity.carries_request():
+                return task
+        return None
 
-    def _make_room(self, share: str) -> None:
+    def _displaced_by(self, share: str) -> asyncio.Task[None] | None:
         shares = Counter(self._clients.values())
         limits, bursts = self._limits, self._awaits_bursts()
         if bursts or shares[share] < limits.of_one_address:
             if len(self._clients) < limits.most + (limits.kept if bursts else 0):
-                return
+                return None
             share = max(shares, key=shares.__getitem__)
-        oldest = next(task for task, theirs in self._clients.items() if theirs == share)
-        del self._clients[oldest]
-        oldest.cancel()
+        return next(task for task, theirs in self._clients.items() if theirs == share)
 
     def _start(self, client: socket.socket, address: str) -> asyncio.Task[None]:
         client.settimeout(0)
@@ -190,11 +228,11 @@ class Listener:
             # Here and not in the task: one that is cancelled before it begins would leave it open.
             client.close()
             self._clients.pop(task, None)
-            del self._used_at[task]
+            del self._activity[task]
             self._kept.discard(task)
             self._of_trusted.discard(task)
 
         task = asyncio.create_task(serve(), name="http")
         task.add_done_callback(ended)
-        self._used_at[task] = self._loop.time()
+        self._activity[task] = _Activity(client, self._loop.time())
         return task
