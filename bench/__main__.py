@@ -20,6 +20,7 @@ from bench.exclusive import measure_exclusive
 from bench.fit_labels import measure_fit_labels
 from bench.fleet import measure_fleet
 from bench.gate import measure_gate
+from bench.hand_back import measure_hand_back
 from bench.latency import SETTINGS, measure, measure_pods_api, measure_watchdog
 from bench.merge import measure_merge
 from bench.nri import measure_nri
@@ -50,6 +51,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "closeness": lambda *_: measure_closeness(),
     "steering": lambda folder, calls: measure_steering(folder, calls=calls),
     "relay": lambda folder, calls: measure_relay(folder, calls=8 * calls),
+    "hand-back": lambda *_: measure_hand_back(),
     "nri": lambda folder, calls: measure_nri(folder, calls=3 * calls),
     "exclusive": lambda folder, calls: measure_exclusive(folder, calls=calls // 4),
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),

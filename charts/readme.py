@@ -38,7 +38,7 @@ image:
 goal: pack
 ```
 
-The vendors' device plugins stay as they are. Kubelets before 1.37 also need `relay.vendors: [nvidia, sriov]`.
+The vendors' device plugins stay as they are.
 Helm prints the remaining steps for your values after the installation.
 
 Requires Kubernetes {kubernetes}. The manual is in the source repository's `docs` directory.

@@ -36,6 +36,11 @@ SUITES = {
         "test_relay.py::test_a_vendor_restarts[nvidia-9]",
         "test_doctor.py::test_a_resource_that_another_plugin_serves",
     ),
+    "handing back": (
+        "test_hand_back.py::test_an_upgrade_and_an_exit_leave_no_gap",
+        "test_hand_back.py::test_the_watchdog_hands_back_after_a_kill",
+        "test_hand_back.py::test_after_a_kill_of_the_container_even_a_start_that_fails_hands_back",
+    ),
     "ended pods": ("test_ended_pods.py",),
     "feature gates": ("test_feature_gates.py",),
 }

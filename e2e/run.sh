@@ -56,6 +56,9 @@ fi
 check_prerequisites
 kubelet=${NUMAPLACE_KUBELET:-$(kubelet/get.sh)}
 say "kubelet: $("$kubelet" --version) ($kubelet)"
+# test_hand_back.py needs a kubelet before 1.37. Installing 1.34 takes seconds, and building 1.35 minutes.
+if command -v micromamba >/dev/null; then older=1.34; else older=1.35; fi
+export NUMAPLACE_E2E_OLDER_KUBELET; NUMAPLACE_E2E_OLDER_KUBELET=${NUMAPLACE_KUBELET:-$(kubelet/get.sh $older)}
 cri=$(./cri.sh)
 export NUMAPLACE_E2E_CONFORMANCE; NUMAPLACE_E2E_CONFORMANCE=$(conformance/build.sh)
 [ "${1:-}" != --prepare ] || exit 0

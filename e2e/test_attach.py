@@ -16,7 +16,7 @@ from harness.kubelet import KubeletOptions
 from harness.personas import SPREAD, PersonaProcess, persona_site
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_FOLDER
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
 from personas import NVIDIA
 
@@ -39,8 +39,6 @@ def site_of(tools, scratch, logs, *, attach=True, vendors=(NVIDIA,), strategy="l
 @pytest.fixture
 def site(tools, scratch, logs):
     with site_of(tools, scratch, logs) as made:
-        if made.node.kubelet.minor < ATTACH_FROM_MINOR:
-            pytest.skip("this kubelet keeps one endpoint for a resource")
         made.wait_attached()
         yield made
 
@@ -68,26 +66,23 @@ def assert_spread(site):
     site.node.clear()
 
 
-def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(tools, scratch, logs):
-    with site_of(tools, scratch, logs) as site:
-        plugin, daemon = site.personas[NVIDIA.name], site.daemon
-        if site.node.kubelet.minor < ATTACH_FROM_MINOR:
-            daemon.wait_ready()
-            until(lambda: "kubelet-too-old" in str(daemon.page("/relay")), "the daemon to stay out")
-        else:
-            site.wait_attached()
-            assert_spread(site)
+def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(site):
+    plugin = site.personas[NVIDIA.name]
+    assert_spread(site)
 
-            plugin.kill()
-            until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
-            plugin.start()
-            site.wait_attached(times=2)
-            restart_kubelet(site)
-            site.wait_attached(times=3)
-            assert_spread(site)
+    plugin.kill()
+    until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
+    plugin.start()
+    site.wait_attached(times=2)
+    restart_kubelet(site)
+    site.wait_attached(times=3)
+    assert_spread(site)
 
-        daemon.kill()
-        assert not failed(site, run(site, len(SPREAD)))
+    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+        site.daemon.crash()
+    else:
+        site.daemon.kill()
+    assert not failed(site, run(site, len(SPREAD)))
 
 
 def wait_unattached(site, code):
@@ -157,6 +152,8 @@ def decisions(daemon):
 
 @long
 def test_a_kill_in_a_burst_fails_few_pods_and_none_later(site, report):
+    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+        pytest.skip("this kubelet rejects all pods until the resource is handed back")
     many_gpus(site)
     failures, daemon = [], site.daemon
     for number in range(5):
@@ -218,8 +215,6 @@ def test_restarts_cost_no_more_pods_than_without_numaplace(tools, scratch, logs,
     lost = {}
     for attach in (False, True):
         with site_of(tools, scratch, logs, attach=attach) as site:
-            if site.node.kubelet.minor < ATTACH_FROM_MINOR:
-                pytest.skip("this kubelet keeps one endpoint for a resource")
             plugin, lost[attach] = site.personas[NVIDIA.name], 0
             for number in range(4):
                 if attach:

@@ -12,7 +12,7 @@ from harness.busy_node import DEFAULT_MILLICORES, busy_node
 from harness.cpu_weights import DAEMON
 from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.doctor.checks.daemon import LEAST_STARVED
 
 ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
@@ -22,7 +22,7 @@ CORES = {max(os.sched_getaffinity(0))}
 
 @pytest.fixture(autouse=True)
 def _kubelet_allows_attaching(tools):
-    if kubelet_minor(tools.kubelet) < ATTACH_FROM_MINOR:
+    if kubelet_minor(tools.kubelet) < FALLS_BACK_FROM_MINOR:
         pytest.skip("this kubelet keeps one endpoint for a resource")
 
 

@@ -24,7 +24,7 @@ from harness.personas import PersonaProcess
 from harness.pods import Container, Pod, unique
 from harness.topology import SimulatedTopology
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.adapters.kubelet.sockets import trusted_listener
 from numaplace.core.model.device import Device
 from personas import NVIDIA as NVIDIA_PLUGIN
@@ -49,8 +49,8 @@ def site(tools: Tools, scratch: Path, logs: LogKeeper) -> Iterator[EquippedNode]
     with equipped_node(
         tools, scratch, numa_nodes=2, options=KubeletOptions(), logs=logs, equip=xe9680
     ) as site:
-        if site.node.kubelet.minor < ATTACH_FROM_MINOR:
-            pytest.skip("this kubelet has no Pods API, and one endpoint for a resource")
+        if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+            pytest.skip("this kubelet has no Pods API")
         plugin = SharedRdmaPlugin(site.node.kubelet.device_plugins, site.hardware.root / "sys", PORTS)
         with plugin.serving():
             plugin.register()

@@ -7,12 +7,10 @@ import sys
 import time
 
 import freezing
-import pytest
 from harness.kubelet import KubeletOptions
 from harness.personas import persona_site
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.daemon.watchdog.link import LIMIT_SECONDS
 from numaplace.daemon.watchdog.program import KILLED
 from personas import NVIDIA
@@ -22,8 +20,6 @@ def test_a_frozen_daemon_fails_only_the_pod_under_admission(tools, scratch, logs
     with persona_site(
         tools, scratch, logs=logs, options=KubeletOptions(), relayed=False, attach=True, vendors=(NVIDIA,)
     ) as site:
-        if site.node.kubelet.minor < ATTACH_FROM_MINOR:
-            pytest.skip("this kubelet keeps one endpoint for a resource")
 
         def rejection():
             pod = Pod.of(unique("gpu"), {NVIDIA.resource: 1})

@@ -4,13 +4,11 @@
 # turns nothing on; other values, such as relay.vendors, still apply. pack and spread fill in config.strategy,
 # config.relay.attach, config.cluster.fitLabels, gate.enabled, gate.marker and gate.injectMarker where these are unset.
 # They also turn on config.variables, unless it is false.
-# Before Kubernetes 1.37, under the Topology Manager policy none, they also need relay.vendors, config.resources or
-# config.nri.mode.
 goal: ""
 
 relay:
-  # For kubelets before 1.37, or to steer without the marker: the vendors whose device plugins register with numaplace,
-  # of nvidia, amd, intel (GPUs) and sriov. Adds their resources to config.relay.accept. For sriov these are
+  # Where numaplace cannot attach, or to steer without the marker: the vendors whose device plugins register with
+  # numaplace, of nvidia, amd, intel (GPUs) and sriov. Adds their resources to config.relay.accept. For sriov these are
   # openshift.io/* and intel.com/*; without a goal, VFs with another prefix leave the node unless you add it there.
   vendors: []
   # Redirect those plugins on the nodes that nodeLabel and nodeSelector select, with a MutatingAdmissionPolicy

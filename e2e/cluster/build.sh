@@ -65,7 +65,8 @@ if [[ $wanted == *" kubelet "* ]]; then
     echo "kubelet=$kubelet"
 fi
 if [[ $wanted == *" older_kubelet "* ]]; then
-    kubelet=$(../kubelet/get.sh 1.35)
+    # No kubelet may be newer than its control plane.
+    kubelet=$(../kubelet/get.sh "${NUMAPLACE_E2E_SERVERS:-1.35}")
     echo "older_kubelet=$kubelet"
 fi
 for version in 1.30.3 1.34.3; do

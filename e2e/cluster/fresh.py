@@ -84,6 +84,16 @@ class Fresh:
         path = f"/api/v1/namespaces/{operator.namespace}/pods?fieldSelector=spec.nodeName%3D{node.name}"
         return until(lambda: self.site.api.items(path), "the plugin's pod")[-1]
 
+    def plugin_containers(self, *operators: Operator) -> list[str]:
+        """Return the ids of the plugins' containers on both nodes. Any restart changes them."""
+
+        def ids() -> list[str] | None:
+            pods = [self.plugin_pod(operator, node) for operator in operators for node in self.site.nodes]
+            found = [pod["status"].get("containerStatuses", [{}])[0].get("containerID") for pod in pods]
+            return found if all(found) else None
+
+        return until(ids, "the plugins' containers")
+
     def host_paths(self, operator: Operator, node: NodeSite) -> list[Json]:
         volumes = self.plugin_pod(operator, node)["spec"]["volumes"]
         return [one["hostPath"] for one in volumes if "hostPath" in one]

@@ -47,7 +47,7 @@ def _vendor_plugin(
         relay.mkdir(parents=True)
         config = yaml.safe_load(daemon.config_file.read_text())
         del config["gate"]
-        config["resources"] = [{"name": VF, "relay": {"socket": "small-*.sock"} if attach else {}}]
+        config["resources"] = [{"name": VF, "relay": {}}]
         config["relay"] = {"directory": str(relay), "attach": attach}
         config["steering"] = {"mode": "off"}
         daemon.configure(config)
@@ -55,7 +55,8 @@ def _vendor_plugin(
         cluster.wait((relay / "kubelet.sock").exists, "the relay's socket", detail=daemon.tail)
     plugin = SmallPlugin(relay if relay and not attach else _plugins_directory(worker), VF, DEVICES)
     try:
-        plugin.register()
+        # With the SR-IOV plugin's name, numaplace attaches on every kubelet.
+        plugin.register(f"{VF.replace('/', '_')}.sock")
         cluster.wait(lambda: _vfs(cluster, worker) == len(DEVICES), "the devices", detail=daemon.tail)
         if attach:
             cluster.wait(lambda: worker.metric("vendor_attached"), "the daemon to attach", detail=daemon.tail)

@@ -20,6 +20,7 @@ from numaplace.core.model.names import MARKER
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
 FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
 VALUES = r"chart values:\n((?:  .*\n)+)"
+CONNECTED = "connected to a vendor's device plugin"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(900)
@@ -98,7 +99,7 @@ def assessed(fresh: Fresh, *, containers: int) -> list[dict]:
 
     def groups() -> list[dict] | None:
         found = json.loads(fresh.shell("kubectl numaplace assess -o json").out)["groups"]
-        return found if [one["containers"] for one in found] == [containers] * 2 else None
+        return found if [one["containers"] for one in found] == [2 * containers] else None
 
     return until(groups, "the daemons to list the pods", limit_seconds=120, every_seconds=2)
 
@@ -111,30 +112,23 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
         fresh.deploy(operator)
     for node in (new, old):
         fresh.run(node, *sizes)
-    plugins = [fresh.plugin_pod(operator, new)["metadata"]["uid"] for operator in operators]
+    plugins = fresh.plugin_containers(*operators)
     fresh.shell(f"kubectl label node {old.name} numaplace.io/enabled=true")
     readme = Section(fresh, "README.md", "Install")
     readme.run("install -m")
 
     groups = assessed(fresh, containers=len(sizes))
     assessment = readme.run("assess")
-    assert [(one["nodes"], one["oldKubelet"]) for one in groups] == [([new.name], False), ([old.name], True)]
+    assert [(one["nodes"], one["oldKubelet"]) for one in groups] == [([new.name, old.name], False)]
     assert "a recreated pod can be split again" in " ".join(
         fresh.shell("kubectl numaplace report").out.split()
     )
     write_values(fresh, merged(*map(yaml.safe_load, re.findall(VALUES, assessment))))
     readme.run("rollout status")
     wait_for_rollout(fresh)
-    *preparation, restart = re.findall(r"(?m)^  (kubectl .*)", assessment)
-    for command in preparation:
-        fresh.shell(command)
-    assert "restart-plugins" in findings(fresh)[old.name]["plugin-not-redirected"]["advice"]
-    fresh.shell(restart)
     wait_until_serving(fresh)
-    assert [fresh.plugin_pod(operator, new)["metadata"]["uid"] for operator in operators] == plugins
-    codes = findings(fresh)
-    assert {"plugin-attached", "gate-reached"} <= codes[new.name].keys()
-    assert {"plugin-serving", "gate-reached"} <= codes[old.name].keys()
+    for codes in findings(fresh).values():
+        assert {"plugin-attached", "gate-reached"} <= codes.keys()
 
     fresh.shell("kubectl delete pods --all --grace-period=1")
     assessed(fresh, containers=0)
@@ -147,12 +141,9 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
     for group in groups:
         assert_estimate_was_met(group, report)
 
-    # The policy of the advice outlives the release, and cleanup names it.
-    fresh.shell("helm uninstall numaplace --namespace numaplace --cascade foreground --wait")
-    (deletion,) = re.findall(r"kubectl delete .*", fresh.shell("kubectl numaplace cleanup", fails=1).err)
-    fresh.shell(deletion)
-    fresh.shell("kubectl numaplace cleanup")
+    Section(fresh, "README.md", "Remove").run()
     fresh.wait_for_devices(NVIDIA, VF)
+    assert fresh.plugin_containers(*operators) == plugins
     assert not any(fresh.fit_labels())
 
 
@@ -179,11 +170,10 @@ def test_going_back_with_kubectl_apply_leaves_every_node_its_devices(fresh: Fres
     fresh.shell("kubectl apply -f pack.yaml")
     wait_for_rollout(fresh)
     old = fresh.site.other
-    advice = findings(fresh)[old.name]["plugin-not-redirected"]["advice"]
-    assert advice.startswith(f"kubectl numaplace restart-plugins {old.name} ")
-    assert "all its nodes" not in advice
     fresh.shell(f"kubectl numaplace restart-plugins {old.name} --vendor nvidia,sriov")
     wait_until_serving(fresh)
+    until(lambda: sum(one["event"] == CONNECTED for one in old.daemon_log()) >= 2, "the redirected plugins")
+    fresh.wait_for_devices(NVIDIA, VF)
     assert all(str(RELAY) in str(fresh.host_paths(operator, old)) for operator in operators)
     running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1, VF: 1})]
     held = [fresh.site.both.held()[pod] for pod in running]

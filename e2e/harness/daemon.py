@@ -6,6 +6,7 @@ import contextlib
 import http.client
 import json
 import os
+import select
 import signal
 import subprocess
 import sys
@@ -69,10 +70,20 @@ class Daemon:
         self._process = Process([*self.command, "run", "--config", str(self.config_file)], self.log, env=env)
 
     def kill(self) -> None:
-        """SIGKILL: no chance to say goodbye."""
+        """SIGKILL for the daemon and its watchdog, as for a whole container."""
         if self._process is not None:
             self._process.kill()
             self._process = None
+
+    def crash(self) -> None:
+        """SIGKILL for the daemon alone; return when its watchdog has exited, too."""
+        watchdog = os.pidfd_open(self._watchdog())
+        try:
+            self.process.signal(signal.SIGKILL)
+            assert select.select([watchdog], [], [], LIMIT_SECONDS)[0], self.tail()
+        finally:
+            os.close(watchdog)
+            self.kill()
 
     def terminate(self) -> int:
         """SIGTERM; return the exit code."""
@@ -83,8 +94,11 @@ class Daemon:
 
     def kill_watchdog(self) -> None:
         """Allow a test to stop the daemon for as long as a busy machine needs."""
+        os.kill(self._watchdog(), signal.SIGKILL)
+
+    def _watchdog(self) -> int:
         [watchdog] = Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()
-        os.kill(int(watchdog), signal.SIGKILL)
+        return int(watchdog)
 
     def reload(self) -> None:
         """SIGHUP."""

@@ -67,11 +67,11 @@ class SmallPlugin:
         self._stopped = threading.Event()
         self.calls: list[Call] = [] if calls is None else calls
 
-    def register(self) -> None:
-        """Serve on a fresh socket, then announce it to the kubelet."""
+    def register(self, name: str = "") -> None:
+        """Serve on a socket with this name, or a fresh one, then announce it to the kubelet."""
         self.stop()
         self._stopped = threading.Event()
-        name = f"small-{next(_numbers)}.sock"
+        name = name or f"small-{next(_numbers)}.sock"
         self._server = grpc.server(futures.ThreadPoolExecutor(4))
         rpc.add_DevicePluginServicer_to_server(_Servicer(self, self._stopped), self._server)
         self._server.add_insecure_port(f"unix:{self._directory / name}")

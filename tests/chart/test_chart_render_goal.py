@@ -213,8 +213,13 @@ def test_all_nodes_are_redirected_without_a_parameter_and_none_on_request(tmp_pa
 @pytest.mark.parametrize(
     ("values", "arguments", "selinux", "file"),
     [
-        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.36.0"), "container_device_plugin_t", None),
-        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.37.0"), "spc_t", None),
+        (
+            {"goal": "spread", "config": {"relay": {"attach": False}}},
+            (*OPENSHIFT, "--kube-version=1.36.0"),
+            "container_device_plugin_t",
+            None,
+        ),
+        ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.36.0"), "spc_t", None),
         ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.32.0"), "spc_t", "/etc/kubernetes/kubelet.conf"),
         ({"goal": "spread", "openshift": True, **ALL_VENDORS}, (), "spc_t", None),
         ({"goal": "spread", "seLinuxOptions": {"type": "own_t"}}, OPENSHIFT, "own_t", None),
@@ -264,11 +269,12 @@ UPGRADE = "--is-upgrade"
         (DECLARED, (UPGRADE,), set()),
         ({"goal": "pack", **ALL_VENDORS}, (UPGRADE,), {"attach", "restart", "marker", "inject"}),
         ({"goal": "pack"}, (UPGRADE, "--kube-version=1.37.0"), {"attach", "marker", "inject"}),
-        ({"goal": "pack"}, (UPGRADE, "--kube-version=1.36.0"), {"vendors", "marker", "inject"}),
+        ({"goal": "pack"}, (UPGRADE, "--kube-version=1.36.0"), {"attach", "marker", "inject"}),
+        ({"goal": "pack"}, (UPGRADE, "--kube-version=1.29.0"), {"vendors", "warning", "file"}),
         (
             {"goal": "pack", **ALL_VENDORS},
             (UPGRADE, "--kube-version=1.32.0"),
-            {"warning", "file", "redirect", "marker"},
+            {"attach", "warning", "file", "redirect", "marker"},
         ),
         ({"config": {"relay": {"accept": ["a.io/*"]}}, **ALL_VENDORS}, (UPGRADE,), {"restart", "redirect"}),
     ],
@@ -318,7 +324,7 @@ def test_the_notes_name_the_command_where_no_policy_adds_the_affinity(version, a
 )
 def test_the_notes_name_the_price_of_labels_and_redirections(values, labels, redirected, tmp_path):
     text = notes(values, tmp_path)
-    assert ("action: labeldrop" in text, "also on kubelets from 1.37" in text) == (labels, redirected)
+    assert ("action: labeldrop" in text, "on every kubelet" in text) == (labels, redirected)
 
 
 def test_an_observing_daemon_sees_all_that_a_packing_one_sees(tmp_path):

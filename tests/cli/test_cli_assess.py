@@ -104,19 +104,31 @@ def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess):
     assert group["recommended"]["values"].keys() == {"goal", "config"}
 
 
+@pytest.mark.parametrize(("minor", "optional"), [(34, {}), (36, {"gate": {"enabled": False}})])
+def test_the_goal_is_enough_before_1_37_and_the_gate_stays_where_it_may_add_the_affinity(
+    assess, minor, optional
+):
+    plugins = Plugins(vendors={GPU: "nvidia"}, attachable_resources=(GPU,))
+    found = assess({"n": state(SCATTERED, minor=minor, plugins=plugins, strict=False)}, "-o", "json")
+    (group,) = found["groups"]
+    assert (group["oldKubelet"], group["foreignResources"]) == (False, [])
+    assert group["recommended"]["values"] == {"goal": "pack", "config": FEW_LABELS}
+    assert found["optionalValues"] == optional
+
+
 def test_old_kubelets_are_listed_apart_and_the_others_stay_attached(assess):
     states = {
         "new": state(SCATTERED, plugins=Plugins(attachable=True, vendors={GPU: "nvidia"})),
         "old": state(SCATTERED, plugins=Plugins(vendors={GPU: "nvidia"})),
-        "old-vfs": state([], resource="rdma/ib", plugins=Plugins(vendors={"rdma/ib": "sriov"})),
+        "old-intel": state([], resource="x.io/card", plugins=Plugins(vendors={"x.io/card": "intel"})),
     }
-    relay = {"vendors": ["nvidia", "sriov"], "redirect": False}
+    relay = {"vendors": ["intel", "nvidia"], "redirect": False}
     assert [
         (group["nodes"], group["oldKubelet"], group["recommended"]["values"].get("relay"))
         for group in assess(states, "-o", "json")["groups"]
-    ] == [(["new"], False, None), (["old"], True, relay), (["old-vfs"], True, relay)]
+    ] == [(["new"], False, None), (["old"], True, relay), (["old-intel"], True, relay)]
     text = assess(states)
-    assert re.findall(r"numaplace.io/relay-(\w+)=true", text) == ["nvidia", "sriov"]
+    assert re.findall(r"numaplace.io/relay-(\w+)=true", text) == ["nvidia", "intel"]
     assert "nodeConfigs" in text
 
 
@@ -186,8 +198,13 @@ def test_nodes_are_grouped_by_kind_and_only_a_sample_is_replayed(assess):
 
 @pytest.mark.parametrize(
     "plugins",
-    [Plugins(attachable=True), Plugins(vendors={"x.io/fpga": ""}), None],
-    ids=["unknown socket", "no redirection", "older daemon"],
+    [
+        Plugins(attachable=True),
+        Plugins(vendors={"x.io/fpga": ""}),
+        Plugins(vendors={"x.io/fpga": "sriov"}),
+        None,
+    ],
+    ids=["unknown socket", "no redirection", "undone by its operator", "older daemon"],
 )
 def test_no_gain_is_promised_for_a_plugin_that_the_values_do_not_relay(assess, plugins):
     running = [pod("a", ["0a", "0b", "1a", "1b"], resource="x.io/fpga")]
@@ -280,7 +297,7 @@ def test_a_strategy_that_cannot_act_is_not_active(assess, node):
 def test_nodes_without_the_active_setting_still_get_values(assess):
     text = assess({"a": state(SCATTERED, **PACKING), "b": state(SCATTERED)})
     assert "is already active on 1 of 2 nodes." in text
-    assert "docs/relay.md" in text
+    assert "docs/older-clusters.md" in text
 
 
 def test_a_better_strategy_needs_only_new_values(assess):

@@ -7,7 +7,8 @@ from contextlib import asynccontextmanager
 
 from cluster_site import NODE, env_of
 from daemon_site import http_anywhere, until
-from numaplace.adapters.kubelet.constants import CHECKPOINT
+from numaplace.adapters.kubelet.constants import CHECKPOINT, FALLS_BACK_FROM_MINOR
+from numaplace.adapters.kubelet.versions import minor_number
 from personas import Persona
 from relay_site import SPREAD, RelaySite, relay_site
 
@@ -33,6 +34,7 @@ class AttachSite:
         table.symlink_to("/proc/self/net/unix")
 
     def set_version(self, version):
+        self.kubelet.falls_back = minor_number(version) >= FALLS_BACK_FROM_MINOR
         self.api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {
             "status": {"nodeInfo": {"kubeletVersion": version}}
         }
@@ -63,9 +65,13 @@ class AttachSite:
             yield served
 
     def endpoints(self, resource):
-        """Return the names of the resource's sockets at the kubelet; the one that it calls comes first."""
+        """Return the names of the resource's sockets at the kubelet; the one that it calls comes first.
+
+        The links that a hand-back has registered are left out.
+        """
         found = sorted((one for one in self.kubelet.endpoints if one.resource == resource), key=_is_standby)
-        return [one.socket_path.rpartition("/")[2] for one in found]
+        names = (one.socket_path.rpartition("/")[2] for one in found)
+        return [name for name in names if not name.startswith("back-")]
 
     def front(self, resource):
         """Return numaplace's socket if the kubelet calls it, and one plugin stands behind it."""

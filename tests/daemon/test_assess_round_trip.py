@@ -87,6 +87,15 @@ async def test_the_report_equals_the_estimate(root, api, seed, version):
     assert "change nothing" in text
 
 
+async def test_only_the_gpus_are_promised_where_numaplace_cannot_attach(root, api):
+    async with vendor_server(root, api, [LAYOUTS[0]] * 2) as server:
+        server.set_version("v1.30.3")
+        requests = [{GPUS.resource: 1, SRIOV.resource: 1}] * 8
+        promised, _, text = await round_trip(server, SRIOV, requests, relayed=[GPUS])
+    assert promised["gpusWithoutNearNic"] > 2
+    assert f"does not choose {SRIOV.resource}" in text
+
+
 @pytest.mark.parametrize("resource", ["a.example.com/efa", "z.example.com/efa"])
 async def test_the_nics_of_an_unknown_plugin_stay_random(root, api, resource):
     """The replay orders resources by name, which must not let all GPUs follow their NICs."""

@@ -61,7 +61,7 @@ type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $c
 
 {{/* (list ROOT CONFIG) -> "true" if the daemons are to attach to vendors' plugins, and the cluster allows it. */}}
 {{- define "numaplace.attaches" -}}
-{{- if and (include "numaplace.attach" (index . 1)) (semverCompare ">=1.37.0-0" (index . 0).Capabilities.KubeVersion.Version) -}}true{{- end -}}
+{{- if and (include "numaplace.attach" (index . 1)) (semverCompare ">=1.31.0-0" (index . 0).Capabilities.KubeVersion.Version) -}}true{{- end -}}
 {{- end -}}
 
 {{/* One line for each value that has no effect. */}}

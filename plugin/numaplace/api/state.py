@@ -149,7 +149,10 @@ class UnpinnedPod(Record, frozen=True):
 
 
 class Plugins(Record, frozen=True):
-    """The vendors' plugins that the relay could take. ``attachable`` is true if the kubelet allows attaching.
+    """The vendors' plugins that the relay could take.
+
+    ``attachable`` is true if the kubelet allows attaching to any plugin. An older kubelet allows it only for
+    the plugins of ``attachable_resources``.
 
     ``vendors`` has the resources whose socket is known, without those of ``relay.exclude``. A value is the
     plugin's name in the chart's ``relay.vendors``; it is empty if the chart cannot redirect the plugin.
@@ -157,6 +160,7 @@ class Plugins(Record, frozen=True):
 
     attachable: bool = False
     vendors: dict[ResourceName, str] = {}  # noqa: RUF012 - msgspec copies it
+    attachable_resources: tuple[ResourceName, ...] = ()
 
 
 class State(Endpoint, frozen=True):

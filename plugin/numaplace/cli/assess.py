@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
 from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
@@ -61,8 +60,11 @@ GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 LEGACY_LABELS = "Leave out legacyFitLabels if your manifests have an affinity that numaplace 0.4.0 printed."
-OLD_KUBELET = f"The kubelet is older than 1.{ATTACH_FROM_MINOR}, or its version is unknown."
-REDIRECT_ALL = "Then follow Helm's notes to redirect the vendors' plugins: docs/relay.md."
+OLD_KUBELET = (
+    "The kubelet is too old for attaching to the plugin of {resources}, or its version is unknown. "
+    "numaplace cannot attach to that plugin on {nodes}."
+)
+REDIRECT_ALL = "Then follow Helm's notes to redirect the plugins of relay.vendors: docs/older-clusters.md."
 REDIRECT_SOME = (
     "The chart then redirects no plugin, so that newer kubelets stay attached. When the daemons are ready, "
     "redirect the plugins of each old node:\n"
@@ -70,8 +72,10 @@ REDIRECT_SOME = (
     "  kubectl label node {node} {labels}\n"
     "  kubectl numaplace restart-plugins {node} --vendor {vendors}\n"
     "The policy takes effect after a few seconds, so repeat the last command if doctor advises it. "
-    "Helm does not remove the policy: delete it before you go back (docs/relay.md)."
+    "Helm does not remove the policy: delete it before you go back (docs/older-clusters.md)."
 )
+MUTATING_POLICIES_FROM_MINOR = 36
+"""On older API servers, the gate also gives pods their affinity. No kubelet is newer than its API server."""
 WITHOUT_GATE = {"gate": {"enabled": False}}
 GATE_OPTIONAL = (
     "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
@@ -87,7 +91,8 @@ DIFFERENT_ADVICE = (
     "(docs/install.md), or see one strategy's figures with --strategy."
 )
 NEXT_STEP = {
-    Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed: docs/gate.md.",
+    Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their "
+    "namespace with numaplace.io/inject-marker=true: docs/gate.md.",
     Enforcement.NRI: "The container runtime must have NRI enabled: docs/nri.md.",
 }
 
@@ -195,10 +200,11 @@ def main(argv: Sequence[str], console: Console) -> int:
         raise InputError(f'invalid --timeout "{arguments.timeout:g}": must be more than 0 seconds')
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
-    mixed = gated = needs_gate = False
+    mixed = gated = needs_gate = has_policies = False
     for node in read_fleet(arguments, console):
         mixed |= node.state is not None and plugins_of(node.state).attachable
         gated |= node.state is not None and node.state.gated
+        has_policies |= node.state is not None and node.state.kubelet_minor >= MUTATING_POLICIES_FROM_MINOR
         needs_gate |= _may_need_gate(node.state)
         if node.state is None or node.view is None:
             skipped.append(
@@ -227,7 +233,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         assessed.append(_assess(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
     # The gate also holds back the pods of redirected plugins while their daemon restarts.
     gets_gate = gated or any(one.advice and not one.group.active for one in assessed)
-    optional = WITHOUT_GATE if gets_gate and not needs_gate and not vendors else {}
+    optional = WITHOUT_GATE if gets_gate and has_policies and not needs_gate and not vendors else {}
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in skipped]
         document = {"groups": list(map(_document, assessed)), "problems": problems}
@@ -281,8 +287,7 @@ def _add_plugins(group: Group, state: State) -> None:
     kind = group.kind
     if not kind.aligns:
         group.unserved.update(set(kind.resources).difference(state.served, kind.foreign))
-    if kind.needs_redirection:
-        group.vendors.update(filter(None, map(plugins_of(state).vendors.get, kind.resources)))
+    group.vendors.update(kind.redirected(state).values())
 
 
 def _add_active(group: Group, state: State) -> None:
@@ -429,15 +434,18 @@ def _limits(group: Group) -> Iterator[str]:
     kind = group.kind
     if not kind.policy:
         return
-    if kind.old_kubelet:
-        yield f"{OLD_KUBELET} numaplace cannot attach on {listed(group.names)}."
+    if kind.unattachable:
+        yield OLD_KUBELET.format(resources=listed(kind.unattachable), nodes=listed(group.names))
     if kind.foreign:
-        if not kind.old_kubelet:
+        if not kind.unattachable:
             reason = "Name the plugin's socket, unless the resource is in relay.exclude"
         elif kind.aligns:
             reason = "The kubelet aligns these devices, and pairs need a redirected plugin"
         else:
-            reason = "The chart cannot redirect the plugin, or the resource is in relay.exclude"
+            reason = (
+                "The chart cannot redirect the plugin, or the resource is in relay.exclude. An aligning "
+                "Topology Manager policy works with any plugin"
+            )
         yield with_installed_paths(FOREIGN.format(resources=listed(kind.foreign), reason=reason))
 
 
@@ -485,7 +493,7 @@ def _document(assessed: Assessed) -> dict[str, Any]:
         "topologyManagerPolicy": group.kind.policy or None,
         "staticCpuManager": group.kind.static_cpus,
         "resources": list(group.kind.resources),
-        "oldKubelet": group.kind.old_kubelet,
+        "oldKubelet": bool(group.kind.unattachable),
         "foreignResources": list(group.kind.foreign),
         "containers": group.containers,
         "now": measures_document(combined(group.now)),

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from numaplace.cli.console import Console, command_parser
-from numaplace.config.load import Loaded, load_config
+from numaplace.config.load import Loaded, likely_plugin_directories, load_config
 from numaplace.config.settings import CONFIG_FILE_ENV, DEPRECATED_FLAGS, settings
 from numaplace.util.heap import give_back, importing, keep_freed
 
@@ -47,15 +47,33 @@ def parser() -> ArgumentParser:
 
 def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], Loaded]:
     """Return the function that reads the configuration each time it is called (SIGHUP)."""
+    file, flags = _sources(arguments, env)
+    return lambda: load_config(file, env=env, flags=flags)
+
+
+def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None, dict[str, str | None]]:
     values: dict[str, str | None] = vars(arguments)
     name = values.get("config") or env.get(CONFIG_FILE_ENV)
     flags = {setting.key: values.get(setting.key) for setting in settings() if setting.flag}
     flags |= {flag: values.get(flag) for flag in DEPRECATED_FLAGS}
-    return lambda: load_config(Path(name) if name else None, env=env, flags=flags)
+    return Path(name) if name else None, flags
+
+
+def _hand_back_first(arguments: Namespace, env: Mapping[str, str]) -> None:
+    """Restore the devices of a daemon that was killed with its watchdog, even if this start then fails."""
+    from numaplace.adapters.kubelet.attach_records import pending_records
+    from numaplace.daemon.watchdog.program import hand_back
+
+    file, flags = _sources(arguments, env)
+    for directory in likely_plugin_directories(file, env=env, flags=flags):
+        if pending_records(directory):
+            hand_back(bytes(directory))
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    loader = config_loader(parser().parse_args(argv), console.env)
+    command = parser()
+    _hand_back_first(command.parse_known_args(argv)[0], console.env)
+    loader = config_loader(command.parse_args(argv), console.env)
     # Imported after the arguments are checked: a usage error is reported at once.
     from numaplace.daemon.watchdog.link import running_watchdog
 

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from numaplace.config.checks import clashes, entry_problems, missing_files, warnings_of
 from numaplace.config.foreign import foreign_file
 from numaplace.config.schema import Config
-from numaplace.config.settings import deprecated_names, overlay, unknown_environment
+from numaplace.config.settings import deprecated_names, env_of, overlay, unknown_environment
 from numaplace.config.values import configurations, is_chart_values
 from numaplace.config.walk import build
 from numaplace.config.yamlfile.document import Section, parse_document, read_text
@@ -17,6 +19,9 @@ from numaplace.config.yamlfile.keys import Keys
 from numaplace.util.errors import ConfigError, Problems
 
 MAX_FILE_BYTES = 1024 * 1024
+
+_PLUGIN_DIRECTORY = "kubelet.devicePluginDirectory"
+_PLUGIN_DIRECTORY_ENTRY = re.compile(r"""\bdevicePluginDirectory["']?:\s*["']?(/[^\s\0"',}]+)""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +47,23 @@ def load_config(file: Path | None, *, env: Mapping[str, str], flags: Mapping[str
     _reject_foreign(file, top)
     loaded = _load(top, found, env=env, flags=flags, on_node=True)
     return replace(loaded, empty=not top.entries)
+
+
+def likely_plugin_directories(
+    file: Path | None, *, env: Mapping[str, str], flags: Mapping[str, str | None]
+) -> list[Path]:
+    """Return the values of ``kubelet.devicePluginDirectory`` in a configuration that may be invalid.
+
+    The file is searched as text, because it may not even be YAML. Never raises.
+    """
+    if given := flags.get(_PLUGIN_DIRECTORY) or env.get(env_of(_PLUGIN_DIRECTORY)):
+        return [Path(given)]
+    text = ""
+    if file is not None:
+        with suppress(ConfigError):
+            text = re.sub(r"(?m)(^|\s)#.*", "", read_text(file, max_bytes=MAX_FILE_BYTES))
+    named = dict.fromkeys(map(Path, _PLUGIN_DIRECTORY_ENTRY.findall(text)))
+    return list(named) or [Config().kubelet.device_plugin_directory]
 
 
 def load_each_config(file: Path, *, on_node: bool) -> dict[str, Loaded]:

@@ -215,9 +215,9 @@ class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
         tuple[str, ...],
         ListOf(NAME_PATTERN, "name patterns of further resources that may register with the relay"),
     ] = ()
-    attach: Annotated[
-        bool, Leaf(BOOL, "whether numaplace attaches to plugins that serve the kubelet (kubelet 1.37)")
-    ] = False
+    attach: Annotated[bool, Leaf(BOOL, "whether numaplace attaches to plugins that serve the kubelet")] = (
+        False
+    )
     exclude: Annotated[
         tuple[str, ...], ListOf(NAME_PATTERN, "name patterns of resources that numaplace does not attach to")
     ] = ()

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.directories import DirectoryWatch
+from numaplace.adapters.kubelet.hand_back import hand_back_abandoned
 from numaplace.adapters.kubelet.plugin.server import socket_path
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.config.schema import Config
@@ -30,10 +31,14 @@ from numaplace.daemon.resources.sources import check_source
 from numaplace.daemon.supplies import supplies_of
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
+from numaplace.util.pacing import Backoff
 from numaplace.util.supervise import end_tasks, supervise
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.relay.relay import Relay
+
+ABANDONED_SECONDS, LONGEST_ABANDONED_SECONDS = 2.0, 30.0
+"""The interval between two searches for abandoned records. It grows while handing back fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +157,7 @@ class DevicePlugins:
                 self._supervised("directory-watch", self.directories.run),
                 self._supervised("socket-watch", self.watch.run),
                 self._supervised("accepted-resources", self._follow_accepted),
+                self._supervised("hand-back", self._hand_back_abandoned),
                 self._supervised("handover", partial(self.handover.hold, registered=self._registered)),
             ]
         self.watch.move(config.kubelet.device_plugin_directory)
@@ -198,6 +204,14 @@ class DevicePlugins:
                     self._relay.drop_expired() or not self._relay.names <= self.resources.names
                 ):
                     await self._serve(self._given)
+
+    async def _hand_back_abandoned(self) -> None:
+        """Repeat failed hand-backs, and do those of a daemon that was killed beside this one."""
+        backoff = Backoff(first_seconds=ABANDONED_SECONDS, longest_seconds=LONGEST_ABANDONED_SECONDS)
+        while True:
+            if await hand_back_abandoned(self.watch.directory):
+                backoff.reset()
+            await asyncio.sleep(backoff.pause())
 
     async def _stop(self) -> None:
         await end_tasks(self._tasks)

@@ -11,8 +11,8 @@ import msgspec
 from numaplace import __version__
 from numaplace.adapters.host.flat_bus import is_flat
 from numaplace.adapters.host.memory import read_memory
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
-from numaplace.adapters.kubelet.plugin_sockets import plugin_vendors
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
+from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, certain_sockets, vendor_at
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.admission import Admission
 from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, numa_nodes_of
@@ -202,9 +202,16 @@ class NodeEndpoints:
 
 def _plugins(config: Config, view: NodeView, *, kubelet_version: str) -> Plugins:
     """Read the plugins' directories: the kubelet's, and the relay's for those that are redirected."""
-    vendors = plugin_vendors(
+    sockets = certain_sockets(
         [name for name in sorted(view.snapshot.device_states) if not accepted(config.relay.exclude, name)],
         [config.kubelet.device_plugin_directory, *([config.relay.directory] if config.relays else ())],
         named={one.name: one.relay.socket for one in config.resources if one.relay and one.relay.socket},
     )
-    return Plugins(minor_number(kubelet_version) >= ATTACH_FROM_MINOR, vendors)
+    minor = minor_number(kubelet_version)
+    return Plugins(
+        attachable=minor >= FALLS_BACK_FROM_MINOR,
+        vendors={name: vendor_at(path, name) for name, path in sockets.items()},
+        attachable_resources=tuple(
+            name for name, path in sockets.items() if minor >= attaches_from_minor(path, name)
+        ),
+    )

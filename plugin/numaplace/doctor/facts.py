@@ -9,6 +9,7 @@ from pathlib import Path
 
 from numaplace.adapters.host.machine import Machine
 from numaplace.adapters.host.scan import Scan
+from numaplace.adapters.kubelet.attach_records import AttachRecord
 from numaplace.adapters.kubelet.config.distributions import Distribution
 from numaplace.adapters.kubelet.config.read import KubeletFact
 from numaplace.adapters.kubelet.config.state_files import StateFiles
@@ -183,6 +184,7 @@ class Facts:
     """Where the running kubelet contradicts its file; ``kubelet`` is then from configz."""
     kubelet_program: str = ""
     node_name: str = ""
+    pending_hand_backs: tuple[AttachRecord, ...] = ()
     cluster_objects: ClusterObjects | None = None
     """Known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None

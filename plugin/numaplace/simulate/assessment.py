@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 
 from numaplace.adapters.host.places import Place
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import Plugins, State
 from numaplace.config.accept import accepted
 from numaplace.config.values import VENDORS
@@ -47,7 +47,7 @@ class NodeKind:
     device plugins with NUMA topology. ``has_gpus`` is true if some of them are GPUs, and ``unlocated_gpus``
     if there are GPUs without topology.
 
-    ``old_kubelet`` is true if there are resources, and the kubelet is not known to allow the attached relay.
+    ``unattachable`` are the resources for whose plugins the kubelet is not known to allow the attached relay.
     ``foreign`` are the resources whose devices numaplace would not choose with the recommended values.
     """
 
@@ -56,7 +56,7 @@ class NodeKind:
     resources: tuple[ResourceName, ...]
     has_gpus: bool
     unlocated_gpus: bool
-    old_kubelet: bool
+    unattachable: tuple[ResourceName, ...]
     foreign: tuple[ResourceName, ...] = ()
 
     @classmethod
@@ -70,25 +70,32 @@ class NodeKind:
         policy = str(view.policy.name) if view.policy else ""
         unlocated = without_numa_node(view.located, view.topology)
         plugins = plugins_of(state)
+        attachable = resources if plugins.attachable else plugins.attachable_resources
         kind = cls(
             policy=str(PolicyName.NONE) if view.nri else policy,
             static_cpus=bool(view.allocatable.cpus) and not view.nri,
             resources=resources,
             has_gpus=any(kind_of(name, kinds_of(view.located)) is DeviceKind.GPU for name in resources),
             unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
-            old_kubelet=bool(resources) and not plugins.attachable,
+            unattachable=tuple(name for name in resources if name not in attachable),
         )
-        chosen = set(state.served)
-        if plugins.attachable:
-            chosen.update(plugins.vendors)
-        elif kind.needs_redirection:
-            chosen.update(name for name, vendor in plugins.vendors.items() if vendor)
+        chosen = {*state.served, *(plugins.vendors.keys() & attachable), *kind.redirected(state)}
         return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
 
-    @property
-    def needs_redirection(self) -> bool:
-        """Whether plugins must register with numaplace. Under an aligning policy, the marker is enough."""
-        return self.old_kubelet and self.policy == PolicyName.NONE
+    def redirected(self, state: State) -> dict[ResourceName, str]:
+        """Return the vendor of each resource whose plugin has to register with numaplace, and can.
+
+        Under an aligning policy, the marker is enough. The SR-IOV operator undoes changes of its plugin, so
+        only a MutatingAdmissionPolicy redirects that plugin. An API server with such policies supports no
+        kubelet that is too old for attaching to it.
+        """
+        if self.policy != PolicyName.NONE:
+            return {}
+        return {
+            name: vendor
+            for name, vendor in plugins_of(state).vendors.items()
+            if name in self.unattachable and vendor and (vendor != "sriov" or name in state.served)
+        }
 
     @property
     def aligns(self) -> bool:
@@ -121,7 +128,7 @@ def plugins_of(state: State) -> Plugins:
         for vendor, patterns in VENDORS.items()
         if accepted(patterns, group.resource)
     }
-    return Plugins(state.kubelet_minor >= ATTACH_FROM_MINOR, vendors)
+    return Plugins(state.kubelet_minor >= FALLS_BACK_FROM_MINOR, vendors)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ import socket
 from contextlib import ExitStack
 
 import pytest
-from numaplace.adapters.kubelet.plugin_sockets import plugin_vendors
+from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, vendor_at
 
 GPU, VF, CARD = "nvidia.com/gpu", "nvidia.com/vf", "example.com/card"
 
@@ -31,4 +31,5 @@ def test_vendors(root, listening, stale, named, expected):
             server.bind(str(root / name))
             if name in listening:
                 server.listen()
-        assert plugin_vendors([GPU, VF, CARD], [root / "d"], named=named) == expected
+        found = certain_sockets([GPU, VF, CARD], [root / "d"], named=named)
+        assert {name: vendor_at(path, name) for name, path in found.items()} == expected

@@ -36,5 +36,5 @@ def test_only_an_unbroken_pause_kills(monkeypatch, intervals, is_killed):
     monkeypatch.setattr(program, "_is_readable", next_interval)
     monkeypatch.setattr(program._ContinueTimer, "postpone", lambda _: None)
     with daemon, watchdog:
-        record = program._wait_for_stall(NO_PROCESS, watchdog.fileno(), limit_seconds=8)
-    assert record == (b"record" if is_killed else None)
+        outcome = program._wait_for_stall(NO_PROCESS, watchdog.fileno(), limit_seconds=8)
+    assert outcome == (b"record", is_killed)

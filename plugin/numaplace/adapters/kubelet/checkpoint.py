@@ -36,7 +36,7 @@ class _Entry(msgspec.Struct, rename="pascal"):
 
 class _Data(msgspec.Struct, rename="pascal"):
     pod_device_entries: list[_Entry] | None = None
-    registered_devices: dict[str, msgspec.Raw] | None = None
+    registered_devices: dict[ResourceName, msgspec.Raw] | None = None
 
 
 class _File(msgspec.Struct, rename="pascal"):
@@ -94,12 +94,15 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
     return containers
 
 
-def registered_resources(directory: Path) -> set[ResourceName]:
-    """Return the kubelet's resources, also those without healthy devices; none if that cannot be told."""
+def registered_devices(directory: Path) -> dict[ResourceName, list[DeviceId]]:
+    """Return each resource's healthy devices, which may be none; no resources if that cannot be told."""
     try:
-        return set(map(ResourceName, _read(directory).registered_devices or ()))
+        return {
+            resource: msgspec.json.decode(ids, type=list[DeviceId] | None) or []
+            for resource, ids in (_read(directory).registered_devices or {}).items()
+        }
     except (OSError, ValueError, RecursionError):
-        return set()
+        return {}
 
 
 def _read(directory: Path) -> _Data:

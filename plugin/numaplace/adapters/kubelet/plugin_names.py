@@ -13,12 +13,17 @@ class KnownPlugin(NamedTuple):
 
     It serves ``prefix/name`` at a socket that matches ``socket``. ``resources`` is the pattern of the
     vendor's own resources: other plugins are built on the same libraries.
+
+    ``several_streams``: its source shows that several open ListAndWatch streams do no harm, which
+    ``hand_back`` needs. Each new stream starts with the current list, each change reaches at least one
+    stream as a whole list, and the plugin stops cleanly. Its socket also keeps its name across restarts.
     """
 
     title: str
     vendor: str
     resources: str
     socket: str
+    several_streams: bool = False
 
     def socket_for(self, resource: ResourceName) -> str:
         prefix, _, name = resource.partition("/")
@@ -37,11 +42,15 @@ KUBEVIRT_PLUGINS = (
 # ids whichever connection they come from, and that another plugin's new socket does not restart it.
 KNOWN_PLUGINS = (
     # k8s-device-plugin, ``getPluginSocketPath``. HAMi's plugin takes the same name.
-    KnownPlugin("the NVIDIA device plugin", "nvidia", "nvidia.com/*", "nvidia-{name}.sock"),
+    KnownPlugin(
+        "the NVIDIA device plugin", "nvidia", "nvidia.com/*", "nvidia-{name}.sock", several_streams=True
+    ),
     # container-engine-accelerators, cmd/nvidia_gpu: the number is the time of its start.
     KnownPlugin("GKE's GPU device plugin", "", "nvidia.com/gpu", "nvidiaGPU-[0-9]*.sock"),
     # sriov-network-device-plugin, ``NewResourceServer``
-    KnownPlugin("the SR-IOV network device plugin", "sriov", "*", "{prefix}_{name}.sock"),
+    KnownPlugin(
+        "the SR-IOV network device plugin", "sriov", "*", "{prefix}_{name}.sock", several_streams=True
+    ),
     # kubevirt/device-plugin-manager, ``newDevicePlugin``
     KnownPlugin(
         "the ROCm device plugin, or another one built like it", "amd", "amd.com/*", "{prefix}_{name}"
@@ -66,6 +75,12 @@ def plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
         if fits and fnmatchcase(socket, plugin.socket_for(resource)):
             return plugin
     return None
+
+
+def allows_several_streams(socket: str, resource: ResourceName) -> bool:
+    """Return whether the socket has the name of a vendor's own plugin with ``several_streams``."""
+    plugin = plugin_at(socket, resource)
+    return plugin is not None and plugin.several_streams and fnmatchcase(resource, plugin.resources)
 
 
 def title_at(socket: str, resource: ResourceName) -> str:

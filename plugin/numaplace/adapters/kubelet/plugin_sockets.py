@@ -12,7 +12,19 @@ from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
 
-from numaplace.adapters.kubelet.plugin_names import KUBEVIRT_PLUGINS, plugin_at, socket_patterns
+from numaplace.adapters.kubelet.constants import (
+    ATTACH_FROM_MINOR,
+    FALLS_BACK_FROM_MINOR,
+    KUBELET_SOCKET,
+    OWN_PREFIX,
+    REGISTRY_FOLDER,
+)
+from numaplace.adapters.kubelet.plugin_names import (
+    KUBEVIRT_PLUGINS,
+    allows_several_streams,
+    plugin_at,
+    socket_patterns,
+)
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
 from numaplace.core.model.names import ResourceName
 
@@ -20,16 +32,16 @@ MAX_ENTRIES = 1024
 """Of one directory."""
 
 
-def plugin_vendors(
+def certain_sockets(
     resources: Collection[ResourceName], directories: Iterable[Path], *, named: Mapping[ResourceName, str]
-) -> dict[ResourceName, str]:
-    """Return ``KnownPlugin.vendor`` for each resource whose socket is certain, as attaching requires.
+) -> dict[ResourceName, Path]:
+    """Return the socket of each resource whose socket is certain, as attaching requires.
 
     The ``plugins_registry`` beside each directory is read too. A pattern in ``named`` replaces the names of
     the known plugins. Reads directories; never raises.
     """
-    places = {place for one in directories for place in (one, one.parent / "plugins_registry")}
-    sockets = [path for place in places for path in _sockets_in(place)]
+    places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
+    sockets = [path for place in places for path in sockets_in(place)]
     matches = {}
     for resource in resources:
         patterns = [named[resource]] if resource in named else socket_patterns(resource)
@@ -38,10 +50,13 @@ def plugin_vendors(
         matches[resource] = list(filter(has_listener, paths)) if len(paths) > 1 else paths
     uses = Counter(path for paths in matches.values() for path in paths)
     return {
-        resource: _vendor_at(paths[0], resource)
-        for resource, paths in matches.items()
-        if len(paths) == 1 and uses[paths[0]] == 1
+        resource: paths[0] for resource, paths in matches.items() if len(paths) == 1 and uses[paths[0]] == 1
     }
+
+
+def attaches_from_minor(socket: Path, resource: ResourceName) -> int:
+    """Return the oldest kubelet on which numaplace attaches to the plugin at this socket."""
+    return ATTACH_FROM_MINOR if allows_several_streams(socket.name, resource) else FALLS_BACK_FROM_MINOR
 
 
 def served_for_kubevirt(
@@ -57,16 +72,19 @@ def served_for_kubevirt(
     }
 
 
-def _vendor_at(socket: Path, resource: ResourceName) -> str:
+def vendor_at(socket: Path, resource: ResourceName) -> str:
+    """Return ``KnownPlugin.vendor`` of the plugin at this socket."""
     plugin = plugin_at(socket.name, resource)
     # The chart cannot redirect a plugin that is only built like a known one.
     return plugin.vendor if plugin and fnmatchcase(resource, plugin.resources) else ""
 
 
-def _sockets_in(directory: Path) -> list[Path]:
+def sockets_in(directory: Path) -> list[Path]:
+    """Return the sockets of other plugins; none if the directory cannot be read."""
     try:
         with os.scandir(directory) as entries:
-            paths = [Path(entry.path) for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]
+            names = [entry.name for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]
     except OSError:
         return []
-    return [path for path in paths if socket_identity(path) and not path.name.startswith("numaplace-")]
+    others = (name for name in sorted(names) if name != KUBELET_SOCKET and not name.startswith(OWN_PREFIX))
+    return [directory / name for name in others if socket_identity(directory / name)]

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from numaplace.adapters.kubelet.hand_back import HandBack
 from numaplace.adapters.kubelet.podresources.poller import Poller
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import SocketIdentity
@@ -24,11 +25,13 @@ class Front:
     """One registration in front of a plugin that serves this ``kubelet``. It is never renewed.
 
     ``ended`` says why it must leave; ``at_once``: without waiting for a pause, because all calls fail.
-    ``refusal`` says why the registration has failed.
+    ``refusal`` says why the registration has failed. Without ``hand_back``, the kubelet has to return
+    to the plugin by itself.
     """
 
     def __init__(self, kubelet: SocketIdentity) -> None:
         self.kubelet = kubelet
+        self.hand_back: HandBack | None = None
         self.changed = Signal()
         self.ended = self.refusal = ""
         self.at_once = self.in_use = self.bypassed = False
@@ -38,6 +41,12 @@ class Front:
         self.ended = self.ended or reason
         self.at_once = self.at_once or at_once
         self.changed.notify()
+
+    def end_without_handing_back(self, reason: str) -> None:
+        """Leave a plugin that no longer serves the kubelet, although its socket may still respond."""
+        if self.hand_back is not None and not self.ended:
+            self.hand_back.due = False
+        self.end(reason)
 
     @contextmanager
     def used(self) -> Iterator[None]:

@@ -8,6 +8,8 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
+from numaplace.adapters.kubelet.channel import to_the_end
+from numaplace.adapters.kubelet.hand_back import for_returned_plugin
 from numaplace.adapters.kubelet.plugin.registration import Registrar
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.adapters.kubelet.signals import Signal
@@ -50,6 +52,7 @@ class RunningResource:
         after: Sequence[RunningResource],
     ) -> None:
         self._service = service
+        self._watch = watch
         self._supply = supply
         self._after = _before_in_turn(supply, after)
         self._on_accepted = context.on_accepted
@@ -214,7 +217,9 @@ class RunningResource:
         with front.used():
             self._service.in_front = True
             registering = asyncio.ensure_future(
-                self._registrar.run_in_front(front.kubelet, at_once=lambda: front.at_once)
+                self._registrar.run_in_front(
+                    front.kubelet, at_once=lambda: front.at_once, hand_back=front.hand_back
+                )
             )
             registering.add_done_callback(lambda _: front.changed.notify())
             try:
@@ -235,8 +240,16 @@ class RunningResource:
             await self._offer_changed.until(lambda: registering.done() or not self._offered or self._front)
             if registering.done():
                 registering.result()
+            elif self._registrar.registered and not self._offered:
+                await to_the_end(self._leave_to_returned_plugin(registering))
         finally:
             await _end(registering)
+
+    async def _leave_to_returned_plugin(self, registering: asyncio.Task[None]) -> None:
+        if hand_back := for_returned_plugin(self._watch.directory, self._service.resource):
+            await hand_back.begin()
+            await _end(registering)
+            await hand_back.finish()
 
     async def _until_ready(self) -> None:
         if self._before_first is not None:

@@ -4,6 +4,8 @@
 of the *record*, an empty file whose modification time tells the next daemon of a kill. ``STACKS`` is the
 descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
 
+When the daemon has gone for whichever reason, the watchdog hands back the resources that it left attached.
+
 This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
 """
@@ -29,14 +31,18 @@ DAEMON_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 STACKS_SIGNAL = signal.SIGRTMIN
 KILLED = "the event loop has stopped; the watchdog kills the daemon"
 
+ATTACH_RECORDS = b"attached"
+"""A copy of the kubelet adapter's constant. That directory is beside the record of a kill."""
+
 _REPORT_SECONDS = 3.0
-"""The longest delay of a kill by its log line and its record."""
+"""The longest delay of a kill by its log line, its record and the first steps of handing back."""
 _STACKS_SECONDS = 1.0
 """The stacks have no end marker: they count as complete after a pause of this length."""
 _STACKS_BYTES = 10_000
 """Container runtimes split log lines above 16 KiB."""
 _PATH_BYTES = 4096
 _CONTINUE_SECONDS = 2
+_EXIT_POLL_SECONDS = 0.01
 
 _STATE, _MAJOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 0, 9, 11, 12
 """The fields of ``/proc/PID/stat``, counted from the first one after the command's name."""
@@ -100,8 +106,8 @@ class _ContinueTimer:
             self._library.timer_settime(self._id, 0, once, None)
 
 
-def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> bytes | None:
-    """Return the record's path once the event loop has stopped; ``None`` when the daemon exits.
+def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> tuple[bytes, bool]:
+    """Wait until the event loop stops or the daemon exits. Return the record's path, and True for a stop.
 
     Intervals are counted instead of reading a clock, so the time in which both processes were suspended, as
     in a frozen cgroup or a paused virtual machine, is one interval at most.
@@ -113,14 +119,14 @@ def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> bytes | No
         timer.postpone()
         # A punctual heartbeat comes just after one interval, and should not cause a probe.
         if _is_readable(beats, timeout_seconds=interval_seconds * (1.25 if before is None else 1)):
-            record, stalled, before = os.read(beats, _PATH_BYTES), 0.0, None
-            if not record:
-                return None
+            if not (beat := os.read(beats, _PATH_BYTES)):
+                return record, False
+            record, stalled, before = beat, 0.0, None
         elif record:  # Until its first heartbeat, the daemon is starting.
             now = Activity(f"/proc/{pid}")
             stalled += stalled_seconds(before or now, now, interval_seconds=interval_seconds)
             before = now
-    return record
+    return record, True
 
 
 def _is_readable(descriptor: int, *, timeout_seconds: float) -> bool:
@@ -129,14 +135,23 @@ def _is_readable(descriptor: int, *, timeout_seconds: float) -> bool:
     return bool(poll.poll(timeout_seconds * 1000))
 
 
-def _report(pid: int, *, stacks: int, record: bytes) -> None:
-    """Write the record and the log line, in threads that are left behind if the disk or the log blocks.
+def _kill(pid: int, *, stacks: int, record: bytes) -> None:
+    """Write the record and the log line, begin to hand back, and then kill the daemon.
 
-    This precedes the kill, because a container or a systemd unit ends with its daemon.
+    That work is done in threads, which are left behind if the disk or the log blocks. It precedes the kill,
+    because a container or a systemd unit ends with its daemon.
     """
     until = time.monotonic() + _REPORT_SECONDS
-    for running in (_in_thread(lambda: _touch(record)), _in_thread(lambda: _log(pid, stacks))):
-        running.acquire(timeout=max(until - time.monotonic(), 0))
+    try:
+        reporting = _in_thread(lambda: _touch(record)), _in_thread(lambda: _log(pid, stacks))
+        handing_back = _in_thread(lambda: _hand_back_if_attached(record, str(pid)))
+        for running in (*reporting, handing_back):
+            if running.acquire(timeout=max(until - time.monotonic(), 0)):
+                running.release()
+    finally:
+        _send(pid, signal.SIGKILL)
+    # The last step of handing back must not overtake the first ones.
+    handing_back.acquire()
 
 
 def _in_thread(function: Callable[[], None]) -> _thread.LockType:
@@ -192,39 +207,58 @@ def _send(pid: int, number: int) -> None:
             os.kill(pid, number)
 
 
-def _act_as_init(pid: int) -> None:
-    """Do the work of PID 1 from now on: forward signals, reap orphans, and exit as the daemon does."""
+def hand_back(plugin_directory: bytes, *arguments: str) -> None:
+    """Run ``recover`` for a device-plugin directory, and wait for it. Its calls have deadlines."""
+    # -P keeps the working directory out of the module search path.
+    command = [sys.executable, "-Pm", "numaplace.daemon.watchdog.recover", os.fsdecode(plugin_directory)]
+    # In PID 1, the handler of SIGCHLD may reap the process first.
+    with suppress(OSError):
+        os.waitpid(os.posix_spawn(sys.executable, [*command, *arguments], os.environ), 0)
 
-    def reap(*_: object) -> None:
-        while (exited := os.waitpid(-1, os.WNOHANG))[0]:
-            if exited[0] == pid:
-                code = os.waitstatus_to_exitcode(exited[1])
-                # Container runtimes report a fatal signal in the same way.
-                os._exit(code if code >= 0 else 128 - code)
 
-    for forwarded in DAEMON_SIGNALS:
-        signal.signal(forwarded, lambda number, _: _send(pid, number))
-    signal.signal(signal.SIGCHLD, reap)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, DAEMON_SIGNALS)
-    reap()
+def _hand_back_if_attached(record: bytes, *arguments: str) -> None:
+    own_folder = os.path.dirname(record)
+    with suppress(OSError):
+        if record and os.listdir(os.path.join(own_folder, ATTACH_RECORDS)):
+            hand_back(os.path.dirname(own_folder), *arguments)
+
+
+class _Init:
+    """Does the work of PID 1: forwards signals to the daemon, and reaps it and all orphans."""
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+        self.exit_code: int | None = None
+        for forwarded in DAEMON_SIGNALS:
+            signal.signal(forwarded, lambda number, _: _send(pid, number))
+        signal.signal(signal.SIGCHLD, self._reap)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, DAEMON_SIGNALS)
+        self._reap()
+
+    def _reap(self, *_: object) -> None:
+        with suppress(ChildProcessError):
+            while (exited := os.waitpid(-1, os.WNOHANG))[0]:
+                if exited[0] == self._pid:
+                    code = os.waitstatus_to_exitcode(exited[1])
+                    # Container runtimes report a fatal signal in the same way.
+                    self.exit_code = code if code >= 0 else 128 - code
 
 
 def _main() -> None:
     pid, beats, stacks = map(int, sys.argv[1:4])
-    is_init = os.getpid() == 1
-    if is_init:
-        _act_as_init(pid)
+    init = _Init(pid) if os.getpid() == 1 else None
     with suppress(AttributeError):
         # Return the memory that compiling took. Only glibc has this function.
         ctypes.CDLL(None).malloc_trim(0)
-    if record := _wait_for_stall(pid, beats, limit_seconds=float(sys.argv[4])):
-        try:
-            _report(pid, stacks=stacks, record=record)
-        finally:
-            _send(pid, signal.SIGKILL)
-    while is_init:
-        # SIGCHLD ends the process. ``signal.pause`` would miss one that arrives just before the call.
-        time.sleep(1)
+    record, has_stalled = _wait_for_stall(pid, beats, limit_seconds=float(sys.argv[4]))
+    if has_stalled:
+        _kill(pid, stacks=stacks, record=record)
+    # The daemon holds its sockets and locks until it has exited.
+    while (init.exit_code is None) if init else (os.getppid() == pid):
+        time.sleep(_EXIT_POLL_SECONDS)
+    _hand_back_if_attached(record)
+    # A thread of the report may still be blocked.
+    os._exit((init and init.exit_code) or 0)
 
 
 if __name__ == "__main__":

@@ -74,6 +74,8 @@ class KubeletEmulator:
     ) -> None:
         unix_target(root / "device-plugins" / "kubelet.sock")
         self.faults = faults
+        self.falls_back = True
+        """False gives the rules of kubelets before 1.37 for several plugins of one resource."""
         self.api_calls: Counter[KubeletMethod] = Counter()
         self.on_publish: Callable[[ResourceName], None] = lambda _: None
         self.device_plugins_dir = root / "device-plugins"
@@ -158,6 +160,7 @@ class KubeletEmulator:
                 changes=self._changes,
                 limits=self._limits,
                 on_publish=lambda resource: self.on_publish(resource),
+                falls_back=lambda: self.falls_back,
             )
             server = new_server()
             add_RegistrationServicer_to_server(plugins, server)

@@ -6,7 +6,9 @@ stream ends. Several plugins of one resource may be connected at once (an update
 publish, the last message counts, and the newest is the one that is called.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``plugin/v1beta1/{server,handler,client}.go``,
-``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``.
+``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``. Without
+``falls_back``, it follows ``connectClient`` and ``runClient`` of v1.36.8, which
+``adapters.kubelet.hand_back`` explains.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from numaplace.core.model.names import ResourceName, is_extended_resource
 from numaplace.demo.emulator.node import Node
 from numaplace.demo.emulator.values import Endpoint, Limits, Registration
 from numaplace.demo.emulator.waiting import Changes
+from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import InputError, PeerError
 
 if TYPE_CHECKING:
@@ -80,7 +83,10 @@ class PluginServer(RegistrationServicer):
         changes: Changes,
         limits: Limits,
         on_publish: Callable[[ResourceName], None],
+        falls_back: Callable[[], bool],
     ) -> None:
+        self._falls_back = falls_back
+        self._current: dict[ResourceName, PluginClient] = {}
         self._folder = folder
         self._node = node
         self._tasks = tasks
@@ -145,10 +151,11 @@ class PluginServer(RegistrationServicer):
         except (PeerError, InputError) as error:
             # The kubelet drops all its clients of that path, including one that still serves.
             self._give_up(resource, socket_path)
+            self._current.pop(resource, None)
             return str(error)
         self._clients.append(client)
         self._connected.setdefault(resource, {})[socket_path] = client
-        self._primary[resource] = client
+        self._primary[resource] = self._current[resource] = client
         stream = self._tasks.create_task(self._watch(client))
         self._streams.add(stream)
         stream.add_done_callback(self._streams.discard)
@@ -165,7 +172,7 @@ class PluginServer(RegistrationServicer):
                 ),
                 what="GetDevicePluginOptions",
             )
-            if socket_path in self._connected.get(resource, {}):
+            if self._falls_back() and socket_path in self._connected.get(resource, {}):
                 raise PeerError(f"a plugin is already connected at {socket_path}")  # noqa: TRY301
         except TimeoutError as error:
             await channel.close()
@@ -184,20 +191,37 @@ class PluginServer(RegistrationServicer):
                     self._changes.notify()
             except aio.AioRpcError:
                 pass
-            if client not in self._clients:
+            except asyncio.CancelledError:
+                # grpcio also raises this for a closed channel.
+                if being_cancelled():
+                    raise
+            if self._falls_back() and client not in self._clients:
                 # Dropped by a refused registration at its socket: the kubelet misses its end, keeps its
                 # devices healthy and the connection open, and refuses that socket until it is restarted.
                 await asyncio.Event().wait()
         finally:
             await client.channel.close()
         self._give_up(client.resource, client.socket_path)
-        self._disconnect(client)
+        if self._falls_back():
+            self._disconnect(client)
+        else:
+            await self._disconnect_current(ended=client)
         self._changes.notify()
 
     def _give_up(self, resource: ResourceName, socket_path: str) -> None:
         self._clients = [
             one for one in self._clients if (one.resource, one.socket_path) != (resource, socket_path)
         ]
+
+    async def _disconnect_current(self, *, ended: PluginClient) -> None:
+        ended.stopped = True
+        connected = self._connected[ended.resource]
+        if connected.get(ended.socket_path) is ended:
+            del connected[ended.socket_path]
+        if (current := self._current.pop(ended.resource, None)) is not None:
+            current.stopped = True
+            self._node.devices.lose(ended.resource)
+            await current.channel.close()
 
     def _disconnect(self, client: PluginClient) -> None:
         client.stopped = True

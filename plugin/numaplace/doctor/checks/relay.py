@@ -21,6 +21,7 @@ REPEATED_BYPASSES = 3
 
 
 def relay(facts: Facts) -> Iterator[Finding]:
+    yield from _not_handed_back(facts)
     yield from _stranded(facts)
     if not facts.config.has_relay:
         yield Finding.ok("not-configured", "no vendor plugin is configured to register with numaplace")
@@ -71,6 +72,19 @@ def relay(facts: Facts) -> Iterator[Finding]:
         yield Finding.warning(
             "more-registrations-parked", f"{len(page.parked) - MAX_SHOWN} more registrations are not used"
         )
+
+
+def _not_handed_back(facts: Facts) -> Iterator[Finding]:
+    for record in facts.pending_hand_backs:
+        if record.resource not in _kubelets_resources(facts):
+            socket = record.plugin_socket(facts.folder.path)
+            yield Finding.problem(
+                "not-handed-back",
+                f"{record.resource}: numaplace has not handed these devices back, so the node lacks them",
+                f"an attached daemon has gone, and the plugin still listens at {socket.name}",
+                "start the daemon, or see its log if it runs. A restart of the plugin also returns the "
+                f"devices: {restart_command(facts, plugin_at(socket.name, record.resource))}",
+            )
 
 
 def _stranded(facts: Facts) -> Iterator[Finding]:
@@ -167,7 +181,7 @@ def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
                 "resource-not-relayed",
                 f"{resource}: numaplace does not choose these devices, so their pods may be split",
                 "its plugin registers with the kubelet",
-                "set relay.attach (kubelet 1.37), or add the vendor to the chart's relay.vendors",
+                "set relay.attach, as the chart's goals pack and spread do",
             )
 
 

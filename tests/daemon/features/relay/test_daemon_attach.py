@@ -53,7 +53,7 @@ def reasons(served):
 
 
 @pytest.mark.parametrize("vendor", [NVIDIA, GKE, INTEL, SRIOV], ids=lambda one: one.socket)
-async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_only_stream(node, vendor):
+async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_streams(node, vendor):
     plugin = await node.vendor(vendor)
     async with node.serving() as served:
         await node.attached(vendor.resource)
@@ -63,7 +63,10 @@ async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_only_stream(nod
         assert (shown["attached"], shown["state"], shown["healthy"]) == (True, "serving", 8)
         await served.shows(1, "numaplace_vendor_attached", resource=vendor.resource)
         assert not node.relay.directory.exists()
-    assert [call.method for call in plugin.service.calls].count("ListAndWatch") == 1
+        assert plugin.service.streams == 1
+    streams = 3 if vendor in (NVIDIA, SRIOV) else 1
+    await until(lambda: plugin.service.streams == streams)
+    assert [call.method for call in plugin.service.calls].count("ListAndWatch") == streams
     await until(lambda: node.endpoints(vendor.resource) == [plugin.endpoint])
     assert len(node.kubelet.allocatable(vendor.resource)) == 8
     await node.site.admit("after", {vendor.resource: 1})
@@ -284,8 +287,8 @@ async def test_two_crashes_and_a_regular_exit_are_no_crash_loop(node):
             await node.attached(GPU)
 
 
-@pytest.mark.parametrize(("version", "code"), [("v1.36.8", "kubelet-too-old"), ("", "kubelet-unknown")])
-async def test_numaplace_stays_out_unless_the_kubelet_is_known_to_fall_back(node, version, code):
+@pytest.mark.parametrize(("version", "code"), [("v1.30.3", "kubelet-too-old"), ("", "kubelet-unknown")])
+async def test_numaplace_stays_out_unless_the_kubelet_is_known_to_be_new_enough(node, version, code):
     node.set_version(version)
     plugin = await node.vendor(NVIDIA)
     async with node.serving() as served:

@@ -32,8 +32,9 @@ from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.adapters.kubelet.channel import answer_of
+from numaplace.adapters.kubelet.channel import answer_of, to_the_end
 from numaplace.adapters.kubelet.constants import VERSION
+from numaplace.adapters.kubelet.hand_back import HandBack
 from numaplace.adapters.kubelet.plugin.server import PluginServer, socket_path
 from numaplace.adapters.kubelet.plugin.service import ErrorCallback, PluginHandler
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
@@ -157,20 +158,52 @@ class Registrar:
         finally:
             await self._stop(self._times.stop_grace_seconds)
 
-    async def run_in_front(self, kubelet: SocketIdentity, *, at_once: Callable[[], bool]) -> None:
+    async def run_in_front(
+        self, kubelet: SocketIdentity, *, at_once: Callable[[], bool], hand_back: HandBack | None
+    ) -> None:
         """Register once with this kubelet, without a list; return when that has failed or is lost.
 
-        When cancelled, leave in a pause of the calls, unless ``at_once`` returns true.
+        When cancelled, leave with ``hand_back``, or else in a pause of the calls. If ``at_once`` returns
+        true, no call is waited for.
         """
         self._silent = True
+        holding: asyncio.Task[bool] | None = None
         try:
             if self._before_first is not None and not self._registrations:
                 await self._before_first()
-            if not self._retired and self._watch.kubelet() == kubelet:
-                await self._register_and_hold(kubelet)
+            if not self._retired and self._watch.kubelet() == kubelet and await self._prepare():
+                if hand_back is not None:
+                    hand_back.due = True
+                holding = asyncio.create_task(self._register_and_hold(kubelet))
+                await asyncio.shield(holding)
         finally:
-            self._silent = False
-            await self._stop(0 if at_once() else self._times.stop_grace_seconds)
+            await to_the_end(self._leave_front(holding, at_once=at_once(), hand_back=hand_back))
+
+    async def _leave_front(
+        self, holding: asyncio.Task[bool] | None, *, at_once: bool, hand_back: HandBack | None
+    ) -> None:
+        if holding is not None:
+            await self._stop_holding(holding)
+        self._silent = self._registered = False
+        if hand_back is not None and (server := self._server) is not None:
+            if server.stream_ended:
+                # The kubelet has closed the stream, because it exits or a plugin's stream has ended.
+                # The devices would have gone without numaplace, too.
+                hand_back.due = False
+            elif await hand_back.begin() and not at_once:
+                await server.finish_calls()
+        await self._stop(0 if at_once else self._times.stop_grace_seconds)
+        if hand_back is not None:
+            await hand_back.finish()
+
+    async def _stop_holding(self, holding: asyncio.Task[bool]) -> None:
+        """Let an open Register call end first: cancelling it stops a server that the kubelet may use."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._times.handover_seconds):
+                while self._server is None and not holding.done():
+                    await asyncio.wait({holding}, timeout=self._times.first_retry_seconds)
+        holding.cancel()
+        await asyncio.gather(holding, return_exceptions=True)
 
     async def _stop(self, grace_seconds: float) -> None:
         self._registered = False

@@ -9,7 +9,12 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.channel import new_server, start_server, to_the_end, unix_target
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
-from numaplace.adapters.kubelet.plugin.service import DevicePluginService, ErrorCallback, PluginHandler
+from numaplace.adapters.kubelet.plugin.service import (
+    LAST_CALL_SECONDS,
+    DevicePluginService,
+    ErrorCallback,
+    PluginHandler,
+)
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity, socket_name
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
@@ -63,6 +68,10 @@ class PluginServer:
         found = socket_identity(self.path)
         return found is None or found != self._socket
 
+    @property
+    def stream_ended(self) -> bool:
+        return self.had_stream and not self.streams
+
     async def start(self) -> None:
         """Serve; ``PeerError`` (code ``UNAVAILABLE``) when the socket cannot be made."""
         self._service.add_to(self._server)
@@ -85,6 +94,11 @@ class PluginServer:
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call is in flight, after the time limit at last."""
         await self._service.idle(timeout_seconds)
+
+    async def finish_calls(self) -> None:
+        """Answer the open calls and end the streams, after the kubelet has turned to another endpoint."""
+        await self.idle(LAST_CALL_SECONDS)
+        self._service.drain()
 
     async def stop(self, grace_seconds: float) -> None:
         """Let calls in flight finish, end the streams without a message, remove the socket.

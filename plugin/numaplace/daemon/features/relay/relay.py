@@ -11,7 +11,7 @@ from pathlib import Path
 
 from numaplace.adapters.host.vendor_numa import NumaLookup
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX, REGISTRY_FOLDER
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.core.model.names import ResourceName
@@ -22,12 +22,11 @@ from numaplace.daemon.features.relay.parked import STANDBY, Parked, ParkedRegist
 from numaplace.daemon.features.relay.registry.watch import RegistryWatch
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport, Trouble
-from numaplace.daemon.features.relay.rules import NOT_CONFIGURED, REGISTRY_FOLDER, RelayRules
+from numaplace.daemon.features.relay.rules import NOT_CONFIGURED, RelayRules
 from numaplace.daemon.features.relay.supply import RelaySupply
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.relay.vendor import VendorContext
 from numaplace.daemon.features.relay.vendors.registration_server import (
-    OWN_PREFIX,
     RegistrationServer,
     VendorRegistration,
     has_room_for_sockets,

@@ -170,8 +170,8 @@ class RelayReport:
             "a vendor's device plugin stays away; its devices are unhealthy until it is back",
             resource=resource,
             seconds=grace_seconds,
-            advice="numaplace unregisters the resource. If the plugin now registers with a kubelet older "
-            "than 1.37, restart the plugin",
+            advice="numaplace unregisters the resource. If the plugin now registers with the kubelet, and "
+            "the node still lacks its devices, restart the plugin",
         )
 
     def expired(self, resource: ResourceName) -> None:

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from numaplace.adapters.kubelet.constants import REGISTRY_FOLDER
 from numaplace.config.accept import accepted
 from numaplace.core.model.names import MARKER, ResourceName, is_extended_resource
 
-REGISTRY_FOLDER = "plugins_registry"
 NOT_CONFIGURED = "not in the configuration: neither a resource with `relay: {}` nor matched by `relay.accept`"
 
 

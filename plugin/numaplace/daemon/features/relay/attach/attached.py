@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
@@ -45,6 +45,8 @@ class AttachedPlugin:
         self.survey = survey
         self.rivals: Sequence[Path] = ()
         """The sockets of the plugins that may have taken the resource over. numaplace is then *passive*."""
+        self.ids_replaced = False
+        """Whether a list had none of the devices before it, and the kubelet has not called since."""
         self.called_at = -math.inf
         self._report = report
         self._clock = clock
@@ -59,12 +61,14 @@ class AttachedPlugin:
     def options(self) -> pb.DevicePluginOptions:
         return self.vendor.options
 
-    def take(self, healthy: Iterable[Device]) -> bool:
+    def take(self, healthy: Collection[Device]) -> bool:
         """Take the kubelet's healthy devices; return whether they have changed.
 
         The others stay as unhealthy, because pods may hold them. The kubelet's order is random.
         """
         known = {device.id: replace(device, healthy=False) for device in self.devices}
+        if known and healthy and not any(device.id in known for device in healthy):
+            self.ids_replaced = True
         known.update((device.id, device) for device in healthy)
         devices = tuple(known[id_] for id_ in sorted(known))
         if changed := devices != self.devices:
@@ -75,10 +79,12 @@ class AttachedPlugin:
         """Forward a call. The kubelet has the ids from this plugin's own list, so nothing is waited for."""
         del ids
         if admission:
-            self.called_at, self.front.bypassed = self._clock(), False
+            self.called_at = self._clock()
+            self.front.bypassed = self.ids_replaced = False
             if self.rivals:
                 # An endpoint has disconnected. If it was this plugin's, the rival must get the calls back.
-                self.front.end("the kubelet has returned to numaplace from another plugin")
+                # A kubelet before 1.37 never returns to an endpoint, so there the rival was none.
+                self.end_passivity("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 
     async def preferred(
@@ -98,6 +104,17 @@ class AttachedPlugin:
             return None
         finally:
             self._open_choices.remove(limit)
+
+    def end_passivity(self, reason: str) -> None:
+        """Leave, and hand the resource back unless the kubelet still has a rival's device ids."""
+        if self.front.hand_back is not None:
+            self.front.hand_back.superseded = False
+        self.front.end(reason)
+
+    async def close(self) -> None:
+        if self.front.hand_back is not None:
+            self.front.hand_back.close()
+        await self.vendor.close()
 
     def limit_choices(self) -> None:
         """Prepare to leave: soon, numaplace chooses without the plugin, also in calls that are open.

@@ -2,7 +2,8 @@
 
 From 1.37 the kubelet keeps several endpoints for a resource (``PluginConnected``, ``PluginDisconnected``).
 It calls the newest one, and an arbitrary remaining one after any of them has disconnected. It keeps the
-devices healthy until the last one disconnects, also if that is numaplace's. So:
+devices healthy until the last one disconnects, also if that is numaplace's. An older kubelet also calls the
+newest endpoint, but numaplace has to hand the resource back when it leaves (``hand_back``). So:
 
 - Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
   That also makes an old daemon leave before the new one registers.
@@ -28,9 +29,13 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
+from numaplace.adapters.kubelet.attach_records import RecordFile
 from numaplace.adapters.kubelet.connections import closed_connections
-from numaplace.adapters.kubelet.constants import ATTACH_FROM_MINOR, KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
 from numaplace.adapters.kubelet.directories import DirectoryWatch
+from numaplace.adapters.kubelet.hand_back import HandBack, new_record
+from numaplace.adapters.kubelet.plugin_names import allows_several_streams
+from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, sockets_in
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -46,13 +51,12 @@ from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
-from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets, sockets_in
+from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets
 from numaplace.daemon.features.relay.attach.survey import Survey, take_survey
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.features.relay.rules import RelayRules
 from numaplace.daemon.features.relay.vendor import Vendor, VendorContext
-from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
 from numaplace.daemon.resources.front import Front, KubeletFacts
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
@@ -68,8 +72,9 @@ SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
 """Each allocation changes the kubelet's directory, and each scan calls GetAllocatableResources."""
 UNCALLED_SECONDS = 1.0
 """An endpoint that was called more recently is not bypassed."""
-REFUSED_SECONDS = 10.0
-"""The pause after a failed registration with the same kubelet."""
+REFUSED_SECONDS, LONGEST_REFUSED_SECONDS = 10.0, 3600.0
+"""The pause after a failed registration with the same kubelet. It doubles with each failure in a row,
+because each can leave the plugin another stream."""
 CONNECTIONS_SECONDS = 5.0
 """The interval between two readings of the kubelet's connections."""
 READ_SECONDS = 5.0
@@ -84,6 +89,14 @@ class Obstacle(NamedTuple):
 
     code: NotAttached
     reason: str
+
+
+class _Refusal(NamedTuple):
+    """The last failed registration of a resource."""
+
+    front: Front
+    at_seconds: float
+    pause_seconds: float
 
 
 class Resources(Protocol):
@@ -118,7 +131,7 @@ class Attacher:
         self._report = context.report
         self._clock = context.vendors.clock
         self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
-        self._refused: dict[ResourceName, tuple[Front, float]] = {}
+        self._refused: dict[ResourceName, _Refusal] = {}
         self._due = asyncio.Event()
         self._retry = False
         self._obstacles: Mapping[ResourceName, UnattachedResource] = {}
@@ -158,7 +171,7 @@ class Attacher:
                 followed.update(self._directories)
                 for directory in self._directories:
                     directories.follow(directory, self.wake)
-                self._leave_where_due()
+                await self._leave_where_due()
                 await self._leave_disconnected_plugins()
                 self._crash_loop.clear_if_stable()
                 if self._due.is_set() or self._retry or self._stamp() != seen:
@@ -193,9 +206,9 @@ class Attacher:
         facts = self._context.kubelet()
         return changes, self._relay.rules, facts.version(), facts.aligns(), self._clock() // RESCAN_SECONDS
 
-    def _leave_where_due(self) -> None:
+    async def _leave_where_due(self) -> None:
         rules, kubelet = self._relay.rules, self._kubelet()
-        for name, (plugin, _) in self._attached.items():
+        for name, (plugin, _) in list(self._attached.items()):
             front, vendor = plugin.front, plugin.vendor
             fits = match_sockets([name], [vendor.socket], named=rules.sockets)[0][name]
             if kubelet != front.kubelet:
@@ -203,25 +216,46 @@ class Attacher:
             elif not (fits and rules.attaches(name)) or self._needs_list(name):
                 front.end("the configuration has changed")
             elif self._is_redirected(name):
-                front.end("a plugin has registered the resource with numaplace")
+                front.end_without_handing_back("a plugin has registered the resource with numaplace")
             elif plugin.rivals:
                 plugin.rivals = self._rivals(plugin)
                 if not plugin.rivals:
-                    front.end("the second plugin has gone")
+                    plugin.end_passivity("the second plugin has gone")
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
-            elif front.bypassed and not front.ended and self._clock() - plugin.called_at > UNCALLED_SECONDS:
-                self._bypassed(plugin)
+            elif self._is_bypassed(plugin):
+                await self._bypassed(plugin)
 
-    def _bypassed(self, plugin: AttachedPlugin) -> None:
+    def _is_bypassed(self, plugin: AttachedPlugin) -> bool:
+        if plugin.front.ended or self._clock() - plugin.called_at <= UNCALLED_SECONDS:
+            return False
+        return plugin.front.bypassed or (plugin.ids_replaced and bool(self._rivals(plugin)))
+
+    async def _bypassed(self, plugin: AttachedPlugin) -> None:
         self._bypasses.append((plugin.name, self._clock()))
         self._report.bypassed(plugin.name)
-        plugin.rivals = self._rivals(plugin)
-        if plugin.rivals:
-            obstacle = _passive(plugin)
-            self._report.not_attached(plugin.name, obstacle.code, obstacle.reason)
-        else:
-            plugin.front.end("a pod got devices without a call to numaplace")
+        front, plugin.rivals = plugin.front, self._rivals(plugin)
+        if not plugin.rivals:
+            front.end("a pod got devices without a call to numaplace")
+            return
+        obstacle = _passive(plugin)
+        self._report.not_attached(plugin.name, obstacle.code, obstacle.reason)
+        if front.hand_back is not None and await self._is_superseded(plugin) and not front.ended:
+            await front.hand_back.yield_to_newer_plugin()
+
+    async def _is_superseded(self, plugin: AttachedPlugin) -> bool:
+        """Return whether a rival is so certain that the plugin must not get the resource back.
+
+        A bypass and a new socket are not enough. After a reboot, an admission that overlaps numaplace's
+        registration can look like a bypass, while other plugins and CSI drivers start.
+        """
+        if plugin.ids_replaced:
+            return True
+        try:
+            survey = await self._survey(plugin.vendor.socket)
+        except TimeoutError:
+            return False
+        return not set(survey.surplus).isdisjoint(plugin.rivals)
 
     def _rivals(self, plugin: AttachedPlugin) -> list[Path]:
         return plugin.survey.rivals(self._relay.rules, self._devices.keys() - {plugin.name})
@@ -243,7 +277,7 @@ class Attacher:
             return
         for plugin in plugins:
             if plugin.survey.connections <= closed:
-                plugin.front.end("the kubelet has closed its connection to the plugin")
+                plugin.front.end_without_handing_back("the kubelet has closed its connection to the plugin")
 
     def _is_wanted(self, name: ResourceName) -> bool:
         return self._relay.rules.attaches(name) and not self._is_redirected(name)
@@ -344,10 +378,9 @@ class Attacher:
     ) -> Obstacle | None:
         if not (version := self._context.kubelet().version()):
             return Obstacle(NotAttached.KUBELET_UNKNOWN, "the kubelet's version is not known")
-        if minor_number(version) < ATTACH_FROM_MINOR:
-            return Obstacle(
-                NotAttached.KUBELET_TOO_OLD, f"kubelet {version} is older than 1.{ATTACH_FROM_MINOR}"
-            )
+        if minor_number(version) < (oldest := min(attaches_from_minor(path, name) for path in sockets)):
+            reason = f"attaching to this plugin needs kubelet 1.{oldest}, and the node has {version}"
+            return Obstacle(NotAttached.KUBELET_TOO_OLD, reason)
         if len(sockets) > 1:
             names = listed(path.name for path in sockets)
             return Obstacle(NotAttached.SOCKET_UNCERTAIN, f"several sockets may serve it: {names}")
@@ -369,11 +402,11 @@ class Attacher:
                 f"the daemon crashed {self._crash_loop.crashes} times in a row after attaching; it attaches "
                 f"again when it has run for {STABLE_SECONDS / 60:g} minutes",
             )
-        front, until = self._refused.get(name, (None, 0.0))
-        if front is not None and front.kubelet == kubelet and self._clock() < until:
+        last = self._refused.get(name)
+        if last and last.front.kubelet == kubelet and self._clock() < last.at_seconds + last.pause_seconds:
             self._retry = True
             return Obstacle(
-                NotAttached.UNREACHABLE, f"the registration with the kubelet failed: {front.refusal}"
+                NotAttached.UNREACHABLE, f"the registration with the kubelet failed: {last.front.refusal}"
             )
         return None
 
@@ -417,14 +450,36 @@ class Attacher:
             self._retry = True
             return Obstacle(NotAttached.UNREACHABLE, str(error))
         plugin.take(devices)
-        if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
-            await vendor.close()
-            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
+        obstacle = self._prepare_hand_back(plugin)
+        if obstacle or not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
+            await plugin.close()
+            return obstacle or Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
         self._crash_loop.attaching()
         self._report.attached(name, vendor, sees_connection=bool(survey.connections))
         self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
         return None
+
+    def _prepare_hand_back(self, plugin: AttachedPlugin) -> Obstacle | None:
+        """Write the record, and set ``Front.hand_back``, if the plugin allows that way of leaving."""
+        vendor, directory = plugin.vendor, self._relay.rules.kubelet_directory
+        if not allows_several_streams(vendor.socket.name, plugin.name):
+            return None
+        ids, kubelet = frozenset(device.id for device in plugin.devices), plugin.front.kubelet
+        record = new_record(directory, plugin.name, socket=vendor.socket, kubelet=kubelet, device_ids=ids)
+        file = RecordFile.of(directory, plugin.name)
+        is_required = minor_number(self._context.kubelet().version()) < FALLS_BACK_FROM_MINOR
+        try:
+            if not (is_required and file.exists()) and file.write(record):
+                plugin.front.hand_back = HandBack(directory, record, file, due=False)
+                return None
+            reason = "the resource is still being handed back to the plugin"
+        except OSError as error:
+            if not is_required:
+                return None
+            reason = f"the record for handing the resource back cannot be written: {error}"
+        self._retry = True
+        return Obstacle(NotAttached.UNREACHABLE, reason)
 
     async def _hold(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
         """Forward calls until the front has ended and its endpoint has left the kubelet."""
@@ -437,10 +492,14 @@ class Attacher:
             await front.changed.until(lambda: not front.in_use or None)
             resource.attach(None)
             self._report.detached(plugin.name, front.ended)
-            await plugin.vendor.close()
+            await plugin.close()
             del self._attached[plugin.name]
+            last = self._refused.pop(plugin.name, None)
             if front.refusal:
-                self._refused[plugin.name] = front, self._clock() + REFUSED_SECONDS
+                pause_seconds = (
+                    min(2 * last.pause_seconds, LONGEST_REFUSED_SECONDS) if last else REFUSED_SECONDS
+                )
+                self._refused[plugin.name] = _Refusal(front, self._clock(), pause_seconds)
             self.wake()
 
 

@@ -2,32 +2,15 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from fnmatch import fnmatchcase
-from itertools import islice
 from pathlib import Path
 
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.adapters.kubelet.plugin_names import socket_patterns
-from numaplace.adapters.kubelet.sockets import socket_identity
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable
-from numaplace.daemon.features.relay.registry.found import MAX_ENTRIES
-from numaplace.daemon.features.relay.vendors.registration_server import OWN_PREFIX
-
-
-def sockets_in(directory: Path) -> list[Path]:
-    """Return the sockets of other plugins; none if the directory cannot be read."""
-    try:
-        with os.scandir(directory) as entries:
-            names = [entry.name for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]
-    except OSError:
-        return []
-    others = (name for name in sorted(names) if name != KUBELET_SOCKET and not name.startswith(OWN_PREFIX))
-    return [directory / name for name in others if socket_identity(directory / name)]
 
 
 def match_sockets(

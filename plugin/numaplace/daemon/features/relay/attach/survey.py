@@ -12,12 +12,13 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.adapters.kubelet.checkpoint import registered_resources
+from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.connections import kubelet_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_sockets import sockets_in
 from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
 from numaplace.core.model.names import MARKER, ResourceName
-from numaplace.daemon.features.relay.attach.find import match_sockets, sockets_in
+from numaplace.daemon.features.relay.attach.find import match_sockets
 from numaplace.daemon.features.relay.rules import RelayRules
 
 
@@ -51,7 +52,7 @@ def take_survey(
     directory = rules.kubelet_directory
     connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
     sockets = {path: socket_identity(path) for path in _sockets(rules)}
-    resources = {*allocatable, *registered_resources(directory)} - {MARKER, *rules.served, *redirected}
+    resources = {*allocatable, *registered_devices(directory)} - {MARKER, *rules.served, *redirected}
     found, _ = match_sockets(resources, list(sockets), named=rules.sockets)
     without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
     unknown = set(sockets).difference(*found.values(), *redirected.values())

@@ -26,7 +26,7 @@ from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import (
     add_RegistrationServicer_to_server,
 )
 from numaplace.adapters.kubelet.channel import new_server, serving, unix_target
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, VERSION
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_PREFIX, VERSION
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.peers import is_file_name, is_well_formed, make_private, shown
 from numaplace.adapters.kubelet.sockets import (
@@ -44,7 +44,6 @@ CALLS_PER_SECOND = 20.0
 CALLS_AT_ONCE = 20
 STREAMS_PER_CONNECTION = 16
 POLL_SECONDS = 1.0
-OWN_PREFIX = "numaplace-"
 
 
 @dataclass(frozen=True, slots=True)
