@@ -27,6 +27,7 @@ declare -A needs=(
     [test_cause.py]="kubelet etcd controlplane"
     [test_chaos.py]="kubelet pause etcd containerd controlplane"
     [test_twin.py]="kubelet pause etcd containerd controlplane"
+    [test_cleanup.py]="etcd controlplane helm"
     [test_crio.py]="kubelet pause crio pinns"
     [test_dra.py]=$gated
     [test_fit_labels.py]=$gated

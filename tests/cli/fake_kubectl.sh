@@ -64,7 +64,9 @@ case "$1 $2" in
     if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
     ;;
 "get nodes") forbid "list nodes" nodes && { [ ! -e "$site/said/labels.out" ] || cat "$site/said/labels.out"; } ;;
-"get configmaps") forbid "list configmaps" configmaps && cat "$site/said/configmaps.out" ;;
+"get mutatingwebhookconfigurations") ;;
+"get mutatingadmissionpolicies") [ ! -e "$site/said/redirections.out" ] || cat "$site/said/redirections.out" ;;
+"get daemonsets") forbid "list daemonsets" daemonsets && cat "$site/said/daemonsets.out" ;;
 "delete mutatingadmissionpolicy") ;;
 "version ") echo "Server Version: v1.37.2" ;;
 "label nodes") forbid "patch nodes" nodes ;;

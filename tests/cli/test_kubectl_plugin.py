@@ -845,14 +845,62 @@ def test_cleanup_asks_the_daemons_if_the_policy_remains(plugin, response, remove
     assert "No node has stale" not in done.out
 
 
-@pytest.mark.parametrize(("refused", "deleted"), [((), ["gone", "observes"]), (["list configmaps"], [])])
-def test_cleanup_deletes_only_the_charts_unused_redirections(plugin, refused, deleted):
-    names = ("gone-redirect", "observes-redirect", "relays-redirect", "numaplace-redirect-vendor-plugins")
-    policies = "".join(f"mutatingadmissionpolicy.admissionregistration.k8s.io/{name}\n" for name in names)
-    configs = 'observes-redirect|"{}"\nrelays-redirect|"relay: {accept: [nvidia.com/*]}"\n'
-    plugin.site((), said={"mutating": (policies, "", 0), "configmaps": (configs, "", 0)}, refused=refused)
-    assert ("not checked" in plugin("cleanup").err) == bool(refused)
-    assert [call[-1] for call in plugin.calls("delete")] == [f"{name}-redirect" for name in deleted]
+OBSERVES = 'ns-np|np|sys|"/sys"'
+OTHER_RELEASE = 'ns-b|b|relay|"/var/lib/numaplace"'
+MOVED = 'moved-np|np|relay|"/var/lib/numaplace"'
+
+
+def redirection(volumes, chart="numaplace-0.5.0"):
+    """Return kubectl's responses for one policy. e2e/cluster/test_cleanup.py runs the templates."""
+    directories = json.dumps('{"/var/lib/kubelet/plugins_registry":"/var/lib/numaplace/plugins_registry"}')
+    said = {
+        "mutating": "mutatingadmissionpolicy.admissionregistration.k8s.io/ns-np-redirect",
+        "redirections": f"ns-np-redirect|{chart}|np|{directories}",
+        "daemonsets": "\n".join(volumes),
+        "np-1": "",
+    }
+    return {key: (f"{text}\n", "", 0) for key, text in said.items()}
+
+
+@pytest.mark.parametrize(
+    ("said", "verdict"),
+    [
+        pytest.param(redirection(['ns-np|np|relay|"/var/lib/numaplace"']), "used", id="installed"),
+        pytest.param(redirection([MOVED]), "used", id="another-namespace"),
+        pytest.param(redirection([]), "unused", id="removed"),
+        pytest.param(redirection(['csi|csi|root|"/var/lib/kubelet"']), "unused", id="csi-driver"),
+        pytest.param(redirection([OBSERVES, OTHER_RELEASE]), "unused", id="only-another-release-relays"),
+        pytest.param(redirection([OTHER_RELEASE]), "doubtful", id="renamed-or-removed"),
+        pytest.param(redirection([OBSERVES, MOVED]), "doubtful", id="two-releases-of-one-name"),
+        pytest.param(redirection(['ns-own||data|"/var/lib/numaplace/"']), "doubtful", id="own-manifest"),
+        pytest.param(redirection([], chart="platform-1.0.0"), "doubtful", id="another-chart"),
+    ],
+)
+def test_cleanup_deletes_only_the_charts_unused_redirections(plugin, said, verdict):
+    plugin.site(ONE, said=said)
+    done = plugin("cleanup")
+    unused = ("ns-np-redirect",) * (verdict == "unused")
+    assert (tuple(call[-1] for call in plugin.calls("delete")), done.code) == (unused, 0)
+    assert ("  kubectl delete mutatingadmissionpolicy ns-np-redirect\n" in done.err) == (
+        verdict == "doubtful"
+    )
+    plugin("doctor")
+    assert plugin.objects().unused_redirections == unused
+
+
+def test_cleanup_keeps_the_policies_if_it_cannot_list_daemon_sets(plugin):
+    plugin.site((), said=redirection([]), refused=["list daemonsets"])
+    assert "not checked" in plugin("cleanup").err
+    assert not plugin.calls("delete")
+
+
+@pytest.mark.parametrize("path", ["/data/device-plugins", "/var/lib/kubelet/device-plugins/numaplace"])
+def test_cleanup_keeps_a_plugin_whose_directory_may_be_served(plugin, path):
+    plugin.site((), plugins=[f'worker-1|gpu/plugin|/var/lib/kubelet/device-plugins|"{path}"|'])
+    done = plugin("cleanup")
+    assert (plugin.calls("delete"), done.code) == ([], 1)
+    assert "worker-1: gpu/plugin" in done.err
+    assert done.err.endswith("  kubectl numaplace restart-plugins\n")
 
 
 def test_doctor_collects_labels_and_policies(plugin):

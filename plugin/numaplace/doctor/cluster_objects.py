@@ -29,7 +29,8 @@ class Listing(StrEnum):
     """A list of objects that the plugin requests from the API server."""
 
     PODS = "pods"
-    CONFIG_MAPS = "configmaps"
+    REDIRECTIONS = "configmaps"
+    """The chart's policies, and the DaemonSets. The plugin of 0.5.0 lists ConfigMaps instead."""
     NODES = "nodes"
     WEBHOOKS = "webhooks"
     MUTATING = "mutating"
@@ -61,7 +62,7 @@ class ClusterObjects:
     stranded: tuple[str, ...]
     """``NODE: NAMESPACE/POD`` of each device plugin that is redirected to numaplace, and not relayed."""
     unused_redirections: tuple[str, ...]
-    """The chart's policies that redirect plugins to daemons whose configuration is gone, or has no relay."""
+    """The chart's policies that redirect plugins to a DaemonSet that is gone, or has no relay."""
     mutating: Policies
     validating: Policies
     webhooks: tuple[str, ...]

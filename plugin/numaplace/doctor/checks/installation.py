@@ -18,7 +18,7 @@ _CLEANUP = "kubectl numaplace cleanup"
 _PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/upgrade.md, With GitOps"
 _NEEDED_FOR = {
     Listing.PODS: ("pods of all namespaces", "redirected device plugins and other nodes' fit labels"),
-    Listing.CONFIG_MAPS: ("the chart's policies or ConfigMaps", "unused redirections"),
+    Listing.REDIRECTIONS: ("the chart's policies or DaemonSets", "unused redirections"),
     Listing.NODES: ("Nodes", "stale fit labels"),
     Listing.WEBHOOKS: ("ValidatingWebhookConfigurations", "the binding gate"),
     Listing.MUTATING: ("MutatingAdmissionPolicies", "the policies for the redirection and the affinity"),
