@@ -1,4 +1,4 @@
-"""``kubectl numaplace cleanup`` on the rendered chart, with the real kubectl and API server and no kubelet."""
+"""``kubectl numaplace cleanup`` on the rendered chart, with the real kubectl and API server."""
 
 from __future__ import annotations
 
