@@ -233,13 +233,14 @@ resources:
   limits:
     memory: 256Mi
 
-# For nodes with SELinux enforcing: {type: container_device_plugin_t}, or {type: spc_t} with the relay or config.nri.
-# If empty, openshift chooses between the two.
+# For nodes with SELinux enforcing: {type: container_device_plugin_t}, or {type: spc_t} with the relay, sriov or
+# config.nri. If empty, openshift chooses between the two.
 seLinuxOptions: {}
 
 # Additional volumes, for example a host directory with the file of a `declared` resource.
 extraVolumes: []
-# Mounts of extraVolumes in the daemon's container, outside /etc/numaplace.
+# Mounts of extraVolumes in the daemon's container, outside /etc/numaplace. Each replaces the chart's mount with
+# the same mountPath (docs/security.md#host-paths).
 extraVolumeMounts: []
 
 # Needs the Prometheus operator's CRDs. Enable at most one of the two monitors, or each daemon is scraped twice.

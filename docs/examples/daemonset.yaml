@@ -1,7 +1,7 @@
 # numaplace as a DaemonSet, by hand. Before `kubectl apply`:
 # 1. build an image (docs/install.md) and put its name below,
 # 2. write your resources into the ConfigMap,
-# 3. remove the volumes that your sources do not need (see "Which hostPath is for what" in docs/install.md).
+# 3. remove the volumes that your sources do not need (see "Host paths" in docs/security.md).
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -76,8 +76,7 @@ spec:
             - {name: pods-api, mountPath: /var/lib/kubelet/pods-api, readOnly: true}
             - {name: sys, mountPath: /host/sys, readOnly: true}
             - {name: dev, mountPath: /host/dev, readOnly: true}
-            - {name: proc-driver, mountPath: /host/proc/driver, readOnly: true}
-            - {name: proc-net, mountPath: /host/proc/1/net, readOnly: true}
+            - {name: proc, mountPath: /host/proc, readOnly: true}
             - {name: device-info, mountPath: /var/run/k8s.cni.cncf.io/devinfo/dp}
             - {name: cdi-etc, mountPath: /etc/cdi, readOnly: true}
             - {name: cdi-run, mountPath: /var/run/cdi, readOnly: true}
@@ -96,10 +95,9 @@ spec:
           hostPath: {path: /sys, type: Directory}
         - name: dev
           hostPath: {path: /dev, type: Directory}
-        - name: proc-driver
-          hostPath: {path: /proc/driver, type: Directory}
-        - name: proc-net
-          hostPath: {path: /proc/1/net, type: Directory}
+        # For /proc/driver and /proc/1/net. With SELinux enforcing, the latter cannot be mounted by itself.
+        - name: proc
+          hostPath: {path: /proc, type: Directory}
         - name: device-info
           hostPath: {path: /var/run/k8s.cni.cncf.io/devinfo/dp, type: DirectoryOrCreate}
         - name: cdi-etc

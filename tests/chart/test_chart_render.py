@@ -141,7 +141,7 @@ def test_folders_of_the_node_are_mounted_where_the_configuration_looks(file: Pat
         assert at.get("proc-driver", f"{host['procfs']}/driver") == f"{host['procfs']}/driver"
 
 
-SRIOV_MOUNTS = {"proc-net", "device-info"}
+SRIOV_MOUNTS = {"proc-routes", "device-info"}
 
 
 @pytest.mark.parametrize(
@@ -173,6 +173,28 @@ def test_only_what_the_resources_need_is_mounted(
 ) -> None:
     chart = render(with_config({"resources": resources}), tmp_path)
     assert chart.host_paths().keys() == {"device-plugins", "pod-resources", "pods-api", "sys"} | mounted
+
+
+@pytest.mark.parametrize(
+    ("mount_path", "removed"),
+    [
+        ("/host/proc/1/net", {"/proc"}),
+        ("/host/proc/", {"/proc"}),
+        ("/etc/cdi", {"/etc/cdi"}),
+        ("/host", set()),
+    ],
+)
+def test_an_extra_mount_replaces_the_charts(mount_path, removed, tmp_path):
+    resources = [{"name": "a.com/vf", "sriov": {}}, {"name": "nvidia.com/gpu", "gpu": {"vendor": "nvidia"}}]
+    values = with_config({"resources": resources})
+    extra = {
+        "extraVolumes": [{"name": "own", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "own", "mountPath": mount_path}],
+    }
+    before, after = (set(render(one, tmp_path).host_paths().values()) for one in (values, values | extra))
+    assert before ^ after == removed
+    # With SELinux enforcing, a runtime cannot mount a directory of a process.
+    assert {path for path in before if path.startswith("/proc")} == {"/proc", "/proc/driver"}
 
 
 def test_device_info_files_go_where_multus_reads_them_unless_switched_off(tmp_path: Path) -> None:

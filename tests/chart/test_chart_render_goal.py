@@ -97,7 +97,8 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     sees_plugins = attach or values.get("goal") == "observe"
     assert ("relay" in paths, "proc-driver" in paths) == (False, sees_plugins)
     assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is sees_plugins
-    assert ("/proc/1/net" in paths.values()) is sees_plugins
+    # With SELinux enforcing, a container with /proc/1/net cannot start.
+    assert {path for path in paths.values() if path.startswith("/proc")} <= {"/proc/driver"}
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
@@ -221,6 +222,15 @@ def test_all_nodes_are_redirected_without_a_parameter_and_none_on_request(tmp_pa
         ),
         ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.36.0"), "spc_t", None),
         ({"goal": "spread"}, (*OPENSHIFT, "--kube-version=1.32.0"), "spc_t", "/etc/kubernetes/kubelet.conf"),
+        (
+            {
+                "goal": "spread",
+                "config": {"relay": {"attach": False}, "resources": [{"name": "a.com/vf", "sriov": {}}]},
+            },
+            OPENSHIFT,
+            "spc_t",
+            None,
+        ),
         ({"goal": "spread", "openshift": True, **ALL_VENDORS}, (), "spc_t", None),
         ({"goal": "spread", "seLinuxOptions": {"type": "own_t"}}, OPENSHIFT, "own_t", None),
         (

@@ -78,6 +78,11 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 {{- concat $found (include "numaplace.accept" . | fromJsonArray) | toJson -}}
 {{- end -}}
 
+{{/* CONFIG -> a text if a resource has the source sriov, else nothing. */}}
+{{- define "numaplace.sriov" -}}
+{{- range .resources -}}{{- if hasKey . "sriov" -}}true{{- end -}}{{- end -}}
+{{- end -}}
+
 {{/* CONFIG -> "true" if nri.mode is set, else nothing. */}}
 {{- define "numaplace.nri" -}}
 {{- if not (has (include "numaplace.get" (list . "nri" "mode" "off")) (list "false" "off")) -}}true{{- end -}}
@@ -150,9 +155,12 @@ nri.mode is only their base, unless a goal or relay.vendors gives it work.
 Folders for sockets: a restarted kubelet makes new ones, and a mounted socket file would stay the old one. The
 kubelet's own configuration alone is mounted as a file: its folder is most often /var/lib/kubelet, with the secrets of
 all pods. Of the relay's folder its parent: the daemon's plugins_registry and relay.json are beside it.
+An entry of extraVolumeMounts replaces the mount with its mountPath.
 */}}
 {{- define "numaplace.mounts" -}}
 {{- $values := (index . 0).Values -}}
+{{- $replaced := list -}}
+{{- range $values.extraVolumeMounts -}}{{- $replaced = append $replaced (clean .mountPath) -}}{{- end -}}
 {{/* Sets the dot to the configuration. `with` would skip an empty one. */}}
 {{- range rest . -}}
 {{/* An observing daemon must see all that an attached one sees, or `assess` misses a part of the gain. */}}
@@ -193,7 +201,7 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- $mounts = append $mounts (dict "name" "sys" "hostPath" "/sys" "mountPath" (include "numaplace.sysfs" .) "readOnly" true "create" false) -}}
 {{- $devices := false -}}
 {{- $nvidia := false -}}
-{{- $routes := false -}}
+{{- $routes := include "numaplace.sriov" . -}}
 {{/* Where NVIDIA's GPUs are follows from their UUIDs, whoever serves them. */}}
 {{- $uuids := or (contains "nvidia.com/" (toString .closeness)) $seesPlugins -}}
 {{- range include "numaplace.relayed" . | fromJsonArray -}}
@@ -206,7 +214,6 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- else if eq (toString (.relay | default dict).numaFrom) "gpuUuid" -}}
 {{- $uuids = true -}}
 {{- else if hasKey . "sriov" -}}
-{{- $routes = true -}}
 {{- range (kindIs "slice" .sriov | ternary .sriov (list .sriov)) -}}
 {{- $sriov := . | default dict -}}
 {{/* Other drivers than vfio-pci give network devices, which have no device node. */}}
@@ -220,11 +227,13 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- $path := include "numaplace.get" (list . "host" "devfs" "/dev") | clean -}}
 {{- $mounts = append $mounts (dict "name" "dev" "hostPath" "/dev" "mountPath" $path "readOnly" true "create" false) -}}
 {{- end -}}
-{{/* An attached daemon reads there whether the kubelet is still connected to a plugin. */}}
-{{- if or $routes $seesPlugins -}}
-{{- $path := printf "%s/1/net" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}
-{{/* The first process of the node is in the host's network namespace, as long as there is a node. */}}
-{{- $mounts = append $mounts (dict "name" "proc-net" "hostPath" "/proc/1/net" "mountPath" $path "readOnly" true "create" false) -}}
+{{/*
+The default route is in /proc/1/net. SELinux gives that directory the label of the process, and with such a mount the
+runtime cannot start the container. So all of /proc is mounted, unless the user mounts the narrower path.
+*/}}
+{{- $procfs := include "numaplace.get" (list . "host" "procfs" "/proc") | clean -}}
+{{- if and $routes (not (has (printf "%s/1/net" $procfs) $replaced)) -}}
+{{- $mounts = append $mounts (dict "name" "proc-routes" "hostPath" "/proc" "mountPath" $procfs "readOnly" true "create" false) -}}
 {{- end -}}
 {{- if $routes -}}
 {{- $info := include "numaplace.get" (list . "host" "deviceInfoDirectory" "/var/run/k8s.cni.cncf.io/devinfo/dp") -}}
@@ -234,7 +243,7 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- end -}}
 {{/* With nri.memory, the NUMA nodes of GPU memory are read there. */}}
 {{- if or $nvidia $uuids (and (include "numaplace.nri" .) (.nri).memory) -}}
-{{- $path := printf "%s/driver" (include "numaplace.get" (list . "host" "procfs" "/proc") | clean) -}}
+{{- $path := printf "%s/driver" $procfs -}}
 {{/* Its folder nvidia comes only when the driver is loaded, which may be later. */}}
 {{- $mounts = append $mounts (dict "name" "proc-driver" "hostPath" "/proc/driver" "mountPath" $path "readOnly" true "create" false) -}}
 {{- end -}}
@@ -242,7 +251,9 @@ all pods. Of the relay's folder its parent: the daemon's plugins_registry and re
 {{- $mounts = append $mounts (dict "name" "cdi-etc" "hostPath" "/etc/cdi" "mountPath" "/etc/cdi" "readOnly" true "create" true) -}}
 {{- $mounts = append $mounts (dict "name" "cdi-run" "hostPath" "/var/run/cdi" "mountPath" "/var/run/cdi" "readOnly" true "create" true) -}}
 {{- end -}}
-{{- $mounts | toJson -}}
+{{- $kept := list -}}
+{{- range $mounts -}}{{- if not (has .mountPath $replaced) -}}{{- $kept = append $kept . -}}{{- end -}}{{- end -}}
+{{- $kept | toJson -}}
 {{- end -}}
 {{- end -}}
 

@@ -48,14 +48,14 @@
 {{- if or (semverCompare "<1.33.0-0" (index . 0).Capabilities.KubeVersion.Version) (not (include "numaplace.cluster" (index . 1))) -}}true{{- end -}}
 {{- end -}}
 
-{{/* (list ROOT CONFIG) -> the daemon's seLinuxOptions. The device plugin type reaches the kubelet's sockets, but not its file. */}}
+{{/* (list ROOT CONFIG) -> the daemon's seLinuxOptions. The device plugin type reaches the kubelet's sockets, but neither its file nor the host's routes. */}}
 {{- define "numaplace.seLinuxOptions" -}}
 {{- $root := index . 0 -}}
 {{- $config := index . 1 -}}
 {{- if $root.Values.seLinuxOptions -}}
 {{- toYaml $root.Values.seLinuxOptions -}}
 {{- else if and (include "numaplace.openshift" $root) (not ($root.Values.podSecurityContext).seLinuxOptions) -}}
-type: {{ if or (include "numaplace.nri" $config) (include "numaplace.relayed" $config | fromJsonArray) (include "numaplace.attaches" .) ($config.kubelet).configFile }}spc_t{{ else }}container_device_plugin_t{{ end }}
+type: {{ if or (include "numaplace.sriov" $config) (include "numaplace.nri" $config) (include "numaplace.relayed" $config | fromJsonArray) (include "numaplace.attaches" .) ($config.kubelet).configFile }}spc_t{{ else }}container_device_plugin_t{{ end }}
 {{- end -}}
 {{- end -}}
 

@@ -1,3 +1,6 @@
+import errno
+import os
+from functools import partial
 from typing import Any
 
 import pytest
@@ -198,6 +201,28 @@ def test_without_the_hosts_routes_only_vfs_are_offered(host: Any, source: Any) -
     scan = source("sriov", vendors=("8086",)).scan()
     assert offered(scan) == [vf]
     assert "mount /proc/1/net" in reason(scan, PF)
+
+
+@pytest.mark.parametrize("calls", [("open",), ("open", "stat")], ids=["the file", "its directory"])
+def test_if_the_routes_are_denied_no_device_that_is_up_is_offered(host, source, monkeypatch, calls):
+    uplink, down, in_a_pod, unknown = host.pf(PF, "ens1f0", vfs=4)
+    host.default_route("ens1f0v0")
+    host.tree.file("sys/class/net/ens1f0v0/flags", "0x1003")
+    host.tree.file("sys/class/net/ens1f0v1/flags", "0x1002")
+    host.move_netdev(in_a_pod)
+
+    def denying(call, path, *arguments, **options):
+        if "proc/1/" in str(path):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return call(path, *arguments, **options)
+
+    with monkeypatch.context() as patch:
+        for name in calls:
+            patch.setattr(os, name, partial(denying, getattr(os, name)))
+        scan = source("sriov").scan()
+    assert offered(scan) == [down, in_a_pod]
+    assert all("may carry the default route" in reason(scan, one) for one in (uplink, unknown))
+    assert any("route: Permission denied" in one and "spc_t" in one for one in scan.warnings)
 
 
 def test_vfs_that_are_no_network_cards_are_named(host: Any, source: Any) -> None:

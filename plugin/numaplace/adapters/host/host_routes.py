@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from numaplace.adapters.host.files import exists, names_in, read_text, to_int
+from numaplace.adapters.host.files import exists, names_in, noting_trouble, read_text, to_int
 from numaplace.adapters.host.roots import HostRoots
 
 _HOST_NET = "1/net"
 """Below procfs: the network namespace of the host's first process."""
 _UP, _REJECT = 0x1, 0x200
+_IFF_UP = 0x1
 _LOWER = "lower_"
 _OPEN_VSWITCH = "ovs-system"
 """Holds the ports of every bridge of Open vSwitch; the bridge's own device shows none of them."""
@@ -37,6 +38,19 @@ def default_route_carriers(roots: HostRoots) -> Mapping[str, str] | None:
                 found[name] = device
                 waiting += _below(name, roots.sysfs / "class/net")
     return found
+
+
+def routes_error(roots: HostRoots) -> str:
+    """Return why the routes cannot be read although they are mounted, as under SELinux; else ""."""
+    with noting_trouble() as errors:
+        read_text(roots.procfs / _HOST_NET / "route")
+    return next(iter(errors), "")
+
+
+def may_carry_routes(name: str, roots: HostRoots) -> bool:
+    """Return False if the network device is known to be down. It then carries no traffic, even in a bond."""
+    flags = to_int(read_text(roots.sysfs / "class/net" / name / "flags"), base=16)
+    return flags is None or bool(flags & _IFF_UP)
 
 
 def _by_ipv4(folder: Path) -> Iterator[str]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from numaplace.adapters.host.files import existing_directories
-from numaplace.adapters.host.host_routes import default_route_carriers
+from numaplace.adapters.host.host_routes import default_route_carriers, may_carry_routes, routes_error
 from numaplace.adapters.host.numa import NumaCheck
 from numaplace.adapters.host.pci import PciBus, PciFunction
 from numaplace.adapters.host.places import PciPlaces
@@ -21,7 +21,7 @@ from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind, PciPath
 
 NETWORK_CLASS = "02"
-ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default route: mount /proc/1/net"
+ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default route"
 
 
 class SriovSource:
@@ -43,6 +43,7 @@ class SriovSource:
         self._pfs: Mapping[str, PhysicalFunction] = {}
         self._had_vfs: set[str] = set()
         self._uplinks: Mapping[str, str] | None = None
+        self._routes_error = ""
 
     @property
     def watch_paths(self) -> tuple[Path, ...]:
@@ -58,6 +59,7 @@ class SriovSource:
         self._pfs = self._read_pfs(functions)
         self._had_vfs.update(function.address for function in functions if function.numvfs)
         self._uplinks = default_route_carriers(self._roots)
+        self._routes_error = routes_error(self._roots)
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()
         paths = {address: self._places.path_of(address) for address in self._pfs}
@@ -131,9 +133,14 @@ class SriovSource:
 
     def _needed_by_host(self, card: NetworkFunction) -> str:
         """Return why the host would be cut off without the card, or ""."""
+        if self._routes_error:
+            is_up = any(may_carry_routes(name, self._roots) for name in card.read_names())
+            return ROUTES_UNKNOWN if is_up else ""
         if self._uplinks is None:
             # VFs are there to be given away.
-            return "" if card.function.is_vf else ROUTES_UNKNOWN
+            return (
+                "" if card.function.is_vf else f"{ROUTES_UNKNOWN}: mount /proc/1/net, or with SELinux /proc"
+            )
         for name in card.read_names():
             if device := self._uplinks.get(name):
                 through = "" if device == name else f" (through {device})"
@@ -162,5 +169,10 @@ class SriovSource:
         if vhost_net and (missing := missing_vhost_nodes(self._roots.devfs)):
             warnings.append(
                 f"sriov.vhostNet: {', '.join(missing)} is missing on the host; containers get no vhost nodes"
+            )
+        if self._routes_error:
+            warnings.append(
+                f"{self._routes_error}; network devices that are up are not offered, because they may carry "
+                "the default route. With SELinux, set the chart's seLinuxOptions.type to spc_t"
             )
         return tuple(warnings)
