@@ -8,7 +8,7 @@ import subprocess
 from collections import defaultdict
 
 import pytest
-from harness.busy_node import DEFAULT_MILLICORES, busy_node
+from harness.busy_node import DEFAULT_MILLICORES, START_SECONDS, busy_node
 from harness.cpu_weights import DAEMON
 from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
@@ -16,6 +16,8 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.doctor.checks.daemon import LEAST_STARVED
 
 ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
+SATURATED_START = os.environ.get("NUMAPLACE_E2E_BUSY_START") == "1"
+"""That adds two minutes, so by default it is left to the cluster's ``test_daemon_pod.py``."""
 CORES = {max(os.sched_getaffinity(0))}
 """The node has one core, so that other tests keep theirs. More cores with a job each give the same share."""
 
@@ -36,10 +38,13 @@ def doctor_codes(daemon):
     return {one["code"] for one in json.loads(done.stdout)["findings"]}
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(300 + START_SECONDS)
 def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, report):
     sizes, busy = (1, 2, 2, 1), None
-    with busy_node(tools, scratch, logs=logs, cores=CORES) as node, node.daemon() as daemon:
+    with (
+        busy_node(tools, scratch, logs=logs, cores=CORES) as node,
+        node.daemon(saturated_start=SATURATED_START) as daemon,
+    ):
         idle = node.wave(sizes, saturated=False)
         assert [(one.numa_nodes, one.paired) for one in idle.pods] == [({n}, True) for n in (0, 1, 0, 1)]
         # The kernel decides which calls wait. One wave usually has enough of them.

@@ -55,13 +55,21 @@ spec:
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}
+          # While jobs use every core, the start takes a minute or more at this CPU request.
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
+            timeoutSeconds: 3
             failureThreshold: 3
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
+            timeoutSeconds: 3
           resources:
             requests: {cpu: 20m, memory: 96Mi}
             limits: {memory: 256Mi}

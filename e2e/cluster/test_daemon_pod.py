@@ -1,8 +1,9 @@
-"""The daemon's pod with the chart's defaults: when it freezes, and when it is upgraded on a full node."""
+"""The daemon's pod with the chart's defaults: frozen, started on busy cores, and upgraded on a full node."""
 
 from __future__ import annotations
 
 import json
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -56,7 +57,7 @@ def roll_out(fresh: Fresh, command: str, *, chart: str = CHART, **more: object) 
     }
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values | more))
     fresh.shell(command.format(chart=chart))
-    fresh.site.kubectl("rollout", "status", "ds/numaplace", limit_seconds=300)
+    fresh.site.kubectl("rollout", "status", "ds/numaplace", limit_seconds=600)
     until(lambda: before.isdisjoint(node.daemon_pods()), "the previous daemon to be gone")
 
 
@@ -114,6 +115,45 @@ def test_a_frozen_daemon_fails_only_the_pod_under_admission(fresh: Fresh) -> Non
     assert freeze(fresh, "STOP")["stopped"]
     assert "block_the_loop" in freeze(fresh, "USR1")["stacks"]
     assert fresh.container(resident) == resident_container
+
+
+def test_the_daemon_starts_on_saturated_cores(fresh: Fresh) -> None:
+    api, node = fresh.site.api, fresh.site.node
+    fresh.deploy(GPU_OPERATOR)
+    prepare(fresh)
+    # As a job that requests and uses every core. The daemon's container competes with it by CPU weight.
+    cores = sorted(os.sched_getaffinity(0))
+    allocatable = millicores(api.get(f"/api/v1/nodes/{node.name}")["status"]["allocatable"]["cpu"])
+    job = Pod.of(unique("job"), {})
+    manifest = job.manifest()
+    manifest["spec"] |= {"nodeName": node.name, "terminationGracePeriodSeconds": 0}
+    loops = "".join(f"taskset --cpu-list {core} sh -c 'while :; do :; done' & " for core in cores)
+    manifest["spec"]["containers"][0] |= {
+        "image": f"{IMAGE_REPOSITORY}:{__version__}",
+        "command": ["sh", "-c", f"{loops}wait"],
+        "resources": {"requests": {"cpu": f"{min(1000 * len(cores), allocatable - 100)}m"}},
+    }
+    api.create(PODS, manifest)
+    wait_for(node, [job], limit_seconds=60)
+
+    def restarts() -> int:
+        pod = api.get(f"/api/v1/namespaces/numaplace/pods/{node.daemon_pod()}")
+        return pod["status"]["containerStatuses"][0]["restartCount"]
+
+    began = time.monotonic()
+    roll_out(fresh, HELM)
+    ready_seconds = time.monotonic() - began
+    # The daemon loads its client for the API server after it is ready, under the liveness probe.
+    until(
+        lambda: any(one["event"] == "registered" and one["resource"] == NVIDIA for one in node.daemon_log()),
+        "the daemon to attach",
+        limit_seconds=600,
+        every_seconds=2,
+    )
+    print(f"ready after {ready_seconds:.0f} s, and attached after {time.monotonic() - began:.0f} s")
+    fresh.run(node, {NVIDIA: 1})
+    assert restarts() == 0
+    assert node.running(job.name)
 
 
 def fill(fresh: Fresh) -> str:

@@ -72,6 +72,7 @@ def static(template: Mapping[str, Any]) -> dict[str, object]:
         for probe in ("livenessProbe", "readinessProbe"):
             # An emulated processor takes its time.
             container[probe] |= {"timeoutSeconds": 30, "failureThreshold": 20}
+        container["startupProbe"]["timeoutSeconds"] = 30
     metadata = {"name": NAME, "namespace": "default", "labels": template["metadata"]["labels"]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 

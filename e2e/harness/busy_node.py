@@ -35,6 +35,8 @@ from harness.waiters import until
 _VALUES = yaml.safe_load((Path(__file__).parents[2] / "charts/numaplace/values.yaml").read_text())
 DEFAULT_MILLICORES = millicores(_VALUES["resources"]["requests"]["cpu"])
 _DEFAULT_DEADLINE = _VALUES["config"].get("deadline", f"{Config().deadline_seconds}s")
+START_SECONDS = 600
+"""As the chart's startup probe allows."""
 _VENDORS = (personas.NVIDIA, personas.SRIOV)
 
 
@@ -92,8 +94,8 @@ class BusyNode:
         return Wave(tuple(placed), seconds)
 
     @contextlib.contextmanager
-    def daemon(self) -> Iterator[Daemon]:
-        """Run the daemon with the chart's CPU request and deadline."""
+    def daemon(self, *, saturated_start: bool = False) -> Iterator[Daemon]:
+        """Run the daemon with the chart's CPU request and deadline, from its start on."""
         settings = {
             "resources": [],
             "relay": {"attach": True},
@@ -104,6 +106,7 @@ class BusyNode:
         daemon = Daemon(self.site.node.folder / unique("daemon"), config, env=self.cluster.env)
 
         def is_ready() -> bool:
+            assert daemon.alive, daemon.tail()
             metrics = daemon.metrics()
             return (
                 all(f'numaplace_vendor_attached{{resource="{one}"}} 1' in metrics for one in (NVIDIA, VF))
@@ -113,10 +116,18 @@ class BusyNode:
 
         with self.site.logs.watching("numaplace", daemon.log):
             try:
-                daemon.start()
-                until(is_ready, "numaplace to attach and to locate the devices", detail=daemon.tail)
                 self.weights.request(DAEMON, DEFAULT_MILLICORES)
-                self.weights.move(daemon.pid, DAEMON)
+                with self.weights.saturated() if saturated_start else contextlib.nullcontext():
+                    daemon.start()
+                    self.weights.move(daemon.pid, DAEMON)
+                    until(
+                        is_ready,
+                        "numaplace to attach and to locate the devices",
+                        limit_seconds=START_SECONDS,
+                        # Each request costs a starved daemon a part of its CPU time.
+                        every_seconds=5 if saturated_start else 0.1,
+                        detail=daemon.tail,
+                    )
                 yield daemon
             finally:
                 daemon.kill()

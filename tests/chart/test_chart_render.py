@@ -331,8 +331,17 @@ def test_probes_go_where_the_daemon_listens() -> None:
     assert container["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "http"}
 
 
+def test_the_daemon_has_ten_minutes_to_start() -> None:
+    probe = rendered("minimal").container()["startupProbe"]
+    assert probe["httpGet"] == {"path": "/healthz", "port": "http"}
+    assert probe["periodSeconds"] * probe["failureThreshold"] == 600
+
+
 def test_without_an_endpoint_there_are_no_probes() -> None:
-    assert not {"ports", "livenessProbe", "readinessProbe"} & rendered("elsewhere").container().keys()
+    assert (
+        not {"ports", "startupProbe", "livenessProbe", "readinessProbe"}
+        & rendered("elsewhere").container().keys()
+    )
 
 
 @pytest.mark.parametrize(

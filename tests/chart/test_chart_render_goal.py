@@ -150,6 +150,7 @@ def test_the_defaults_of_a_release_render_the_same_daemon(released_charts):
         reused = Rendered(helm("template", "np", str(chart), "-n", "numa", "-f", str(minimal), *OPENSHIFT))
         assert [one["kind"] for one in reused.manifests] == [one["kind"] for one in now.manifests]
         assert reused.config_text() == now.config_text()
+        assert reused.container()["startupProbe"] == now.container()["startupProbe"]
         assert reused.pod()["securityContext"] == now.pod()["securityContext"]
 
 

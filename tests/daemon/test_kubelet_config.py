@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import subprocess
 import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -163,6 +164,18 @@ async def test_a_server_that_does_not_answer_may_answer_later(
     known = await find_kubelet(config_of(site, None), cluster)
     assert (known.settings, known.passing) == (None, True)
     assert str(status) in known.problem
+
+
+async def test_a_slow_kubelet_program_is_a_transient_failure(site, monkeypatch):
+    def too_slow(command, *, timeout, **_):
+        raise subprocess.TimeoutExpired(command, timeout)
+
+    config = config_of(site, None)
+    # The emulated kubelet listens in this process.
+    site.host.tree.file(f"proc/{os.getpid()}/comm", "kubelet")
+    monkeypatch.setattr(subprocess, "run", too_slow)
+    with pytest.raises(PeerError, match="kubelet --version did not exit"):
+        await find_version(config, None)
 
 
 async def test_the_nodes_object_has_the_version(site: Site, cluster: Cluster, api: FakeApiServer) -> None:

@@ -109,6 +109,14 @@ spec:
           ports:
             - name: http
               containerPort: {{ $port }}
+          # While jobs use every core, the start takes a minute or more at the default CPU request.
+          startupProbe:
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: {{ max 3 ($.Values.livenessProbe).timeoutSeconds }}
+            failureThreshold: 300
           livenessProbe:
             httpGet:
               path: /healthz

@@ -14,7 +14,7 @@ from numaplace.adapters.host.cpu_topology import read_cpu_topology
 from numaplace.adapters.kubelet.config.differences import differences
 from numaplace.adapters.kubelet.config.model import KnownKubelet, steering_node
 from numaplace.adapters.kubelet.config.read import look_at_kubelet, settings_of
-from numaplace.adapters.kubelet.config.running_version import running_version
+from numaplace.adapters.kubelet.config.running_version import ask_version
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.config.schema import Config
 from numaplace.core.managers.cpu.topology import CpuTopology
@@ -307,11 +307,16 @@ async def from_file(config: Config) -> KnownKubelet:
 async def find_version(config: Config, cluster: ApiServer | None) -> str:
     """Return the kubelet's version by its process, or else by the node's object; empty if neither shows it.
 
-    ``PeerError``: the API server does not answer now.
+    ``PeerError``: the program or the API server does not respond now, so the caller tries again.
     """
     socket = config.kubelet.device_plugin_directory / KUBELET_SOCKET
-    look = partial(running_version, socket, procfs=config.host.procfs)
-    version = await in_thread(look, name="kubelet version")
+    look = partial(ask_version, socket, procfs=config.host.procfs)
+    try:
+        version = await in_thread(look, name="kubelet version")
+    except TimeoutError as error:
+        if cluster is None:
+            raise PeerError(str(error), code="DEADLINE_EXCEEDED") from None
+        version = ""
     if version or cluster is None:
         return version
     try:

@@ -26,7 +26,7 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     """
     loop = asyncio.get_running_loop()
     future: asyncio.Future[_T] = loop.create_future()
-    hanging = sum(thread.name == _LEFT_BEHIND + name for thread in threading.enumerate())
+    hanging = _left_behind(name)
     if hanging >= MAX_LEFT_BEHIND:
         future.set_exception(TimeoutError(f"{name}: {hanging} earlier calls still hang"))
         return future
@@ -55,3 +55,33 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     future.add_done_callback(done)
     thread.start()
     return future
+
+
+async def in_thread_until_done(
+    function: Callable[[], _T], *, name: str, late_seconds: float, on_late: Callable[[], object]
+) -> _T:
+    """Act as ``in_thread``, but repeat a call that is late, each time with twice the limit.
+
+    A late call either hangs, or its process is short of CPU. In the second case each repetition would be late
+    too, so the earlier calls still count, and the first result wins.
+    """
+    calls: list[asyncio.Future[_T]] = []
+    try:
+        while True:
+            if _left_behind(name) < MAX_LEFT_BEHIND:
+                calls.append(in_thread(function, name=name))
+            if calls:
+                done, _ = await asyncio.wait(calls, timeout=late_seconds, return_when=asyncio.FIRST_COMPLETED)
+                if done:
+                    return done.pop().result()
+            else:
+                await asyncio.sleep(late_seconds)
+            on_late()
+            late_seconds *= 2
+    finally:
+        for call in calls:
+            call.cancel()
+
+
+def _left_behind(name: str) -> int:
+    return sum(thread.name == _LEFT_BEHIND + name for thread in threading.enumerate())

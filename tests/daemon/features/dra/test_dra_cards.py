@@ -22,6 +22,7 @@ from numaplace.daemon.features.dra.objects import (
     current_devices,
 )
 from numaplace.util.slices import at_once
+from numaplace.util.threads import MAX_LEFT_BEHIND
 
 ON_0, ON_1 = "0000:50:00.0", "0000:60:00.0"
 
@@ -163,12 +164,12 @@ def test_8000_devices_with_all_attributes_fit_and_their_size_is_not_underestimat
 
 
 async def test_a_sysfs_that_hangs_does_not_block_the_event_loop(monkeypatch):
-    """With too many hanging threads, ``in_thread`` fails without suspending its caller."""
-    in_thread = Mock(side_effect=[TimeoutError(), AssertionError("retried without a pause")])
-    monkeypatch.setattr("numaplace.daemon.features.dra.claims.in_thread", in_thread)
+    """With too many hanging threads, no further thread starts that the task could wait for."""
+    left_behind = Mock(side_effect=[MAX_LEFT_BEHIND, AssertionError("retried without a pause")])
+    monkeypatch.setattr("numaplace.util.threads._left_behind", left_behind)
     tracker = ClaimTracker(Mock(clock=lambda: 0.0), cluster=Mock())
     [gpus] = read(SLICE, resource_slice([entry("a", {})]))
     tracker._slices.apply(Change(item=gpus))
     locating = asyncio.create_task(tracker.tasks()["dra-devices"]())
     await asyncio.sleep(0)
-    assert (in_thread.call_count, locating.cancel()) == (1, True)
+    assert (left_behind.call_count, locating.cancel()) == (1, True)

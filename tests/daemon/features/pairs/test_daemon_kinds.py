@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import replace
 
 import pytest
@@ -9,6 +10,7 @@ import servers
 from daemon_site import until
 from numaplace.adapters.kubelet.plugin_names import socket_patterns
 from numaplace.core.model.device import Device
+from numaplace.daemon.features.pairs import feature
 from personas import SRIOV
 from vendor_server import OBSERVE, vendor_server
 
@@ -58,6 +60,31 @@ async def test_assess_packs_numbered_devices_only_if_they_are_gpus(root, api, so
         async with server.serving(**OBSERVE):
             await server.sees(resources=2)
             assert f"goal: {goal}" in await server.text("assess")
+
+
+@pytest.mark.parametrize("finishing", [0, 1], ids=["starved", "hanging"])
+async def test_a_late_lookup_still_locates_the_devices(root, api, monkeypatch, finishing):
+    look_up, releases = feature.places_by_resource, []
+
+    def blocking(roots, masks, **options):
+        if masks.get(VF):
+            releases.append(release := threading.Event())
+            release.wait()
+        return look_up(roots, masks, **options)
+
+    monkeypatch.setattr(feature, "places_by_resource", blocking)
+    monkeypatch.setattr(feature, "LIMIT_SECONDS", 0.02)
+    async with vendor_server(root, api, LAYOUT) as server:
+        await server.vendor(SRIOV, server.nics)
+        try:
+            async with server.serving(**OBSERVE):
+                state = server.relay.served.node.services.state
+                await until(lambda: len(releases) > 1, "the repeated lookup")
+                releases[finishing].set()
+                await until(lambda: VF in state.now.located and state.now.located[VF].sites, "the PCI paths")
+        finally:
+            for release in releases:
+                release.set()
 
 
 async def test_vgpus_are_not_stacked_on_one_card(root, api):

@@ -15,9 +15,17 @@ _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 
 
 def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
+    """Act as ``ask_version`` for a caller that cannot repeat the call: empty after a timeout."""
+    try:
+        return ask_version(socket, procfs=procfs, listener=listener)
+    except TimeoutError:
+        return ""
+
+
+def ask_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
     """Return the version of the kubelet that listens at the socket; empty if its process is not visible.
 
-    The program is the one that runs, whatever is at its path now.
+    The program is the one that runs, whatever is at its path now. ``TimeoutError`` if it is too slow.
     """
     pid = listener(socket)
     process = procfs / str(pid)
@@ -32,7 +40,9 @@ def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], in
             check=False,
             env={},
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except subprocess.TimeoutExpired:
+        raise TimeoutError(f"kubelet --version did not exit within {LIMIT_SECONDS:g} s") from None
+    except OSError:
         return ""
     match = _ANSWER.match(answer.stdout.decode(errors="replace"))
     return match[1] if match else ""

@@ -42,7 +42,7 @@ from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 from numaplace.util.patience import patient_timeout
-from numaplace.util.threads import in_thread
+from numaplace.util.threads import in_thread_until_done
 from numaplace.util.trouble_log import TroubleLog
 
 CLAIMS = "resourceclaims"
@@ -244,6 +244,9 @@ class ClaimTracker(Feature):
             self._cards_due.set()
 
     async def _locate_cards(self) -> None:
+        report = partial(
+            self._failures.happened, "sysfs", reason=f"sysfs did not respond in {SYSFS_SECONDS:.0f} s"
+        )
         while True:
             await self._cards_due.wait()
             self._cards_due.clear()
@@ -257,16 +260,13 @@ class ClaimTracker(Feature):
             )
             self._locating = True
             try:
-                async with asyncio.timeout(SYSFS_SECONDS):
-                    cards = await in_thread(locate, name="DRA devices")
-                    order = partial(first_fit_orders, entries, classes, cards=cards)
-                    self._first_fit = await in_thread(order, name="DRA classes")
-            except TimeoutError:
-                self._failures.happened("sysfs", reason=f"sysfs did not respond in {SYSFS_SECONDS:.0f} s")
-                self._cards_due.set()
-                # With too many hanging threads the call fails at once: a retry without a pause never yields.
-                await asyncio.sleep(SYSFS_SECONDS)
-                continue
+                cards = await in_thread_until_done(
+                    locate, name="DRA devices", late_seconds=SYSFS_SECONDS, on_late=report
+                )
+                order = partial(first_fit_orders, entries, classes, cards=cards)
+                self._first_fit = await in_thread_until_done(
+                    order, name="DRA classes", late_seconds=SYSFS_SECONDS, on_late=report
+                )
             finally:
                 self._locating = False
             self._set_cards(cards)

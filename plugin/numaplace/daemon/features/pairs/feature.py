@@ -6,10 +6,10 @@ It does not matter whether a plugin registers with us or with the kubelet: the i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from numaplace.adapters.host.functions_by_id import places_by_resource
 from numaplace.adapters.host.places import Place, topology_file_problems
@@ -24,10 +24,12 @@ from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks
 from numaplace.daemon.features.pairs.endpoint import containers_by_level, devices_without_path, pci_topology
 from numaplace.daemon.resources.sources import roots_of
-from numaplace.util.threads import in_thread
+from numaplace.util.threads import in_thread_until_done
 
 LIMIT_SECONDS = 5.0
-"""A lookup takes milliseconds; after this it is tried again when devices change."""
+"""A lookup takes milliseconds of CPU time; after this it is reported and repeated."""
+
+_T = TypeVar("_T")
 
 Masks = Mapping[ResourceName, Mapping[DeviceId, int]]
 """The masks of the devices' NUMA nodes, by resource."""
@@ -67,7 +69,8 @@ class PairsFeature(Feature):
 
     async def _run(self) -> None:
         if self._roots.topology_file is not None:
-            await self._check_topology_file()
+            for problem in await self._look_up(partial(topology_file_problems, self._roots)):
+                self._log.warning("host.topologyFile does not describe this host", reason=problem)
         while True:
             await self._due.wait()
             self._due.clear()
@@ -76,14 +79,7 @@ class PairsFeature(Feature):
                 continue
             config = self.services.config()
             directories = (config.kubelet.device_plugin_directory, config.relay.directory)
-            try:
-                async with asyncio.timeout(LIMIT_SECONDS):
-                    located = await in_thread(
-                        partial(_locate, self._roots, masks, directories), name="places"
-                    )
-            except TimeoutError:
-                self._log.warning("PCI paths cannot be read; devices are not paired")
-                continue
+            located = await self._look_up(partial(_locate, self._roots, masks, directories))
             if masks != _without_place(self._node_state.now):
                 # The result would replace the positions of devices that were discovered meanwhile.
                 self._due.set()
@@ -91,11 +87,9 @@ class PairsFeature(Feature):
             self._known = masks
             self._node_state.with_places(located)
 
-    async def _check_topology_file(self) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(LIMIT_SECONDS):
-                for problem in await in_thread(lambda: topology_file_problems(self._roots), name="places"):
-                    self._log.warning("host.topologyFile does not describe this host", reason=problem)
+    async def _look_up(self, read: Callable[[], _T]) -> _T:
+        warn = partial(self._log.warning, "PCI paths cannot be read; devices are not paired", will_retry=True)
+        return await in_thread_until_done(read, name="places", late_seconds=LIMIT_SECONDS, on_late=warn)
 
 
 def _without_place(state: NodeState) -> Masks:

@@ -34,6 +34,7 @@ from numaplace.daemon.features.relay.vendors.registration_server import (
 from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
+from numaplace.util.patience import patient_timeout
 from numaplace.util.supervise import end_tasks, supervise
 from numaplace.util.threads import in_thread
 from numaplace.util.trouble_log import TroubleLog
@@ -244,7 +245,7 @@ class Relay:
         memory, limit_seconds = self._memory, self._context.times.recall
         read = partial(memory.read, known_nodes=self._context.known_nodes())
         try:
-            async with asyncio.timeout(limit_seconds):
+            async with patient_timeout(limit_seconds):
                 recalled = await in_thread(read, name="relay memory")
         except TimeoutError:
             recalled = Recalled(problem=f"not read within {limit_seconds:g} s")
