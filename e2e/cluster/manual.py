@@ -9,6 +9,7 @@ from collections.abc import Mapping
 import yaml
 from cluster.fresh import Fresh, Operator
 from cluster.shell import REPOSITORY
+from cluster.testsite import NodeSite
 from docs.doc_commands import blocks, excerpts, shows
 from harness.waiters import until
 
@@ -53,8 +54,8 @@ def write_values(fresh: Fresh, values: object) -> None:
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
 
 
-def wait_until_attached(fresh: Fresh, *operators: Operator) -> None:
-    node, wanted = fresh.site.node, {operator.vendor.resource for operator in operators}
+def wait_until_attached(fresh: Fresh, *operators: Operator, node: NodeSite | None = None) -> None:
+    node, wanted = node or fresh.site.node, {operator.vendor.resource for operator in operators}
     until(lambda: len(node.daemon_pods()) == 1, "the previous daemon to be gone")
     until(
         lambda: wanted <= {one["resource"] for one in node.daemon_log() if one["event"] == "registered"},

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 import pytest
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.manual import Section, wait_until_attached
+from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod, unique
 from harness.waiters import until
@@ -89,6 +90,49 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
     after = [fresh.plugin_pod(operator, node) for operator in OPERATORS]
     assert [one["metadata"]["uid"] for one in after] == plugins
     assert [one["status"]["containerStatuses"][0]["restartCount"] for one in after] == [0, 0]
+
+
+def kill_container(fresh: Fresh, node: NodeSite) -> None:
+    """Kill the watchdog, which is PID 1, from outside its container."""
+    fresh.large[node.name].runtime.kill(node.daemon_container())
+
+
+def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) -> None:
+    node = fresh.site.other
+    for operator in OPERATORS:
+        fresh.deploy(operator)
+    plugins = fresh.plugin_containers(*OPERATORS)
+    install(fresh, "goal=pack")
+    fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled=true")
+    fresh.shell(ROLLED_OUT)
+    wait_until_attached(fresh, *OPERATORS, node=node)
+    (running,) = fresh.run(node, {NVIDIA: 3, VF: 3})
+    container = fresh.container(running)
+    assert len(fresh.numa_nodes(running)) == 1
+
+    for kill in (lambda: node.signal_daemon("KILL"), lambda: kill_container(fresh, node)):
+        killed = node.daemon_container()
+        kill()
+        until(lambda killed=killed: node.daemon_container() != killed, "the next container", limit_seconds=90)
+        wait_until_attached(fresh, *OPERATORS, node=node)
+        fresh.wait_for_devices(NVIDIA, VF)
+    assert fresh.plugin_containers(*OPERATORS) == plugins
+
+    # The pod is deleted during the back-off of its container, so no daemon returns.
+    until(lambda: all("nvidia.com" in str(labels) for labels in fresh.fit_labels()), "the fit labels")
+    kill_container(fresh, node)
+    fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled-")
+    path = f"/api/v1/nodes/{node.name}"
+    until(lambda: not node.daemon_pods(), "the daemon to be gone")
+    until(lambda: fresh.site.api.get(path)["status"]["allocatable"][NVIDIA] == "0", "the Node's status")
+    assert "not-handed-back" in fresh.shell("kubectl numaplace doctor --all-nodes -o json", fails=1).out
+    fresh.shell("helm uninstall numaplace --namespace numaplace --cascade foreground --wait")
+    print(said := fresh.shell("kubectl numaplace doctor", fails=1).err)
+    assert f"{node.name}: {GPU_OPERATOR.namespace}/" in said
+    print(fresh.shell("kubectl numaplace cleanup").out)
+    fresh.wait_for_devices(NVIDIA, VF)
+    fresh.run(node, {NVIDIA: 1, VF: 1})
+    assert fresh.container(running) == container
 
 
 def redirect(fresh: Fresh) -> None:

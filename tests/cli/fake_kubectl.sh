@@ -63,7 +63,11 @@ case "$1 $2" in
 "get validatingwebhookconfigurations")
     if [ -e "$site/said/binding.err" ]; then echo "np|gate.numaplace.io"; else echo "other|example.com"; fi
     ;;
-"get nodes") forbid "list nodes" nodes && { [ ! -e "$site/said/labels.out" ] || cat "$site/said/labels.out"; } ;;
+"get nodes")
+    forbid "list nodes" nodes
+    case $output in *allocatable*) said=$site/said/resources.out ;; *) said=$site/said/labels.out ;; esac
+    [ ! -e "$said" ] || cat "$said"
+    ;;
 "get mutatingwebhookconfigurations") ;;
 "get mutatingadmissionpolicies") [ ! -e "$site/said/redirections.out" ] || cat "$site/said/redirections.out" ;;
 "get daemonsets") forbid "list daemonsets" daemonsets && cat "$site/said/daemonsets.out" ;;

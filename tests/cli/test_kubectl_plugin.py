@@ -903,6 +903,39 @@ def test_cleanup_keeps_a_plugin_whose_directory_may_be_served(plugin, path):
     assert done.err.endswith("  kubectl numaplace restart-plugins\n")
 
 
+GPU_LABEL, CPU_LABEL = "free.first.nvidia.com.numaplace.io/gpu", "free.first.numaplace.io/cpu"
+ENABLED = "numaplace.io/enabled"
+
+
+@pytest.mark.parametrize(
+    ("node", "kubelet", "resources", "label", "verdict"),
+    [
+        ("worker-2", "v1.34.3", "nvidia.com/gpu=0=0", GPU_LABEL, "lost"),
+        ("worker-2", "v1.31.4+k3s1", "intel.com/vf=0=64", CPU_LABEL, "lost"),
+        ("worker-2", "v1.34.3", "intel.com/vf=0=0", CPU_LABEL, "sriov"),
+        ("worker-2", "v1.34.3", "a.io/x=0=8 a.io/y=0=8 nvidia.com/gpu=0=8", ENABLED, "sriov,nvidia"),
+        ("worker-1", "v1.34.3", "nvidia.com/gpu=0=8", GPU_LABEL, "nvidia"),
+        ("worker-2", "v1.34.3", "numaplace.io/numa=0=1k nvidia.com/gpu=8=8", GPU_LABEL, ""),
+        ("worker-2", "v1.34.3", "nvidia.com/gpu=0=0 nvidia.com/mig-1g.5gb=7=7", CPU_LABEL, ""),
+        ("worker-2", "v1.34.3", "nvidia.com/gpu=0=8", "zone", ""),
+        ("worker-2", "v1.37.2", "nvidia.com/gpu=0=8", GPU_LABEL, ""),
+    ],
+)
+def test_cleanup_restarts_a_plugin_only_if_a_killed_daemon_took_its_devices(
+    plugin, node, kubelet, resources, label, verdict
+):
+    """Only worker-1 has a daemon. In doubt, ``verdict`` names the vendors of the printed command."""
+    line = f"{node}|{kubelet}| cpu=8=8 hugepages-1Gi=0=0 {resources} | {label} \n"
+    said = {"resources": (line, "", 0), "np-1": ("", "", 0)}
+    plugin.site(ONE, said=said, plugins=[f'{node}|gpu/plugin|{KUBELET}|"{KUBELET}"|'])
+    plugin("doctor")
+    assert set(plugin.objects().not_handed_back) == ({f"{node}: gpu/plugin"} if verdict == "lost" else set())
+    done = plugin("cleanup")
+    assert ([call[-1] for call in plugin.calls("delete")], done.code) == (["plugin"] * (verdict == "lost"), 0)
+    command = f"  kubectl numaplace restart-plugins {node} --vendor {verdict}"
+    assert done.err.splitlines()[1:] == [command] * (verdict not in ("", "lost"))
+
+
 def test_doctor_collects_labels_and_policies(plugin):
     plugin.site(ONE, said=labelled(["worker-1", "worker-2"], ["validating"]))
     assert plugin("doctor").err == ""

@@ -51,6 +51,7 @@ async def facts_with(patient, lines, **config):
             "problem plugins-stranded",
             "relay-*",
         ),
+        ({}, ["lost n2: gpu/p"], "problem not-handed-back", "n2: gpu/p"),
         ({}, ["unused np-redirect"], "problem redirection-unused", "np-redirect"),
         (GATE, ["webhook np", "probe denied: numaplace gate: ok"], "", ""),
         (GATE, ["webhook np", "probe numaplace gate: problem: no Secret"], "problem gate-failing", "Secret"),

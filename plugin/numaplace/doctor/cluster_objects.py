@@ -61,6 +61,8 @@ class ClusterObjects:
     """The nodes with fit labels."""
     stranded: tuple[str, ...]
     """``NODE: NAMESPACE/POD`` of each device plugin that is redirected to numaplace, and not relayed."""
+    not_handed_back: tuple[str, ...]
+    """The same for each plugin whose devices a killed daemon has taken from its node."""
     unused_redirections: tuple[str, ...]
     """The chart's policies that redirect plugins to a DaemonSet that is gone, or has no relay."""
     mutating: Policies
@@ -101,6 +103,7 @@ def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:
         daemon_nodes=frozenset(take("daemon")),
         labelled_nodes=frozenset(take("labelled")),
         stranded=take("stranded"),
+        not_handed_back=take("lost"),
         unused_redirections=take("unused"),
         mutating=Policies(named("mutatingadmissionpolicy"), named("mutatingadmissionpolicybinding")),
         validating=Policies(named("validatingadmissionpolicy"), named("validatingadmissionpolicybinding")),

@@ -213,7 +213,8 @@ class HandBack:
 
         server = new_server()
         service = pb.DESCRIPTOR.services_by_name["DevicePlugin"].full_name
-        methods = {"GetDevicePluginOptions": grpc.unary_unary_rpc_method_handler(empty_options)}
+        handler: grpc.RpcMethodHandler[bytes, bytes] = grpc.unary_unary_rpc_method_handler(empty_options)
+        methods = {"GetDevicePluginOptions": handler}
         server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, methods),))
         with self._temporary_path() as socket:
             try:

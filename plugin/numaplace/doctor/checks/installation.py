@@ -19,7 +19,7 @@ _PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/
 _NEEDED_FOR = {
     Listing.PODS: ("pods of all namespaces", "redirected device plugins and other nodes' fit labels"),
     Listing.REDIRECTIONS: ("the chart's policies or DaemonSets", "unused redirections"),
-    Listing.NODES: ("Nodes", "stale fit labels"),
+    Listing.NODES: ("Nodes", "stale fit labels and missing devices"),
     Listing.WEBHOOKS: ("ValidatingWebhookConfigurations", "the binding gate"),
     Listing.MUTATING: ("MutatingAdmissionPolicies", "the policies for the redirection and the affinity"),
     Listing.VALIDATING: ("ValidatingAdmissionPolicies", "the policy that confines the daemons"),
@@ -31,6 +31,7 @@ def installation(facts: Facts) -> Iterator[Finding]:
     if objects is None:
         return
     yield from _unchecked(objects)
+    yield from _not_handed_back(objects)
     yield from _redirections(objects)
     yield from _gate(objects, expected=bool(facts.config.gate.service_account))
     # The daemon's endpoint also shows a setting from its flags, which doctor's configuration lacks.
@@ -54,6 +55,16 @@ def _unchecked(objects: ClusterObjects) -> Iterator[Finding]:
             "the kubectl plugin has collected objects that this daemon cannot check",
             listed(objects.unknown_keywords),
             "upgrade the daemons to the plugin's version",
+        )
+
+
+def _not_handed_back(objects: ClusterObjects) -> Iterator[Finding]:
+    if objects.not_handed_back:
+        yield Finding.problem(
+            "not-handed-back",
+            "nodes lack the devices of these plugins, because a killed daemon has not handed them back",
+            listed(objects.not_handed_back),
+            f"start the daemons there, or restart the plugins: {_CLEANUP}",
         )
 
 
