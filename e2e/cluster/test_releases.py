@@ -29,6 +29,7 @@ _REPORTED_VERSIONS = {
     "aa6d7bc4": "0.2.0",
     "551b3428": "0.3.0",
     "13a86839": "0.4.0",
+    "2682a6b4": "0.5.0",
 }
 FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
 PACK_GPUS = "leftover.pack.nvidia.com.numaplace.io/gpu"
@@ -38,13 +39,17 @@ _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 pytestmark = pytest.mark.timeout(900)
 
 
-def install(fresh: Fresh, commit: str, config: dict[str, object], **more: object) -> None:
+def install(fresh: Fresh, commit: str, config: dict[str, object], *, tag: str = "", **more: object) -> None:
     version = _REPORTED_VERSIONS[commit]
-    image = f"{IMAGE_REPOSITORY}:{version}"
+    image = f"{IMAGE_REPOSITORY}:{tag or version}"
     fresh.push(built(f"image_{commit}"), f"{BUILT_REPOSITORY}:{commit}", image)
     # On a busy machine, the default deadline may split a container over two NUMA nodes.
     config = {"deadline": "1s", **config} | ({} if "goal" in more else {"strategy": "least-allocated"})
-    values = {"image": {"repository": IMAGE_REPOSITORY}, "config": config, **more}
+    values = {
+        "image": {"repository": IMAGE_REPOSITORY} | ({"tag": tag} if tag else {}),
+        "config": config,
+        **more,
+    }
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
     fresh.shell(f"git -C {REPOSITORY} archive --prefix={commit}/ {commit} charts | tar -x")
     fresh.shell(
@@ -230,3 +235,26 @@ def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> No
     wait_for_daemons(fresh, "0.4.0")
     until(lambda: labels() == released, "the old labels alone", detail=labels)
     assert affinity() == pasted
+
+
+def test_a_rollback_to_0_5_0_leaves_the_older_kubelet_its_devices(fresh: Fresh) -> None:
+    """That release neither attaches on the second node, nor hands a resource back."""
+    commit, old, operators = "2682a6b4", fresh.site.other, (GPU_OPERATOR, SRIOV_OPERATOR)
+    for operator in operators:
+        fresh.deploy(operator)
+    plugins = fresh.plugin_containers(*operators)
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    # The checkout may report the same version, so the release's image gets another tag.
+    install(fresh, commit, {}, tag=commit, goal="pack")
+    running = fresh.run(old, {NVIDIA: 1})
+
+    upgrade(fresh, f"{REUSED} --set image.tag={__version__}", running)
+    wait_until_attached(fresh, *operators, node=old)
+    (paired,) = fresh.run(old, {NVIDIA: 3, VF: 3})
+    assert fresh.numa_nodes(paired) == fresh.numa_nodes(running[0])
+
+    fresh.shell("helm rollback numaplace -n numaplace")
+    wait_for_daemons(fresh, "0.5.0")
+    fresh.wait_for_devices(NVIDIA, VF)
+    fresh.run(old, {NVIDIA: 1, VF: 1})
+    assert fresh.plugin_containers(*operators) == plugins
