@@ -16,10 +16,11 @@ LIMITS = {"cpu": 1, "memory": "128Mi", CARD: 1}
 def test_marked_pods_are_spread_and_others_run_without_the_daemon(gated: GatedCluster) -> None:
     worker = gated.workers[0]
     relay = {"attach": True, "directory": str(gated.plane.folder / "relay/device-plugins")}
-    worker.reload(resources=[{"name": CARD, "relay": {"socket": "small-*.sock"}}], relay=relay)
+    worker.reload(resources=[{"name": CARD, "relay": {}}], relay=relay)
     plugin = SmallPlugin(Path(worker.kubelet.paths["devicePluginDirectory"]), CARD, DEVICES)
     try:
-        plugin.register()
+        # With the SR-IOV plugin's name, numaplace attaches on every kubelet.
+        plugin.register("example.com_card.sock")
         gated.wait(
             lambda: worker.metric("vendor_attached"), "the daemon to attach", detail=worker.daemon.tail
         )
@@ -32,7 +33,7 @@ def test_marked_pods_are_spread_and_others_run_without_the_daemon(gated: GatedCl
         assert sorted(homes.values()) == [3] * NUMA_NODES, worker.metric("turns_total")
         assert worker.metric("decisions_total").total() == 12
 
-        worker.daemon.kill()
+        worker.daemon.crash()
         gated.burst({f"plain-{number}": LIMITS for number in range(4)}, node=worker.name)
         gated.wait_running(16)
         assert not worker.rejections()
