@@ -370,3 +370,20 @@ def test_a_weight_for_a_name_that_no_resource_can_have(tmp_path):
     file.write_text(f"weights: {{gpu: 10, {known}}}\nstrategy: most-allocated\nnri: {{mode: exclusive}}\n")
     [warning] = load_config(file, env={}, flags={}).warnings
     assert warning.startswith(f'{file}:1: weights: "gpu" has no effect: expected cpu, memory')
+
+
+@pytest.mark.parametrize(
+    ("text", "env", "expected"),
+    [
+        ("kubelet:\r\n  devicePluginDirectory: '/a' # here\r\nstrategy: wrong", {}, "/a"),
+        ('{"kubelet": {"devicePluginDirectory": "/a"}, ]', {}, "/a"),
+        ("kubelet: {devicePluginDirectory: /a}", {"NUMAPLACE_KUBELET_DEVICE_PLUGIN_DIRECTORY": "/b"}, "/b"),
+        ("# devicePluginDirectory: /a", {}, "/var/lib/kubelet/device-plugins"),
+        (None, {}, "/var/lib/kubelet/device-plugins"),
+    ],
+)
+def test_the_plugin_directory_is_found_in_an_invalid_configuration(tmp_path, text, env, expected):
+    file = tmp_path / "config.yaml"
+    if text is not None:
+        file.write_text(text)
+    assert list(map(str, likely_plugin_directories(file, env=env, flags={}))) == [expected]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import signal
 import sys
 from argparse import REMAINDER, ArgumentParser, RawDescriptionHelpFormatter
 from collections.abc import Mapping, Sequence
@@ -63,6 +64,10 @@ def main(
     commands: Mapping[str, Command] = COMMANDS,
 ) -> int:
     """Run the command line; return the exit code: 0 success, 1 the check failed, 2 bad input or usage."""
+    if os.getpid() == 1:
+        # The kernel drops a SIGTERM for PID 1 that has no handler. A daemon whose pod is deleted during its
+        # start would then attach, and be killed after the grace period without handing its resources back.
+        signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     console = console or Console()
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")

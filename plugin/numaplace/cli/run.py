@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -67,7 +68,10 @@ def _hand_back_first(arguments: Namespace, env: Mapping[str, str]) -> None:
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):
         if pending_records(directory):
+            # If the pod is being deleted, no later start would do it.
+            mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
             hand_back(bytes(directory))
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def main(argv: Sequence[str], console: Console) -> int:

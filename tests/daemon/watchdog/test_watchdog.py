@@ -226,3 +226,19 @@ def test_what_counts_of_a_silent_second(tmp_path, states, cpu_seconds, faults, c
             f"7 (a) b) {state} 1 7 7 0 -1 0 9 9 {faults} 9 {ticks} {ticks} 9"
         )
     assert stalled_seconds(before, Activity(str(tmp_path)), interval_seconds=1) == counted
+
+
+def test_a_sigterm_before_the_watchdog_runs_is_not_lost(launcher: Sequence[str]) -> None:
+    script = """
+import signal, sys
+from numaplace.cli import main, run
+
+def during_the_start():
+    signal.raise_signal(signal.SIGTERM)
+    sys.exit(0)
+
+run.parser = during_the_start
+main.main(["run"])
+"""
+    done = subprocess.run([*launcher, sys.executable, "-c", script], check=False)
+    assert done.returncode == (128 + signal.SIGTERM if launcher else -signal.SIGTERM)
