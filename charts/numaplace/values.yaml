@@ -84,10 +84,10 @@ gate:
   # Serve the resource numaplace.io/numa. A container that requests one is steered even without a device of numaplace.
   # If unset, true with goal pack or spread.
   marker: null
-  # A MutatingAdmissionPolicy that adds the marker to pods in namespaces with the label numaplace.io/inject-marker=true.
-  # If unset, true with goal pack or spread, where the cluster has that API (Kubernetes 1.36).
+  # Add the marker to new pods in namespaces with the label numaplace.io/inject-marker=true.
+  # If unset, true with goal pack or spread.
   injectMarker: null
-  # Prefixes of extended resources that do not count as devices for injectMarker.
+  # Prefixes of extended resources that do not count as devices for injectMarker and the node affinity.
   markerIgnores: [devices.kubevirt.io/, vpc.amazonaws.com/pod-eni]
   # Deny a binding that the kubelet is certain to reject, for pods of these schedulers. Empty: never deny.
   denySchedulers: [default-scheduler]
@@ -96,10 +96,10 @@ gate:
   nomination: false
   # A label selector for the namespaces of the pods. kube-system and the release's namespace are always excluded.
   namespaceSelector: {}
-  # The webhook's matchConditions. For example, by node:
+  # The matchConditions of the webhook for bindings. For example, by node:
   #   - {name: pool, expression: "object.target.name.startsWith('telco-')"}
   matchConditions: []
-  # Further annotations of the ValidatingWebhookConfiguration.
+  # Further annotations of the webhook configurations.
   webhookAnnotations: {}
   # Run on the host network, where the API server cannot reach pods, as on EKS with an overlay. Needs another port,
   # and a node for each replica. Grants the daemons create on tokenreviews.

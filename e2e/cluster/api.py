@@ -46,6 +46,9 @@ class Api:
     def create(self, path: str, body: Mapping[str, object]) -> Json:
         return self._json("POST", path, body)
 
+    def replace(self, path: str, body: Mapping[str, object]) -> Json:
+        return self._json("PUT", path, body)
+
     def patch(self, path: str, body: Mapping[str, object]) -> Json:
         return self._json("PATCH", path, body, "application/merge-patch+json")
 

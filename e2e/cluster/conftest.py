@@ -49,7 +49,7 @@ def _keep_logs(test: str) -> list[tuple[Path, str]]:
     keeper = LogKeeper(_path("LOGS"))
     with contextlib.ExitStack() as stack:
         scratch = _path("SCRATCH")
-        for log in [*scratch.glob("plane/*.log"), *scratch.glob("n*/*/*.log")]:
+        for log in [*scratch.glob("plane*/*.log"), *scratch.glob("n*/*/*.log")]:
             stack.enter_context(keeper.watching(f"{log.relative_to(scratch).parts[0]}-{log.stem}", log))
         for log in scratch.glob("n*/log/pods/numaplace_*/*/*.log"):
             node = log.relative_to(scratch).parts[0]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 import subprocess
 from collections.abc import Iterator, Mapping
 
@@ -14,7 +15,11 @@ from cluster.builds import built
 from cluster.gated import NAMESPACE, PODS, GatedCluster
 from cluster.helm import CHART
 from harness.hardware import NVIDIA
-from harness.pods import Pod
+from harness.pods import Pod, unique
+
+INJECT = {"numaplace.io/inject-marker": "true"}
+SCHEMA_NOT_LOADED = 503
+"""A mutating policy rejects requests with this status while the API server loads the schema of pods."""
 
 
 def rendered(goal: str, *arguments: str) -> list[Json]:
@@ -32,11 +37,40 @@ def daemon_settings(goal: str) -> Json:
     return {key: yaml.safe_load(text)[key] for key in ("strategy", "gate", "cluster")}
 
 
+def has_mutating_policies(cluster: GatedCluster) -> bool:
+    return int(cluster.api.get("/version")["minor"].rstrip("+")) >= 36
+
+
+def webhook_configuration(cluster: GatedCluster, goal: str) -> Json:
+    """Return the MutatingWebhookConfiguration of an older cluster, for the replicas that are running."""
+    if not cluster.replicas:
+        cluster.start_gate()
+    (validating,) = cluster.api.items("/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations")
+    objects = rendered(goal, "--kube-version=1.35.0")
+    (mutating,) = (one for one in objects if one["kind"] == "MutatingWebhookConfiguration")
+    for webhook in mutating["webhooks"]:
+        webhook["clientConfig"]["caBundle"] = validating["webhooks"][0]["clientConfig"]["caBundle"]
+    return mutating
+
+
+def webhook_calls(cluster: GatedCluster) -> int:
+    """Return how often the API server has called the gate's mutating webhooks."""
+    series = r'^apiserver_admission_webhook_request_total\{.*(?:marker|affinity)\.numaplace\.io".*\} (\d+)$'
+    return sum(map(int, re.findall(series, cluster.api.text("/metrics"), re.MULTILINE)))
+
+
 @contextlib.contextmanager
-def policies(cluster: GatedCluster, goal: str) -> Iterator[None]:
-    """Apply the goal's ClusterRoles and both policies. Afterwards the cluster has its own roles again."""
+def policies(cluster: GatedCluster, goal: str, *, by_webhook: bool = False) -> Iterator[None]:
+    """Apply the goal's ClusterRoles and policies. Afterwards the cluster has its own roles again.
+
+    With ``by_webhook``, and on an API server before 1.36, the gate's webhook replaces the mutating policies.
+    """
     objects = rendered(goal)
-    own = [one for one in objects if one["metadata"]["name"].endswith(("-affinity", "-fit-labels"))]
+    own = [one for one in objects if one["metadata"]["name"].endswith("-fit-labels")]
+    if by_webhook or not has_mutating_policies(cluster):
+        own.append(webhook_configuration(cluster, goal))
+    else:
+        own += [one for one in objects if one["kind"].startswith("MutatingAdmissionPolicy")]
     apply_roles(cluster, objects)
     cluster.kubectl("apply", "--filename", "-", text=yaml.safe_dump_all(own))
     try:
@@ -59,6 +93,15 @@ def admitted(cluster: GatedCluster, pod: Mapping[str, object]) -> Json:
     return cluster.api.create(f"{PODS}?dryRun=All", pod)["spec"]
 
 
+def labelled_namespace(cluster: GatedCluster, labels: Mapping[str, str]) -> str:
+    """Create a namespace; return the path at which a pod's creation in it is a dry run."""
+    name = unique("labelled")
+    cluster.api.create("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
+    path = f"/api/v1/namespaces/{name}"
+    cluster.wait(lambda: cluster.api.items(f"{path}/serviceaccounts"), "the default service account")
+    return f"{path}/pods?dryRun=All"
+
+
 def printed_affinity(pod: Json, goal: str) -> Json | None:
     """Return the affinity that ``numaplace affinity`` prints for the pod."""
     file = built("scratch") / "affinity.json"
@@ -72,8 +115,7 @@ def _terms(cluster: GatedCluster) -> int:
     try:
         affinity = admitted(cluster, Pod.of("probe", {NVIDIA: 1}).manifest()).get("affinity", {})
     except ApiError as error:
-        # A mutating policy rejects requests while the API server loads the schema of pods.
-        if error.code != 503:
+        if error.code != SCHEMA_NOT_LOADED:
             raise
         return -1
     return len(affinity.get("nodeAffinity", {}).get("preferredDuringSchedulingIgnoredDuringExecution", ()))

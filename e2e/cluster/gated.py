@@ -230,9 +230,9 @@ class GatedCluster:
         self.replicas = [self.start_replica(number) for number in range(len(REPLICAS))]
         self.wait_for_gate()
 
-    def start_replica(self, number: int) -> Process:
+    def start_replica(self, number: int, *flags: str) -> Process:
         spec = self.rendered("Deployment")["spec"]["template"]["spec"]
-        arguments = list(spec["containers"][0]["args"])
+        arguments = [*spec["containers"][0]["args"], *flags]
         if spec.get("hostNetwork"):
             audience = spec["volumes"][0]["projected"]["sources"][0]["serviceAccountToken"]["audience"]
             file = self.plane.folder / f"gate{number}.token"
@@ -406,8 +406,7 @@ class GatedCluster:
 def gated_cluster(scratch: Path) -> Iterator[GatedCluster]:
     """Run the cluster until the block ends. The gate is not started yet."""
     names = [f"n{number}" for number in range(1, _MOST_NODES + 1)]
-    for address in (_POD_ADDRESS, *REPLICAS):
-        _run("ip", "address", "add", f"{address}/32", "dev", "nodes")
+    add_addresses()
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(webhook_control_plane(scratch, names))
         cluster = GatedCluster(plane, stack)
@@ -419,6 +418,11 @@ def gated_cluster(scratch: Path) -> Iterator[GatedCluster]:
             cluster.add_worker()
         cluster.wait_for_devices()
         yield cluster
+
+
+def add_addresses() -> None:
+    for address in (_POD_ADDRESS, *REPLICAS):
+        _run("ip", "address", "replace", f"{address}/32", "dev", "nodes")
 
 
 def _announce_gate(cluster: GatedCluster) -> None:

@@ -31,6 +31,9 @@ class Helm:
         given = [part for setting in settings for part in ("--set", setting)]
         return self._run("upgrade", str(CHART), "--values", str(self._write(values)), *given)
 
+    def rollback(self) -> str:
+        return self._run("rollback")
+
     def uninstall(self) -> str:
         return self._run("uninstall", "--wait", "--timeout", "60s")
 

@@ -1,4 +1,4 @@
-"""Another project's mutating webhook. Like Volcano's, it changes only pods that have no affinity."""
+"""Another project's mutating webhook. Like Volcano's, it depends on whether a pod has an affinity."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ from cluster.gated import GatedCluster
 from harness.pods import Pod
 
 PATCH = "example.com/patch"
-"""The annotation with the JSON patch that the webhook applies to its pod."""
+"""The annotation with the JSON patch that the webhook applies to a pod without an affinity."""
+LATE_PATCH = "example.com/late-patch"
+"""The same for a pod with an affinity."""
 _CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 
 
@@ -26,7 +28,8 @@ class _Handler(BaseHTTPRequestHandler):
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         request = review.pop("request")
         pod = request["object"]
-        patch = "[]" if "affinity" in pod["spec"] else pod["metadata"].get("annotations", {}).get(PATCH, "[]")
+        key = LATE_PATCH if "affinity" in pod["spec"] else PATCH
+        patch = pod["metadata"].get("annotations", {}).get(key, "[]")
         response = {"uid": request["uid"], "allowed": True, "patchType": "JSONPatch"}
         response["patch"] = base64.b64encode(patch.encode()).decode()
         body = json.dumps({**review, "response": response}).encode()
@@ -41,7 +44,8 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def mutating_webhook(cluster: GatedCluster) -> Iterator[None]:
+def mutating_webhook(cluster: GatedCluster, name: str = "other") -> Iterator[None]:
+    """The API server calls configurations in the order of their names."""
     key, certificate = built("scratch") / "other.key", built("scratch") / "other.crt"
     command = [
         "openssl",
@@ -75,9 +79,9 @@ def mutating_webhook(cluster: GatedCluster) -> Iterator[None]:
                 "caBundle": base64.b64encode(certificate.read_bytes()).decode(),
             },
         }
-        cluster.api.create(_CONFIGURATIONS, {"metadata": {"name": "other"}, "webhooks": [webhook]})
+        cluster.api.create(_CONFIGURATIONS, {"metadata": {"name": name}, "webhooks": [webhook]})
         cleanup.callback(cluster.wait, lambda: not _acts(cluster), "the webhook to be gone")
-        cleanup.callback(cluster.api.delete, f"{_CONFIGURATIONS}/other")
+        cleanup.callback(cluster.api.delete, f"{_CONFIGURATIONS}/{name}")
         cluster.wait(lambda: _acts(cluster), "the webhook to act")
         yield
 

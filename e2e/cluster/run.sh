@@ -6,7 +6,7 @@
 #   e2e/cluster/run.sh --NAME ...             test_NAME.py with its output shown, such as --chaos or --gate
 #   e2e/cluster/run.sh --cluster kind ...     the same tests on kind, where there is docker (e2e/kind/README.md)
 #
-# NUMAPLACE_E2E_SERVERS=1.34 (or 1.30) replaces the control plane, as NUMAPLACE_KUBELET=FILE does the kubelet.
+# NUMAPLACE_E2E_SERVERS=1.34 replaces the control plane, as NUMAPLACE_KUBELET=FILE does the kubelet.
 # Needs root and a .venv (`make e2e-cluster` makes it).
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -39,6 +39,7 @@ declare -A needs=(
     [test_gate_cost.py]="$gated webhook"
     [test_gate_faults.py]=$gated
     [test_gate_kep.py]=$gated
+    [test_gate_mutating.py]="etcd helm servers_30 servers_34"
     [test_gate_twin.py]=$gated
     [test_kubectl.py]="$site shellcheck"
     [test_offline.py]="kind helm shellcheck"
@@ -122,8 +123,8 @@ for file in ${files:-$(sed -n 's/^testpaths = //p' pytest.ini)}; do wanted+="${n
 [[ $wanted != *" crio "* ]] || install_missing "conmon conmon"
 case ${NUMAPLACE_E2E_SERVERS:-} in
 "") servers= ;;
-1.30 | 1.34) servers=servers_${NUMAPLACE_E2E_SERVERS#1.} ;;
-*) die "NUMAPLACE_E2E_SERVERS=$NUMAPLACE_E2E_SERVERS: must be 1.30 or 1.34" ;;
+1.34) servers=servers_34 ;;
+*) die "NUMAPLACE_E2E_SERVERS=$NUMAPLACE_E2E_SERVERS: must be 1.34, or empty" ;;
 esac
 built=$(./build.sh "$wanted $servers") || die "the build failed"
 if [[ $wanted == *" image "* ]]; then

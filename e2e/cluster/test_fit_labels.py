@@ -1,4 +1,4 @@
-"""The fit labels and the chart's policies, with the real API server, scheduler and kubelets."""
+"""The fit labels and the chart's policies and webhook, with the real API server, scheduler and kubelets."""
 
 from __future__ import annotations
 
@@ -12,16 +12,21 @@ import yaml
 from affinity_cases import CASES, generated, manifest
 from cluster.api import Api, ApiError
 from cluster.fit_chart import (
+    INJECT,
+    SCHEMA_NOT_LOADED,
     admitted,
     apply_roles,
     fit_labels,
+    has_mutating_policies,
+    labelled_namespace,
     node_kubeconfig,
     policies,
     printed_affinity,
     rendered,
+    webhook_calls,
 )
-from cluster.gated import NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
-from cluster.mutating_webhook import PATCH, mutating_webhook
+from cluster.gated import MARKER, NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
+from cluster.mutating_webhook import LATE_PATCH, PATCH, mutating_webhook
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod
 
@@ -34,10 +39,22 @@ PASTED = {"matchExpressions": [{"key": FREE_VFS, "operator": "Gt", "values": ["0
 CHOICE, ADDED = "numaplace.io/affinity", "numaplace.io/affinity-added"
 
 
+@pytest.fixture(scope="module", params=[False, True], ids=["policy", "webhook"])
+def by_webhook(request: pytest.FixtureRequest, gated_session: GatedCluster) -> bool:
+    if not request.param:
+        _need_mutating_policies(gated_session)
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def packing(gated_session: GatedCluster) -> Iterator[GatedCluster]:
-    with policies(gated_session, "pack"):
+def packing(gated_session: GatedCluster, by_webhook: bool) -> Iterator[GatedCluster]:
+    with policies(gated_session, "pack", by_webhook=by_webhook):
         yield gated_session
+
+
+def _need_mutating_policies(cluster: GatedCluster) -> None:
+    if not has_mutating_policies(cluster):
+        pytest.skip("this API server has no MutatingAdmissionPolicy")
 
 
 def _gpu_pod(**spec: object) -> dict:
@@ -143,11 +160,17 @@ def test_the_upgrade_that_turns_the_labels_off_lets_the_daemons_remove_them(gate
         assert upgrade() == (False, False)
 
 
-def test_doctors_command_removes_stale_labels(gated: GatedCluster) -> None:
+def test_doctor_finds_an_untrusted_webhook_and_stale_labels(gated: GatedCluster) -> None:
     stale = {"free.numaplace.io/cpu": "3", FREE_VFS: "1"}
-    with policies(gated, "pack"):
+    with policies(gated, "pack", by_webhook=True):
         with _labelling(gated):
-            assert "fit-labels-abandoned" not in gated.doctor()
+            findings = gated.doctor()
+            assert "fit-labels-abandoned" not in findings
+            assert "affinity-policy-missing" not in findings
+            name = "mutatingwebhookconfiguration/zzzzz-numaplace-numaplace-gate"
+            patch = [{"op": "remove", "path": f"/webhooks/{n}/clientConfig/caBundle"} for n in range(5)]
+            gated.kubectl("patch", name, "--type=json", "--patch", json.dumps(patch))
+            assert "affinity-policy-missing" in gated.doctor()
             assert "No node has stale fit labels" in gated.plugin("cleanup").stdout
         gated.api.patch("/api/v1/nodes/n1", {"metadata": {"labels": stale}})
         assert "fit-labels-abandoned" in gated.doctor()
@@ -162,13 +185,77 @@ def _burstable(name: str, *, cpus: int, node: str) -> dict:
 
 
 @pytest.mark.parametrize(("goal", "seeds"), [("spread", 50), ("pack", 300)])
-def test_the_policy_gives_the_commands_affinity(gated_session: GatedCluster, goal: str, seeds: int) -> None:
-    with policies(gated_session, goal):
-        for pod in (*map(manifest, CASES), *map(generated, range(seeds))):
-            stored, printed = gated_session.api.create(f"{PODS}?dryRun=All", pod), printed_affinity(pod, goal)
-            assert stored["spec"].get("affinity") == printed, pod
-            added = printed and ("pack" if "leftover.pack" in str(printed) else "avoid")
-            assert stored["metadata"].get("labels", {}).get(ADDED) == added, pod
+def test_policy_webhook_and_command_agree(gated_session: GatedCluster, goal: str, seeds: int) -> None:
+    cluster, pods = gated_session, [*map(manifest, CASES), *map(generated, range(seeds))]
+    _need_mutating_policies(cluster)
+    marking = labelled_namespace(cluster, INJECT)
+    # Every third pod is also created in a namespace that gets the marker.
+    creations = [(f"{PODS}?dryRun=All", pod) for pod in pods] + [(marking, pod) for pod in pods[::3]]
+
+    def stored(*, by_webhook: bool) -> list[dict]:
+        with policies(cluster, goal, by_webhook=by_webhook):
+            cluster.wait(lambda: MARKER in str(cluster.api.create(marking, _gpu_pod())["spec"]), "the marker")
+            return [_mutable_parts(cluster.api.create(*one)) for one in creations]
+
+    of_policy, of_webhook = stored(by_webhook=False), stored(by_webhook=True)
+    for creation, expected, found in zip(creations, of_policy, of_webhook, strict=True):
+        assert found == expected, creation
+    for pod, found in zip(pods, of_policy, strict=False):
+        printed = printed_affinity(pod, goal)
+        added = printed and ("pack" if "leftover.pack" in str(printed) else "avoid")
+        assert (found["affinity"], found["labels"].get(ADDED)) == (printed, added), pod
+
+
+def _mutable_parts(pod: dict) -> dict:
+    spec = pod["spec"]
+    resources = [one["resources"] for one in (*spec.get("initContainers", ()), *spec["containers"])]
+    return {
+        "labels": pod["metadata"].get("labels", {}),
+        "affinity": spec.get("affinity"),
+        "resources": resources,
+    }
+
+
+def test_with_both_policy_and_webhook_a_pod_gets_its_terms_once(gated_session: GatedCluster) -> None:
+    cluster = gated_session
+    _need_mutating_policies(cluster)
+    marking = labelled_namespace(cluster, INJECT)
+    with policies(cluster, "pack", by_webhook=True):
+        expected = _mutable_parts(cluster.api.create(marking, _gpu_pod()))
+
+        def needs_no_call() -> bool:
+            before = webhook_calls(cluster)
+            try:
+                assert _mutable_parts(cluster.api.create(marking, _gpu_pod())) == expected
+            except ApiError as error:
+                if error.code != SCHEMA_NOT_LOADED:
+                    raise
+                return False
+            return webhook_calls(cluster) == before
+
+        assert not needs_no_call()
+        added = yaml.safe_dump_all(one for one in rendered("pack") if one["kind"].startswith("Mutating"))
+        cluster.kubectl("apply", "--filename", "-", text=added)
+        try:
+            cluster.wait(needs_no_call, "the policies to take over")
+        finally:
+            cluster.kubectl("delete", "--filename", "-", text=added)
+
+
+def test_the_webhook_follows_a_webhook_that_is_called_after_it(gated_session: GatedCluster) -> None:
+    def after_adding(path: str, value: object) -> dict:
+        pod, patch = _gpu_pod(), [{"op": "add", "path": path, "value": value}]
+        pod["metadata"]["annotations"] = {LATE_PATCH: json.dumps(patch)}
+        return admitted(gated_session, pod)["affinity"]
+
+    with policies(gated_session, "pack", by_webhook=True), mutating_webhook(gated_session, "z" * 20):
+        limits = {NVIDIA: "1", VF: "2"}
+        expected = printed_affinity(manifest({"id": "p", "containers": [limits]}), "pack")
+        assert after_adding("/spec/containers/0/resources/limits", limits) == expected
+        own = {"weight": 1, "preference": ZONE}
+        assert after_adding(f"/spec/affinity/nodeAffinity/{PREFERRED}/-", own) == {
+            "nodeAffinity": {PREFERRED: [own]}
+        }
 
 
 @pytest.mark.parametrize(
@@ -181,22 +268,25 @@ def test_the_policy_gives_the_commands_affinity(gated_session: GatedCluster, goa
         ("misspelt", "off", None, None),
         ("dense", "pack", None, "pack"),
         ("overruled", "pack", "none", None),
+        ("opted-in", "none", "pack", "pack"),
+        ("careful", "avoid", None, "avoid"),
     ],
 )
 def test_a_namespace_or_a_replica_chooses(
-    packing: GatedCluster, namespace, of_namespace, of_pod, added
+    packing: GatedCluster, by_webhook, namespace, of_namespace, of_pod, added
 ) -> None:
-    path = f"/api/v1/namespaces/{namespace}"
-    if namespace != "kube-system":
-        labels = {CHOICE: of_namespace} if of_namespace else {}
-        packing.api.create("/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
-        packing.wait(lambda: packing.api.items(f"{path}/serviceaccounts"), "the default service account")
+    if namespace == "kube-system":
+        path = "/api/v1/namespaces/kube-system/pods?dryRun=All"
+        # The gate's webhooks exclude it.
+        added = None if by_webhook else added
+    else:
+        path = labelled_namespace(packing, {CHOICE: of_namespace} if of_namespace else {})
     pod = _gpu_pod()
     pod["metadata"]["labels"] = {CHOICE: of_pod} if of_pod else {}
     pod["metadata"]["ownerReferences"] = [
         {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r", "uid": "r"}
     ]
-    stored = packing.api.create(f"{path}/pods?dryRun=All", pod)
+    stored = packing.api.create(path, pod)
     assert stored["metadata"].get("labels", {}).get(ADDED) == added
     assert ("affinity" in stored["spec"]) == bool(added)
 
@@ -259,6 +349,13 @@ def test_requirements_stay(packing: GatedCluster) -> None:
 )
 def test_a_pods_own_choice_is_left_alone(packing: GatedCluster, spec: dict) -> None:
     assert admitted(packing, _gpu_pod(**spec)).get("affinity") == spec.get("affinity")
+
+
+def test_a_copy_of_a_pod_gets_no_further_terms(packing: GatedCluster) -> None:
+    first = _mutable_parts(packing.api.create(f"{PODS}?dryRun=All", _gpu_pod()))
+    copy = _gpu_pod(affinity=first["affinity"])
+    copy["metadata"]["labels"] = first["labels"]
+    assert _mutable_parts(packing.api.create(f"{PODS}?dryRun=All", copy)) == first
 
 
 def test_a_daemon_set_is_left_alone(packing: GatedCluster) -> None:

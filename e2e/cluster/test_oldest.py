@@ -58,7 +58,8 @@ def names(api, path):
 
 def test_kubernetes_1_30_compiles_every_validating_policy():
     with installed("servers_30") as api:
-        assert names(api, "v1/validatingadmissionpolicies") == newest("ValidatingAdmissionPolicy")
+        expected = newest("ValidatingAdmissionPolicy") | {"np-np-numaplace-gate-ca-bundle"}
+        assert names(api, "v1/validatingadmissionpolicies") == expected
 
 
 def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():

@@ -285,7 +285,7 @@ UPGRADE = "--is-upgrade"
         (
             {"goal": "pack", **ALL_VENDORS},
             (UPGRADE, "--kube-version=1.32.0"),
-            {"attach", "warning", "file", "redirect", "marker"},
+            {"attach", "warning", "file", "redirect", "marker", "inject"},
         ),
         ({"config": {"relay": {"accept": ["a.io/*"]}}, **ALL_VENDORS}, (UPGRADE,), {"restart", "redirect"}),
     ],
@@ -319,9 +319,12 @@ def test_the_manifests_carry_the_warnings_for_tools_that_show_no_notes(version, 
     assert text.partition(",")[0] == ("- relay.vendors: redirects no plugin" if warned else "")
 
 
-@pytest.mark.parametrize(("version", "advised"), [("1.35.0", True), ("1.36.0", False)])
-def test_the_notes_name_the_command_where_no_policy_adds_the_affinity(version, advised, tmp_path):
-    text = notes({"goal": "spread"}, tmp_path, f"--kube-version={version}")
+@pytest.mark.parametrize(
+    ("version", "gate", "advised"),
+    [("1.35.0", False, True), ("1.35.0", True, False), ("1.36.0", False, False)],
+)
+def test_the_notes_name_the_command_where_nothing_adds_the_affinity(version, gate, advised, tmp_path):
+    text = notes({"goal": "spread", "gate": {"enabled": gate}}, tmp_path, f"--kube-version={version}")
     assert ("--goal spread -f FILE" in text) == advised
 
 

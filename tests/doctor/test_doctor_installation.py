@@ -33,6 +33,8 @@ def policy(kind, name, *, binding_suffix=""):
 
 REDIRECT = policy("mutating", "np-redirect", binding_suffix="-nvidia-app")
 CONFINED, AFFINITY = policy("validating", "np-fit-labels"), policy("mutating", "np-affinity")
+WITH_GATE = [*CONFINED, "webhook np", "probe numaplace gate: ok"]
+OLD_WITH_GATE = [*WITH_GATE, "unserved mutating"]
 
 
 async def facts_with(patient, lines, **config):
@@ -68,6 +70,16 @@ async def facts_with(patient, lines, **config):
         (LABELS, CONFINED, "warning affinity-policy-missing", "helm upgrade"),
         (LABELS, [*CONFINED, "unserved mutating"], "warning affinity-policy-missing", "affinity -f FILE"),
         (LABELS, ["unread mutating", "unread validating"], "unknown objects-unreadable", "affinity"),
+        (LABELS | GATE, [*OLD_WITH_GATE, "affinity-webhook np"], "", ""),
+        (LABELS | GATE, OLD_WITH_GATE, "warning affinity-policy-missing", "caBundle"),
+        (
+            LABELS | GATE,
+            [*OLD_WITH_GATE, "unread mutating-webhooks"],
+            "unknown objects-unreadable",
+            "affinity",
+        ),
+        (LABELS | GATE, [*WITH_GATE, "affinity-webhook np"], "", ""),
+        (LABELS | GATE, [*WITH_GATE, *AFFINITY, "unread mutating-webhooks"], "", ""),
         ({}, ["lease x"], "unknown kubectl-plugin-newer", "lease"),
     ],
 )

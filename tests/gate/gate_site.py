@@ -106,8 +106,8 @@ class Site:
     def status(self, name="p"):
         return self.api.objects.by_path[f"{PODS}/{name}"]["status"]
 
-    def post(self, *, seconds=8, **body):
-        url = f"https://127.0.0.1:{self.port}/validate?timeout={seconds}s"
+    def post(self, *, path="/validate", seconds=8, **body):
+        url = f"https://127.0.0.1:{self.port}{path}?timeout={seconds}s"
         return self.session.post(url, ssl=self.trust, server_hostname=HOST, **body)
 
     async def bind(self, name="p", node="n1", *, seconds=8, **request):

@@ -12,6 +12,7 @@ from numaplace.util.errors import PeerError
 
 SECRETS = "/api/v1/namespaces/ns/secrets"
 CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+MUTATING = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 
 
 class Cluster:
@@ -21,9 +22,9 @@ class Cluster:
         webhooks = [{"clientConfig": {"service": {"name": "gate"}}, "timeoutSeconds": 3}]
         self.objects.create(CONFIGURATIONS, {"metadata": {"name": "hook"}, "webhooks": webhooks})
 
-    def replica(self, service="gate"):
+    def replica(self, service="gate", **more):
         names = {"namespace": "ns", "secret": "tls", "service": service, "configuration": "hook"}
-        return SecretCertificate(self.client, **names, now=lambda: self.now)
+        return SecretCertificate(self.client, **names, **more, now=lambda: self.now)
 
     @property
     def client_config(self):
@@ -96,3 +97,23 @@ async def test_a_renamed_service_gets_a_new_certificate(cluster):
     renamed = cluster.replica("other")
     await renamed.refresh()
     assert renamed.current.serves("other.ns.svc")
+
+
+async def test_the_mutating_webhooks_trust_the_replica_through_a_renewal(cluster):
+    webhooks = [{"clientConfig": {}}, {"clientConfig": {}}]
+    cluster.objects.create(MUTATING, {"metadata": {"name": "last"}, "webhooks": webhooks})
+    replica, served = cluster.replica(mutating_configuration="last"), set()
+    for days in (0, 250, 0):
+        cluster.now += timedelta(days=days)
+        await replica.refresh()
+        served.add(replica.current.pem)
+        for webhook in cluster.objects.by_path[f"{MUTATING}/last"]["webhooks"]:
+            assert replica.current.pem in base64.b64decode(webhook["clientConfig"]["caBundle"])
+    assert len(served) == 2
+
+
+async def test_a_missing_mutating_configuration_is_reported_and_bindings_are_served(cluster):
+    replica = cluster.replica(mutating_configuration="last")
+    with pytest.raises(PeerError, match="404"):
+        await replica.refresh()
+    assert cluster.trusts(replica.current)

@@ -93,6 +93,41 @@ labels:
 {{- end -}}
 {{- end -}}
 
+{{/* A waiting binding holds a seat of API priority and fairness that the controller manager needs too. */}}
+{{- define "numaplace.gate.timeoutSeconds" -}}3{{- end -}}
+
+{{/* AKS would edit the namespaceSelector and so own it, which fails each later upgrade and rollback. */}}
+{{- define "numaplace.gate.webhookAnnotations" -}}
+{{- $gate := include "numaplace.gate" . | fromJson -}}
+{{- $annotations := dict "admissions.enforcer/disabled" "true" -}}
+{{- if $gate.tls.certManager -}}
+{{- $_ := set $annotations "cert-manager.io/inject-ca-from" (printf "%s/%s" .Release.Namespace (include "numaplace.gate.name" .)) -}}
+{{- end -}}
+{{- merge $annotations $gate.webhookAnnotations | toYaml -}}
+{{- end -}}
+
+{{/* (list ROOT PATH NAMESPACES) -> the fields of each webhook. NAMESPACES are further expressions of its selector. */}}
+{{- define "numaplace.gate.webhook" -}}
+{{- $root := index . 0 -}}
+{{- $gate := include "numaplace.gate" $root | fromJson -}}
+{{- $excluded := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" $root.Release.Namespace | uniq) -}}
+{{- $expressions := concat (list $excluded) ($gate.namespaceSelector.matchExpressions | default list) (index . 2) -}}
+admissionReviewVersions: [v1]
+failurePolicy: Ignore
+timeoutSeconds: {{ include "numaplace.gate.timeoutSeconds" $root }}
+clientConfig:
+  service:
+    name: {{ include "numaplace.gate.name" $root | quote }}
+    namespace: {{ $root.Release.Namespace | quote }}
+    path: {{ index . 1 }}
+    port: 443
+  {{- with $gate.tls.caBundle }}
+  caBundle: {{ b64enc . | quote }}
+  {{- end }}
+namespaceSelector:
+  {{- set $gate.namespaceSelector "matchExpressions" $expressions | toYaml | nindent 2 }}
+{{- end -}}
+
 {{/* The label `job` that the chart's own monitor gives the gate; empty without one. */}}
 {{- define "numaplace.gate.job" -}}
 {{- if .Values.podMonitor.enabled -}}

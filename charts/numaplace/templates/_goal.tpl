@@ -13,11 +13,11 @@
 {{- dict "enabled" $enabled "marker" (kindIs "bool" $given.marker | ternary $given.marker (and $places $enabled)) | toJson -}}
 {{- end -}}
 
-{{/* "true" if the chart renders the admission policy that adds the marker, else nothing. */}}
+{{/* "true" if an admission policy or the gate adds the marker to pods, else nothing. */}}
 {{- define "numaplace.injectsMarker" -}}
 {{- $given := (.Values.gate).injectMarker -}}
 {{- $wanted := kindIs "bool" $given | ternary $given (include "numaplace.goal.strategy" .) -}}
-{{- if and $wanted (include "numaplace.goal.gate" . | fromJson).marker (include "numaplace.policyApi" .) -}}true{{- end -}}
+{{- if and $wanted (include "numaplace.goal.gate" . | fromJson).marker -}}true{{- end -}}
 {{- end -}}
 
 {{/* "true" on OpenShift, else nothing. Without a goal it is not detected, so that installations stay as they are. */}}
@@ -114,6 +114,6 @@ type: {{ if or (include "numaplace.sriov" $config) (include "numaplace.nri" $con
 
 {{- define "numaplace.problems.marker" -}}
 {{- if and (.Values.gate).injectMarker (not (include "numaplace.injectsMarker" .)) }}
-- gate.injectMarker: needs gate.marker, and MutatingAdmissionPolicy (Kubernetes 1.36, or its beta API). Remove it.
+- gate.injectMarker: needs gate.marker. Set that to true, or remove gate.injectMarker.
 {{- end }}
 {{- end -}}

@@ -46,19 +46,12 @@ spec:
       expression: dyn(object.spec).?affinity.orValue({})
     - name: spreadConstraints
       expression: dyn(object.spec).?topologySpreadConstraints.orValue([])
-    - name: hasItsNode
-      expression: object.spec.?nodeName.orValue("") != "" || "DaemonSet" in variables.owners
-    # The scheduler adds up scores, so even a term of weight 1 could outvote these.
+    - name: isScheduled
+      expression: >-
+        {{- include "numaplace.cel.isScheduled" . | nindent 8 }}
     - name: hasOwnPreference
       expression: >-
-        variables.spreadConstraints.exists(constraint, constraint.whenUnsatisfiable == "ScheduleAnyway") ||
-        ["nodeAffinity", "podAffinity", "podAntiAffinity"].exists(kind,
-          size(variables.affinity[?kind].?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) > 0)
-    # Their order is a preference too: Karpenter tries them one after the other.
-    - name: hasAlternatives
-      expression: >-
-        size(variables.affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution
-          .?nodeSelectorTerms.orValue([])) > 1
+        {{- include "numaplace.cel.hasOwnPreference" . | nindent 8 }}
     - name: isDistributedByOthers
       expression: >-
         variables.owners.exists(kind, kind in ["ReplicaSet", "StatefulSet", "ReplicationController"]) ||
@@ -69,7 +62,7 @@ spec:
         request.namespace == "kube-system" ? "none" : variables.isDistributedByOthers ? "avoid" : "pack"
     - name: choice
       expression: >-
-        variables.hasItsNode || variables.hasOwnPreference || variables.hasAlternatives ? "none" :
+        !variables.isScheduled || variables.hasOwnPreference ? "none" :
         object.metadata.?labels[?"numaplace.io/affinity"]
           .or(namespaceObject.metadata.?labels[?"numaplace.io/affinity"])
           .orValue(variables.defaultChoice)
@@ -89,9 +82,7 @@ spec:
     - name: isPinned
       expression: >-
         size(dyn(object.spec).?resources.orValue({})) == 0 &&
-        variables.containers.all(c, ["cpu", "memory"].all(name,
-          c.?resources.?limits[?name].orValue("0") != "0" &&
-          quantity(c.resources.limits[name]) == quantity(c.resources.?requests[?name].orValue("0"))))
+        {{- include "numaplace.cel.isGuaranteed" . | nindent 8 }}
     - name: namesOfAllContainers
       expression: >-
         variables.limits.map(limits, limits.filter(name, limits[name] != "0").join(",")).join(",").split(",")

@@ -29,6 +29,13 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $clusterName | quote }}]
     verbs: [get, update]
+  {{- with include "numaplace.mutatingWebhook" . }}
+  # A ValidatingAdmissionPolicy limits the update to the caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [{{ quote . }}]
+    verbs: [get, update]
+  {{- end }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -2,8 +2,7 @@
 {{- $gate := include "numaplace.gate" . | fromJson }}
 {{- $name := include "numaplace.gate.name" . }}
 {{- $ownCertificate := include "numaplace.gate.ownCertificate" . }}
-{{- /* A waiting binding holds a seat of API priority and fairness that the controller manager needs too. */}}
-{{- $timeoutSeconds := 3 }}
+{{- $mutatingWebhook := include "numaplace.mutatingWebhook" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -59,17 +58,23 @@ spec:
             - {{ printf "--daemon-selector=app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s" (include "numaplace.name" .) .Release.Name | quote }}
             - {{ printf "--deny-schedulers=%s" (join "," $gate.denySchedulers) | quote }}
             - --listen=:{{ int $gate.port }}
-            - --timeout-seconds={{ $timeoutSeconds }}
+            - --timeout-seconds={{ include "numaplace.gate.timeoutSeconds" . }}
             {{- if $gate.hostNetwork }}
             - --token-file=/var/run/secrets/numaplace/token
             {{- end }}
             {{- if $gate.nomination }}
             - --nominate
             {{- end }}
+            {{- if $mutatingWebhook }}
+            - {{ printf "--marker-ignores=%s" (join "," $gate.markerIgnores) | quote }}
+            {{- end }}
             {{- if $ownCertificate }}
             - {{ printf "--tls-secret=%s-tls" $name | quote }}
             - {{ printf "--service=%s" $name | quote }}
             - {{ printf "--webhook-configuration=%s" (include "numaplace.gate.clusterName" .) | quote }}
+            {{- with $mutatingWebhook }}
+            - {{ printf "--mutating-webhook-configuration=%s" . | quote }}
+            {{- end }}
             {{- else }}
             - --tls-dir=/etc/numaplace/tls
             {{- end }}
@@ -148,28 +153,12 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
   {{- include "numaplace.gate.clusterMetadata" . | nindent 2 }}
-  {{- /* AKS would edit the namespaceSelector and so own it, which fails each later upgrade and rollback. */}}
-  {{- $annotations := dict "admissions.enforcer/disabled" "true" }}
-  {{- if $gate.tls.certManager }}
-  {{- $_ := set $annotations "cert-manager.io/inject-ca-from" (printf "%s/%s" .Release.Namespace $name) }}
-  {{- end }}
   annotations:
-    {{- merge $annotations $gate.webhookAnnotations | toYaml | nindent 4 }}
+    {{- include "numaplace.gate.webhookAnnotations" . | nindent 4 }}
 webhooks:
   - name: gate.numaplace.io
-    admissionReviewVersions: [v1]
+    {{- include "numaplace.gate.webhook" (list . "/validate" list) | nindent 4 }}
     sideEffects: NoneOnDryRun
-    failurePolicy: Ignore
-    timeoutSeconds: {{ $timeoutSeconds }}
-    clientConfig:
-      service:
-        name: {{ $name | quote }}
-        namespace: {{ .Release.Namespace | quote }}
-        path: /validate
-        port: 443
-      {{- with $gate.tls.caBundle }}
-      caBundle: {{ b64enc . | quote }}
-      {{- end }}
     rules:
       - apiGroups: [""]
         apiVersions: [v1]
@@ -177,10 +166,6 @@ webhooks:
         {{- /* OpenShift reports a webhook on the virtual resource bindings as an error of the cluster. */}}
         resources: [pods/binding{{ if not (include "numaplace.openshift" .) }}, bindings{{ end }}]
         scope: Namespaced
-    {{- $excluded := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" .Release.Namespace | uniq) }}
-    {{- $expressions := prepend ($gate.namespaceSelector.matchExpressions | default list) $excluded }}
-    namespaceSelector:
-      {{- set $gate.namespaceSelector "matchExpressions" $expressions | toYaml | nindent 6 }}
     {{- with $gate.matchConditions }}
     matchConditions:
       {{- toYaml . | nindent 6 }}

@@ -1,5 +1,5 @@
-{{- if include "numaplace.injectsMarker" . }}
 {{- $api := include "numaplace.policyApi" . }}
+{{- if and $api (include "numaplace.injectsMarker" .) }}
 {{- $name := printf "%s-marker" (include "numaplace.clusterRoleName" .) }}
 apiVersion: {{ $api }}
 kind: MutatingAdmissionPolicy
@@ -16,37 +16,18 @@ spec:
     resourceRules:
       - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: "*"}
   matchConditions:
-    # A pod with nodeName gets no turn, and a DaemonSet must also run on nodes without the marker.
-    - name: pod-is-scheduled
-      expression: >-
-        object.spec.?nodeName.orValue("") == "" &&
-        !object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "DaemonSet")
-    - name: pod-is-for-linux
-      expression: >-
-        object.spec.?os.?name.orValue("") != "windows" &&
-        object.spec.?nodeSelector[?"kubernetes.io/os"].orValue("") != "windows"
+    {{- include "numaplace.marker.matchConditions" . | nindent 4 }}
   variables:
-    - name: ignored
-      expression: {{ prepend ((include "numaplace.gate" . | fromJson).markerIgnores | default list) "kubernetes.io/" | toJson | quote }}
-    - name: spec
-      expression: dyn(object.spec)
     - name: guaranteed
       expression: >-
-        [variables.spec.containers, variables.spec.?initContainers.orValue([])].all(list, list.all(c,
-        ["cpu", "memory"].all(name, c.?resources.?limits[?name].hasValue() &&
-        c.?resources.?requests[?name].hasValue() &&
-        quantity(c.resources.limits[name]) == quantity(c.resources.requests[name]))))
-    # App containers and sidecars with a device, or in a Guaranteed pod with whole CPUs or hugepages.
+        {{- include "numaplace.cel.isGuaranteed" . | nindent 8 }}
+    # App containers and sidecars.
     {{- range $field := list "containers" "initContainers" }}
     - name: {{ $field }}Paths
       expression: >-
-        variables.spec.?{{ $field }}.orValue([]).transformList(number, c,
+        dyn(object.spec).?{{ $field }}.orValue([]).transformList(number, c,
         {{- if eq $field "initContainers" }} c.?restartPolicy.orValue("") == "Always" &&{{ end }}
-        c.?resources.?limits.hasValue() && !("numaplace.io/numa" in c.resources.limits) &&
-        c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
-        name.contains("/") && !name.contains(".kubernetes.io/") && !variables.ignored.exists(prefix, name.startsWith(prefix)) ||
-        variables.guaranteed &&
-        (name.startsWith("hugepages-") || name == "cpu" && quantity(c.resources.limits[name]).isInteger()))),
+        {{- include "numaplace.cel.needsMarker" (list $ "variables.guaranteed") | nindent 8 }},
         "/spec/{{ $field }}/" + string(number) + "/resources/")
     {{- end }}
     # Not flatten(), which new expressions may use only from Kubernetes 1.35.

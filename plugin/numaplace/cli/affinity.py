@@ -1,4 +1,4 @@
-"""``numaplace affinity -f FILE``: the node affinity that the chart's policy adds to a manifest's pods."""
+"""``numaplace affinity -f FILE``: the node affinity that a goal adds to a manifest's pods."""
 
 from __future__ import annotations
 
@@ -13,21 +13,26 @@ from numaplace.cli.console import Console, add_output_option, command_parser, fi
 from numaplace.cli.manifest import manifest_text
 from numaplace.config.yamlfile.document import items_at, text_at
 from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferred_terms
-from numaplace.core.scheduling.choice import CHOICE_LABEL, DEFAULT_SCHEDULER, Choice, default_choice
+from numaplace.core.scheduling.choice import (
+    CHOICE_LABEL,
+    DEFAULT_SCHEDULER,
+    REPLICA_OWNERS,
+    Choice,
+    default_choice,
+)
 from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
-_REPLICA_OWNERS = ("ReplicaSet", "StatefulSet", "ReplicationController")
 _BATCH_KINDS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster")
-"""Kinds with such an ending create no replicas. Any other kind may create one of ``_REPLICA_OWNERS``."""
+"""Kinds with such an ending create no replicas. Any other kind may create one of ``REPLICA_OWNERS``."""
 
 
 def parser() -> ArgumentParser:
     made = command_parser(
         "affinity",
         "Prints a preferred node affinity for each workload with devices in FILE. Add it to the pod's spec,\n"
-        "and the scheduler prefers nodes that can align the pod. From Kubernetes 1.36, the chart's\n"
-        "admission policy does this.",
+        "and the scheduler prefers nodes that can align the pod. The chart's goal adds it by itself,\n"
+        "except for claim templates, and before Kubernetes 1.36 if the gate is off.",
         epilog="exit codes: 0 printed, 1 no pod requests devices, 2 bad input\n"
         "example: numaplace affinity -f job.yaml --goal spread\n"
         "see also: docs/scheduler.md",
@@ -87,7 +92,7 @@ def _choice(workload: Workload) -> Choice:
         return Choice(label)
     owners = {text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")}
     return default_choice(
-        is_replica=not workload.kind.endswith(_BATCH_KINDS) or not owners.isdisjoint(_REPLICA_OWNERS),
+        is_replica=not workload.kind.endswith(_BATCH_KINDS) or not owners.isdisjoint(REPLICA_OWNERS),
         has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
         scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
     )
@@ -100,7 +105,7 @@ def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str
     if request.uncounted:
         yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
     if _has_own_preference(workload):
-        yield "these terms can outvote its own preferences, so the chart's policy does not add them"
+        yield "these terms can outvote its own preferences, or hide them from Karpenter, so a goal adds none"
 
 
 def _has_own_preference(workload: Workload) -> bool:

@@ -1,4 +1,4 @@
-"""``numaplace gate``: the admission webhook for bindings."""
+"""``numaplace gate``: the admission webhooks for bindings and new pods."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from numaplace.adapters.apiserver.credentials import Credentials, find_credentia
 from numaplace.adapters.apiserver.responses import Limits
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.yamlfile.names import HTTP_ADDRESS
+from numaplace.core.scheduling.keys import WITHOUT_HARDWARE
 from numaplace.util.errors import InputError
 from numaplace.util.heap import importing, keep_freed
 from numaplace.util.listener import listen_on
@@ -47,7 +48,8 @@ def _address(text: str) -> tuple[str, int]:
 def parser() -> ArgumentParser:
     made = command_parser(
         "gate",
-        "Runs the binding gate: a webhook that announces each pod to its node's daemon before it is bound.",
+        "Runs the binding gate: a webhook that announces each pod to its node's daemon before it is bound.\n"
+        "Before Kubernetes 1.36, it also adds the marker and the node affinity to new pods.",
         epilog="The chart runs it with gate.enabled. Reference: docs/gate.md\n\n"
         "example: numaplace gate --namespace numaplace --daemon-selector app=numaplace --tls-dir /tls",
     )
@@ -86,6 +88,18 @@ def parser() -> ArgumentParser:
         type=_NAME,
         metavar="NAME",
         help="with --tls-secret: the ValidatingWebhookConfiguration whose caBundle is set",
+    )
+    add(
+        "--mutating-webhook-configuration",
+        type=_NAME,
+        metavar="NAME",
+        help="with --tls-secret: the MutatingWebhookConfiguration whose caBundle is set, if there is one",
+    )
+    add(
+        "--marker-ignores",
+        default=",".join(WITHOUT_HARDWARE),
+        metavar="PREFIXES",
+        help="comma-separated prefixes of resources that get no marker or affinity (default: %(default)s)",
     )
     add(
         "--deny-schedulers",
@@ -153,6 +167,7 @@ async def _run(
             secret=arguments.tls_secret,
             service=arguments.service,
             configuration=arguments.webhook_configuration,
+            mutating_configuration=arguments.mutating_webhook_configuration,
         )
     )
     settings = Settings(
@@ -161,6 +176,7 @@ async def _run(
         daemon_port=arguments.daemon_port,
         deny_schedulers=_schedulers(arguments),
         nominate=arguments.nominate,
+        marker_ignores=tuple(arguments.marker_ignores.replace(",", " ").split()),
         token_file=arguments.token_file,
         timeout_seconds=int(arguments.timeout_seconds),
     )

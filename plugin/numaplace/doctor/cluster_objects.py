@@ -9,6 +9,7 @@ sends only names, never a pod's spec. Each line has a keyword and a value, which
     stranded worker-2: gpu-operator/nvidia-device-plugin-x7k2p
     policy mutatingadmissionpolicy.admissionregistration.k8s.io/numaplace-numaplace-affinity
     webhook numaplace-numaplace-gate
+    affinity-webhook zzzzz-numaplace-numaplace-gate
     probe Error from server: admission webhook "gate.numaplace.io" denied the request: numaplace gate: ok
     unread validating
 
@@ -33,6 +34,7 @@ class Listing(StrEnum):
     """The chart's policies, and the DaemonSets. The plugin of 0.5.0 lists ConfigMaps instead."""
     NODES = "nodes"
     WEBHOOKS = "webhooks"
+    MUTATING_WEBHOOKS = "mutating-webhooks"
     MUTATING = "mutating"
     VALIDATING = "validating"
 
@@ -69,6 +71,8 @@ class ClusterObjects:
     validating: Policies
     webhooks: tuple[str, ...]
     """The ValidatingWebhookConfigurations of binding gates."""
+    affinity_webhooks: tuple[str, ...]
+    """The MutatingWebhookConfigurations that add the affinity, and have a ``caBundle``."""
     probe: str
     """The API server's response to a dry-run binding to ``node``."""
     unread: frozenset[str]
@@ -108,6 +112,7 @@ def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:
         mutating=Policies(named("mutatingadmissionpolicy"), named("mutatingadmissionpolicybinding")),
         validating=Policies(named("validatingadmissionpolicy"), named("validatingadmissionpolicybinding")),
         webhooks=take("webhook"),
+        affinity_webhooks=take("affinity-webhook"),
         probe=" ".join(take("probe")),
         unread=frozenset(take("unread")),
         unserved=frozenset(take("unserved")),

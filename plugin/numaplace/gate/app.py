@@ -16,10 +16,12 @@ from numaplace import __version__
 from numaplace.adapters.apiserver.client import CONFLICT, ApiClient
 from numaplace.adapters.apiserver.watch import Selection, Store, Watch, WatchObserver, WatchTimes
 from numaplace.api.turn import Verdict
+from numaplace.core.scheduling.keys import WITHOUT_HARDWARE
 from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
 from numaplace.gate.daemons import Daemons
 from numaplace.gate.decide import Decider
 from numaplace.gate.denials import Denials
+from numaplace.gate.mutate import mutations
 from numaplace.gate.nomination import Nominator
 from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
 from numaplace.gate.unbound import UnboundPods
@@ -47,6 +49,7 @@ class Settings:
     daemon_port: str
     deny_schedulers: frozenset[str]
     nominate: bool
+    marker_ignores: tuple[str, ...] = WITHOUT_HARDWARE
     timeout_seconds: int = 3
     token_file: Path | None = None
     certificate_seconds: float = 10.0
@@ -112,7 +115,12 @@ class Gate:
                 serve(metrics_socket, pages(metrics, self._unready), most=16),
                 serve(
                     webhook_socket,
-                    webhook(decider, metrics, timeout_seconds=settings.timeout_seconds),
+                    webhook(
+                        decider,
+                        metrics,
+                        mutations=mutations(settings.marker_ignores),
+                        timeout_seconds=settings.timeout_seconds,
+                    ),
                     most=MAX_CONNECTIONS,
                     tls=lambda: certificate.current.context if certificate.current else None,
                 ),

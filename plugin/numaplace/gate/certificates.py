@@ -1,4 +1,4 @@
-"""The serving certificate: read from a directory, or kept in a Secret and the webhook's ``caBundle``."""
+"""The serving certificate: read from a directory, or kept in a Secret and the webhooks' ``caBundle``."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ RENEW_BEFORE = timedelta(days=120)
 CLOCK_SKEW = timedelta(hours=1)
 
 CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
-_CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+_VALIDATING = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+_MUTATING = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 
 
 class KeyPair:
@@ -103,30 +104,40 @@ class SecretCertificate:
         secret: str,
         service: str,
         configuration: str,
+        mutating_configuration: str | None = None,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._client = client
         self._secret = f"/api/v1/namespaces/{namespace}/secrets/{secret}"
-        self._configuration = f"{_CONFIGURATIONS}/{configuration}"
+        self._validating = f"{_VALIDATING}/{configuration}"
+        self._mutating = f"{_MUTATING}/{mutating_configuration}" if mutating_configuration else None
         self._host = f"{service}.{namespace}.svc"
         self._now = now
         self.current: KeyPair | None = None
 
     async def refresh(self) -> None:
         """Raise ``PeerError`` (409 if another replica was faster) or ``ValueError``."""
-        # Read first: its resourceVersion then keeps an older bundle from replacing a newer one.
-        configuration = await self._get(self._configuration)
-        pair, bundle = await self._renewed(await self._get(self._secret))
-        encoded = base64.b64encode(bundle).decode()
-        clients = [webhook["clientConfig"] for webhook in configuration.get("webhooks") or ()]
-        published = all(one.get("caBundle") == encoded for one in clients)
+        # Bindings come first, so that they do not depend on the permission for the mutating configuration.
+        configuration, pair, bundle = await self._read(self._validating)
         # API servers learn of a new bundle a moment later: serve the previous certificate for one more round.
-        if published or self.current is None or self.current.pem not in bundle:
+        if _has_bundle(configuration, bundle) or self.current is None or self.current.pem not in bundle:
             self.current = pair
-        if not published:
-            for one in clients:
-                one["caBundle"] = encoded
-            await self._client.request("PUT", self._configuration, body=configuration)
+        await self._publish(self._validating, configuration, bundle=bundle)
+        if self._mutating:
+            configuration, _, bundle = await self._read(self._mutating)
+            await self._publish(self._mutating, configuration, bundle=bundle)
+
+    async def _read(self, path: str) -> tuple[dict[str, Any], KeyPair, bytes]:
+        """Return a webhook configuration, and the Secret's key pair and bundle."""
+        # Read first: its resourceVersion then keeps an older bundle from replacing a newer one.
+        configuration = await self._get(path)
+        return configuration, *await self._renewed(await self._get(self._secret))
+
+    async def _publish(self, path: str, configuration: dict[str, Any], *, bundle: bytes) -> None:
+        if not _has_bundle(configuration, bundle):
+            for webhook in configuration["webhooks"]:
+                webhook["clientConfig"]["caBundle"] = base64.b64encode(bundle).decode()
+            await self._client.request("PUT", path, body=configuration)
 
     async def _renewed(self, secret: dict[str, Any]) -> tuple[KeyPair, bytes]:
         """Return the Secret's key pair and bundle, after replacing them if necessary."""
@@ -145,3 +156,8 @@ class SecretCertificate:
 
     async def _get(self, path: str) -> dict[str, Any]:
         return decode(await self._client.request("GET", path), dict[str, Any])
+
+
+def _has_bundle(configuration: dict[str, Any], bundle: bytes) -> bool:
+    encoded = base64.b64encode(bundle).decode()
+    return all(one["clientConfig"].get("caBundle") == encoded for one in configuration.get("webhooks") or ())

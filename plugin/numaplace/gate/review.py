@@ -1,7 +1,8 @@
-"""AdmissionReview requests for bindings, and their responses. Any client may have written a request."""
+"""AdmissionReview requests for bindings, and all responses. Any client may have written a request."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -13,12 +14,12 @@ DENIED_STATUS = 409
 """The scheduler's client would retry 429, 500 and 503 at once."""
 
 _Name = Annotated[str, msgspec.Meta(pattern=r"\A[a-z0-9][-a-z0-9.]*\Z", max_length=253)]
-_Uid = Annotated[str, msgspec.Meta(max_length=128)]
+Uid = Annotated[str, msgspec.Meta(max_length=128)]
 
 
 class _Metadata(msgspec.Struct):
     name: _Name
-    uid: _Uid = ""
+    uid: Uid = ""
 
 
 class _Target(msgspec.Struct):
@@ -31,7 +32,7 @@ class _Binding(msgspec.Struct):
 
 
 class _Request(msgspec.Struct, rename="camel"):
-    uid: _Uid
+    uid: Uid
     namespace: _Name
     object: _Binding
     dry_run: bool = False
@@ -73,5 +74,18 @@ def write_review(binding: Binding, denial: str) -> bytes:
     response: dict[str, object] = {"uid": binding.review_uid, "allowed": not denial}
     if denial:
         response["status"] = {"code": DENIED_STATUS, "message": denial}
+    return _encoded(response)
+
+
+def write_patch(review_uid: str, operations: Sequence[object]) -> bytes:
+    """Return the response that allows a pod, with the operations of a JSON patch."""
+    response: dict[str, object] = {"uid": review_uid, "allowed": True}
+    if operations:
+        # msgspec writes bytes in base64, as the API requires.
+        response |= {"patchType": "JSONPatch", "patch": msgspec.json.encode(operations)}
+    return _encoded(response)
+
+
+def _encoded(response: dict[str, object]) -> bytes:
     review = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}
     return msgspec.json.encode(review)

@@ -1,4 +1,4 @@
-"""The gate's two HTTP servers: the webhook over TLS, and metrics and health."""
+"""The gate's two HTTP servers: the webhooks over TLS, and metrics and health."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any, cast
@@ -16,7 +16,9 @@ from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from numaplace.gate.decide import Decider
-from numaplace.gate.review import read_review, write_review
+from numaplace.gate.mutate import Mutation
+from numaplace.gate.new_pod import NewPod, read_new_pod
+from numaplace.gate.review import read_review, write_patch, write_review
 from numaplace.metrics.gate import BindingResult, GateMetrics
 from numaplace.util.listener import Limits, Listener
 
@@ -117,19 +119,25 @@ def serve(
     return listener
 
 
-def webhook(decider: Decider, metrics: GateMetrics, *, timeout_seconds: int) -> Handler:
-    """Return the webhook's handler. With ``failurePolicy: Ignore``, an error status allows the binding."""
+def webhook(
+    decider: Decider, metrics: GateMetrics, *, mutations: Mapping[str, Mutation], timeout_seconds: int
+) -> Handler:
+    """Return the webhooks' handler. With ``failurePolicy: Ignore``, an error status allows the request."""
     clock = asyncio.get_running_loop().time
     large = asyncio.Semaphore(LARGE_REVIEWS_AT_ONCE)
 
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         began, connection = clock(), cast(_Connection, request.protocol)
         setup = connection.setup_seconds(began)
+        mutation = mutations.get(request.path)
         try:
-            binding = read_review(await _body(request, large))
+            if mutation:
+                return _patched(read_new_pod(await _body(request, large, path=request.path)), mutation)
+            binding = read_review(await _body(request, large, path=WEBHOOK_PATH))
         except (ValueError, TimeoutError, HttpProcessingError, web.RequestPayloadError) as error:
             metrics.invalid.inc()
-            response = web.Response(status=400, text=f"not an AdmissionReview of a Binding: {error}\n")
+            kind = "Pod" if mutation else "Binding"
+            response = web.Response(status=400, text=f"not an AdmissionReview of a {kind}: {error}\n")
             response.force_close()
             return response
         deadline = began + _timeout_seconds(request, timeout_seconds) - setup - MARGIN_SECONDS
@@ -162,9 +170,14 @@ def pages(metrics: GateMetrics, unready: Callable[[], str]) -> Handler:
     return handle
 
 
-async def _body(request: web.BaseRequest, large: asyncio.Semaphore) -> bytes:
-    if (request.method, request.path) != ("POST", WEBHOOK_PATH):
-        raise ValueError(f"expected POST {WEBHOOK_PATH}")
+def _patched(pod: NewPod, mutation: Mutation) -> web.Response:
+    body = write_patch(pod.review_uid, list(mutation(pod)))
+    return web.Response(body=body, content_type="application/json")
+
+
+async def _body(request: web.BaseRequest, large: asyncio.Semaphore, *, path: str) -> bytes:
+    if (request.method, request.path) != ("POST", path):
+        raise ValueError(f"expected POST {path}")
     body, small = bytearray(), (request.content_length or MAX_REVIEW_BYTES) <= SMALL_REVIEW_BYTES
     async with asyncio.timeout(READ_SECONDS), nullcontext() if small else large:
         async for piece in request.content.iter_any():

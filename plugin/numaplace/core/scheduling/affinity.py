@@ -85,7 +85,7 @@ def preferred_terms(request: Request, *, pack: bool) -> tuple[Term, ...]:
     """Return the terms that avoid nodes and, with ``pack``, those that fill nodes."""
     if not request.devices:
         return tuple(_avoid_without_devices(request))
-    packing = _pack(request) if pack and not request.uncounted else ()
+    packing = _pack(request) if pack and request.can_be_packed else ()
     return (*_avoid(request), *packing)
 
 

@@ -6,7 +6,10 @@ from enum import StrEnum
 
 CHOICE_LABEL = "numaplace.io/affinity"
 """On a pod or a namespace, it replaces the default choice."""
+ADDED_LABEL = "numaplace.io/affinity-added"
+"""On a pod that got terms at its creation: ``avoid`` or ``pack``."""
 DEFAULT_SCHEDULER = "default-scheduler"
+REPLICA_OWNERS = ("ReplicaSet", "StatefulSet", "ReplicationController")
 
 
 class Choice(StrEnum):

@@ -38,22 +38,25 @@ MAX_NAME_LENGTH = 63
 
 DEVICE_CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
 """With a DeviceClass's name, the extended resource that Kubernetes gives every class."""
-WITHOUT_HARDWARE = ("numaplace.io/", "devices.kubevirt.io/", "vpc.amazonaws.com/pod-eni")
-"""Prefixes of resources that are on no NUMA node: the marker, and the chart's ``gate.markerIgnores``."""
+WITHOUT_HARDWARE = ("devices.kubevirt.io/", "vpc.amazonaws.com/pod-eni")
+"""Prefixes of resources that are on no NUMA node: the default of the chart's ``gate.markerIgnores``."""
 
 _KEY = re.compile(r"(free|leftover|(cpus|mincpu)-[124])[.]([^/]+[.])?numaplace[.]io/")
 
 
-def has_labels(resource: ResourceName) -> bool:
+def has_hardware(resource: ResourceName, ignored: tuple[str, ...] = WITHOUT_HARDWARE) -> bool:
+    """Return whether the resource is not the marker, and has none of the ``ignored`` prefixes."""
+    return not resource.startswith(("numaplace.io/", *ignored))
+
+
+def has_labels(resource: ResourceName, ignored: tuple[str, ...] = WITHOUT_HARDWARE) -> bool:
     """Return whether it is a resource of real devices whose name fits a label's key."""
+    if not has_hardware(resource, ignored):
+        return False
     domain, _, name = resource.partition("/")
     if resource.startswith(DEVICE_CLASS_PREFIX):
         return len(name) <= MAX_NAME_LENGTH
-    return (
-        is_extended_resource(resource)
-        and not resource.startswith(WITHOUT_HARDWARE)
-        and len(domain) <= MAX_DOMAIN_LENGTH
-    )
+    return is_extended_resource(resource) and len(domain) <= MAX_DOMAIN_LENGTH
 
 
 def key_of(kind: str, resource: ResourceName) -> str:

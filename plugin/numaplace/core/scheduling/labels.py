@@ -16,7 +16,7 @@ from numaplace.core.scheduling.keys import (
     OTHER,
     PACK,
     UNLIMITED,
-    WITHOUT_HARDWARE,
+    has_hardware,
     has_labels,
     key_of,
 )
@@ -58,7 +58,7 @@ def _labelled(room: Room) -> list[ResourceName]:
 
 def _unlabelled(room: Room) -> tuple[ResourceName, ...]:
     rest = room.devices.keys() - _labelled(room)
-    return tuple(sorted(name for name in rest if not name.startswith(WITHOUT_HARDWARE)))
+    return tuple(sorted(name for name in rest if has_hardware(name)))
 
 
 def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -> dict[str, int]:

@@ -10,7 +10,15 @@ from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pairs import GPU_NAME, NIC_NAME
 from numaplace.core.model.pod import Pod
-from numaplace.core.scheduling.keys import COMPUTE, MAX_DEVICES, MIB, UNLIMITED, WITHOUT_HARDWARE, has_labels
+from numaplace.core.scheduling.keys import (
+    COMPUTE,
+    MAX_DEVICES,
+    MIB,
+    UNLIMITED,
+    WITHOUT_HARDWARE,
+    has_hardware,
+    has_labels,
+)
 
 MAX_POD_RESOURCES = 5
 """GPUs and four rails. The size of the affinity grows with the square of this number."""
@@ -33,8 +41,14 @@ class Request:
     has_marker: bool = False
     uncounted: tuple[str, ...] = ()
 
+    @property
+    def can_be_packed(self) -> bool:
+        return bool(self.devices) and not self.uncounted
 
-def request_of(pod: Pod, claimed: Amounts | None = None) -> Request:
+
+def request_of(
+    pod: Pod, claimed: Amounts | None = None, *, ignored: tuple[str, ...] = WITHOUT_HARDWARE
+) -> Request:
     """Return the pod's request. ``claimed`` are the devices of its claims, by their classes' resources."""
     amounts = amounts_of(pod, None)
     if MEMORY in amounts:
@@ -42,13 +56,13 @@ def request_of(pod: Pod, claimed: Amounts | None = None) -> Request:
         amounts |= {name: size for name, size in pod.effective_limits.items() if size and is_memory(name)}
     for name, count in (claimed or {}).items():
         amounts[name] = amounts.get(name, 0) + count
-    names = by_importance(filter(has_labels, amounts))[:MAX_POD_RESOURCES]
+    names = by_importance(name for name in amounts if has_labels(name, ignored))[:MAX_POD_RESOURCES]
     devices = {name: min(amounts[name], MAX_DEVICES) for name in names}
     compute = {name: _in_label_units(name, amounts[name]) for name in COMPUTE if name in amounts}
     uncounted = (
         name
         for name, amount in amounts.items()
-        if name not in compute and devices.get(name) != amount and not name.startswith(WITHOUT_HARDWARE)
+        if name not in compute and devices.get(name) != amount and has_hardware(name, ignored)
     )
     return Request(devices, compute, MARKER in amounts, tuple(sorted(uncounted)))
 

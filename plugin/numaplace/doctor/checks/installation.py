@@ -33,22 +33,29 @@ def installation(facts: Facts) -> Iterator[Finding]:
     yield from _unchecked(objects)
     yield from _not_handed_back(objects)
     yield from _redirections(objects)
-    yield from _gate(objects, expected=bool(facts.config.gate.service_account))
+    has_gate = bool(facts.config.gate.service_account)
+    yield from _gate(objects, expected=has_gate)
     # The daemon's endpoint also shows a setting from its flags, which doctor's configuration lacks.
     writes_labels = facts.config.cluster.fit_labels or bool(facts.daemon and facts.daemon.fit_labels)
     yield from _stale_labels(objects, writes_labels=writes_labels)
     if writes_labels:
-        yield from _label_policies(objects)
+        yield from _label_policy(objects)
+        yield from _affinity(objects, has_gate=has_gate)
+
+
+def _unreadable(unread: list[tuple[str, str]]) -> Finding:
+    """Take pairs of a kind of objects and the subject for which it is needed."""
+    return Finding.unknown(
+        "objects-unreadable",
+        f"not checked: {'; '.join(subject for _, subject in unread)}",
+        f"kubectl could not list {', '.join(kind for kind, _ in unread)}",
+        "run doctor as a user who may list them (docs/cli.md, Required permissions)",
+    )
 
 
 def _unchecked(objects: ClusterObjects) -> Iterator[Finding]:
     if unread := [needed for listing, needed in _NEEDED_FOR.items() if listing in objects.unread]:
-        yield Finding.unknown(
-            "objects-unreadable",
-            f"not checked: {'; '.join(subject for _, subject in unread)}",
-            f"kubectl could not list {', '.join(kind for kind, _ in unread)}",
-            "run doctor as a user who may list them (docs/cli.md, Required permissions)",
-        )
+        yield _unreadable(unread)
     if objects.unknown_keywords:
         yield Finding.unknown(
             "kubectl-plugin-newer",
@@ -158,7 +165,7 @@ def _stale_labels(objects: ClusterObjects, *, writes_labels: bool) -> Iterator[F
         )
 
 
-def _label_policies(objects: ClusterObjects) -> Iterator[Finding]:
+def _label_policy(objects: ClusterObjects) -> Iterator[Finding]:
     if Listing.VALIDATING not in objects.unread and not objects.validating.has_bound("-fit-labels"):
         yield Finding.warning(
             "label-policy-missing",
@@ -166,15 +173,29 @@ def _label_policies(objects: ClusterObjects) -> Iterator[Finding]:
             "the policy or its binding is missing",
             "restore it with helm upgrade",
         )
-    if Listing.MUTATING not in objects.unread and not objects.mutating.has_bound("-affinity"):
-        if Listing.MUTATING in objects.unserved:
-            detail = "the API server has such policies from Kubernetes 1.36"
-            advice = "add the output of this command to your manifests: kubectl numaplace affinity -f FILE"
-        else:
-            detail, advice = "the policy or its binding is missing", "add it with helm upgrade"
-        yield Finding.warning(
-            "affinity-policy-missing",
-            "no MutatingAdmissionPolicy gives pods the affinity for the fit labels",
-            detail,
-            advice,
+
+
+def _affinity(objects: ClusterObjects, *, has_gate: bool) -> Iterator[Finding]:
+    """Check that a policy or the gate adds the affinity. ``_gate`` checks that the gate can be reached."""
+    if Listing.MUTATING in objects.unread or objects.mutating.has_bound("-affinity"):
+        return
+    if has_gate and objects.affinity_webhooks:
+        return
+    if has_gate and Listing.MUTATING_WEBHOOKS in objects.unread:
+        yield _unreadable([("MutatingWebhookConfigurations", "the webhook that adds the affinity")])
+        return
+    if Listing.MUTATING not in objects.unserved:
+        detail = "the MutatingAdmissionPolicy or its binding is missing"
+        advice = "add it with helm upgrade"
+    elif has_gate:
+        detail = "the gate's MutatingWebhookConfiguration is missing, or has no caBundle"
+        advice = "add it with helm upgrade. If it exists, see the log of the gate or of cert-manager"
+    else:
+        detail = "before Kubernetes 1.36 the gate adds it, and the gate is off"
+        advice = (
+            "set the chart's gate.enabled to true, or add the output of this command to your manifests: "
+            "kubectl numaplace affinity -f FILE"
         )
+    yield Finding.warning(
+        "affinity-policy-missing", "new pods do not get the affinity for the fit labels", detail, advice
+    )

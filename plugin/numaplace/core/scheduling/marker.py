@@ -1,0 +1,24 @@
+"""The containers to which the marker is added. The chart's ``_mutation.tpl`` has the same rule in CEL."""
+
+from __future__ import annotations
+
+from numaplace.core.model.names import CPU, MARKER, ResourceName, is_extended_resource
+from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
+
+
+def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) -> bool:
+    """Return whether the container lacks the marker, and has a resource that the kubelet aligns.
+
+    ``ignored`` are the prefixes of resources that are on no NUMA node. An ordinary init container gets no
+    marker, which there can fail the running pod when the kubelet restarts.
+    """
+
+    def is_aligned(name: ResourceName) -> bool:
+        if is_extended_resource(name):
+            return not name.startswith(ignored)
+        can_be_pinned = container.whole_cpus > 0 if name == CPU else name.startswith("hugepages-")
+        return can_be_pinned and pod.qos is QosClass.GUARANTEED
+
+    if container.kind is ContainerKind.INIT or MARKER in container.limits:
+        return False
+    return any(is_aligned(name) for name, amount in container.limits.items() if amount)

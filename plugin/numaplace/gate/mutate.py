@@ -1,0 +1,129 @@
+"""Adds the marker and the node affinity to new pods, where the API server has no MutatingAdmissionPolicy.
+
+A patch depends only on the pod and the request's path. A review lacks the namespace's labels, so the chart's
+``gate-mutating-webhook.yaml`` has a webhook for each choice that a namespace can make, with its own path.
+For example, ``/affinity/pack/avoid`` is for the goal ``pack``, in a namespace with the choice ``avoid``.
+
+``failurePolicy: Ignore`` does not cover a patch that cannot be applied: that fails the pod's creation. So a
+patch creates each missing parent, and removes only entries that the review shows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+
+from numaplace.core.model.names import MARKER
+from numaplace.core.scheduling.affinity import PREFERRED, Term, for_pod_spec, preferred_terms
+from numaplace.core.scheduling.choice import ADDED_LABEL, REPLICA_OWNERS, Choice, default_choice
+from numaplace.core.scheduling.keys import is_fit_label
+from numaplace.core.scheduling.marker import needs_marker
+from numaplace.core.scheduling.request import request_of
+from numaplace.gate.new_pod import NewPod
+
+Operation = dict[str, object]
+"""One step of a JSON patch (RFC 6902)."""
+Mutation = Callable[[NewPod], Iterator[Operation]]
+
+_TERMS = ("spec", "affinity", "nodeAffinity", PREFERRED)
+_LABEL = ("metadata", "labels", ADDED_LABEL)
+_MAX_SEARCHED_TERMS = 100
+"""The rule gives fewer than 20 terms, but a review can hold 100,000."""
+
+
+def mutations(ignored: tuple[str, ...]) -> dict[str, Mutation]:
+    """Return the mutations by URL path. ``ignored`` are the prefixes of resources that are no devices."""
+    found: dict[str, Mutation] = {"/marker": partial(_marker, ignored=ignored)}
+    for goal in ("pack", "spread"):
+        for choice in (None, *Choice):
+            found[f"/affinity/{goal}/{choice or 'default'}"] = partial(
+                _affinity, some_nodes_pack=goal == "pack", of_namespace=choice, ignored=ignored
+            )
+    return found
+
+
+def _marker(pod: NewPod, *, ignored: tuple[str, ...]) -> Iterator[Operation]:
+    """Add the limit, which the API server copies to the requests. Match conditions have chosen the pod."""
+    model = pod.model
+    for key, containers in (("containers", model.containers), ("initContainers", model.init_containers)):
+        for number, container in enumerate(containers):
+            if needs_marker(model, container, ignored=ignored):
+                yield _add(("spec", key, str(number), "resources", "limits", MARKER), "1")
+
+
+def _affinity(
+    pod: NewPod, *, some_nodes_pack: bool, of_namespace: Choice | None, ignored: tuple[str, ...]
+) -> Iterator[Operation]:
+    """Set the terms.
+
+    The API server calls again if the pod has changed after the first call. The terms of that call are then
+    replaced, or removed if the pod now has a preference of its own.
+    """
+    earlier = _earlier_terms(pod)
+    has_own_terms = len(pod.node_affinity.preferred) > len(earlier)
+    choice = Choice.NONE if has_own_terms or _is_exempt(pod) else _choice(pod, of_namespace)
+    if choice is Choice.NONE:
+        yield from (_remove((*_TERMS, str(position))) for position in reversed(earlier))
+        if pod.labels.added:
+            yield _remove(_LABEL)
+        return
+    request = request_of(pod.model, ignored=ignored)
+    if pod.model.claims:
+        request = replace(request, uncounted=(*request.uncounted, "resourceClaims"))
+    packs = some_nodes_pack and choice is Choice.PACK and request.can_be_packed
+    if terms := preferred_terms(request, pack=packs):
+        yield from _set_terms(pod, terms, label=Choice.PACK if packs else Choice.AVOID)
+
+
+def _earlier_terms(pod: NewPod) -> list[int]:
+    """Return the positions of an earlier call's terms. Pasted ones lack the label, and are the pod's own."""
+    terms = pod.node_affinity.preferred[:_MAX_SEARCHED_TERMS] if pod.labels.added else ()
+    return [position for position, term in enumerate(terms) if all(map(is_fit_label, term.keys))]
+
+
+def _is_exempt(pod: NewPod) -> bool:
+    """Return whether the pod has its node already, or has preferences that the terms could outvote."""
+    return bool(
+        pod.spec.node_name
+        or any(owner.kind == "DaemonSet" for owner in pod.metadata.owner_references)
+        or pod.affinity.pod_affinity.preferred
+        or pod.affinity.pod_anti_affinity.preferred
+        or any(one.when_unsatisfiable == "ScheduleAnyway" for one in pod.spec.topology_spread_constraints)
+        or len(pod.node_affinity.required.node_selector_terms or ()) > 1
+    )
+
+
+def _choice(pod: NewPod, of_namespace: Choice | None) -> Choice:
+    if (label := pod.labels.choice) is not None:
+        return Choice(label) if label in tuple(Choice) else Choice.NONE
+    return of_namespace or default_choice(
+        is_replica=any(owner.kind in REPLICA_OWNERS for owner in pod.metadata.owner_references),
+        has_spread_constraints=bool(pod.spec.topology_spread_constraints),
+        scheduler=pod.spec.scheduler_name,
+    )
+
+
+def _set_terms(pod: NewPod, terms: Sequence[Term], *, label: Choice) -> Iterator[Operation]:
+    for path, parent in (
+        (("metadata", "labels"), pod.metadata.labels),
+        (("spec", "affinity"), pod.spec.affinity),
+        (("spec", "affinity", "nodeAffinity"), pod.affinity.node_affinity),
+    ):
+        if parent is None:
+            yield _add(path, {})
+    yield _add(_LABEL, label)
+    yield _add(_TERMS, for_pod_spec(terms))
+
+
+def _add(path: Sequence[str], value: object) -> Operation:
+    """Set a key, whether or not it exists."""
+    return {"op": "add", "path": _pointer(path), "value": value}
+
+
+def _remove(path: Sequence[str]) -> Operation:
+    return {"op": "remove", "path": _pointer(path)}
+
+
+def _pointer(path: Sequence[str]) -> str:
+    return "".join(f"/{key.replace('/', '~1')}" for key in path)

@@ -1,0 +1,135 @@
+"""The AdmissionReview of a pod that is being created. Any client may have written it.
+
+The pod is not validated yet, and may have no name. Only the keys in use are decoded.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import msgspec
+from msgspec import field
+
+from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.objects import KnownPod
+from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.scheduling.affinity import PREFERRED
+from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL, DEFAULT_SCHEDULER
+from numaplace.gate.review import Uid
+
+
+class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
+    """On its own, an object of which only the presence matters."""
+
+
+class Labels(_Record, frozen=True):
+    """numaplace's labels on a pod."""
+
+    choice: str | None = field(default=None, name=CHOICE_LABEL)
+    added: str | None = field(default=None, name=ADDED_LABEL)
+
+
+class _Owner(_Record, frozen=True):
+    kind: str = ""
+
+
+class _Metadata(_Record, frozen=True):
+    labels: Labels | None = None
+    owner_references: tuple[_Owner, ...] = ()
+
+
+class _Expression(_Record, frozen=True):
+    key: str = ""
+
+
+class _Preference(_Record, frozen=True):
+    match_expressions: tuple[_Expression, ...] = ()
+    match_fields: tuple[_Expression, ...] = ()
+
+
+class PreferredTerm(_Record, frozen=True):
+    """A term of the pod's node affinity."""
+
+    preference: _Preference = _Preference()
+
+    @property
+    def keys(self) -> list[str]:
+        return [one.key for one in self.preference.match_expressions + self.preference.match_fields]
+
+
+class _NodeSelector(_Record, frozen=True):
+    node_selector_terms: tuple[_Record, ...] | None = None
+
+
+class _NodeAffinity(_Record, frozen=True):
+    required: _NodeSelector = field(
+        default=_NodeSelector(), name="requiredDuringSchedulingIgnoredDuringExecution"
+    )
+    preferred: tuple[PreferredTerm, ...] = field(default=(), name=PREFERRED)
+
+
+class _PodAffinity(_Record, frozen=True):
+    preferred: tuple[_Record, ...] = field(default=(), name=PREFERRED)
+
+
+class _Affinity(_Record, frozen=True):
+    node_affinity: _NodeAffinity | None = None
+    pod_affinity: _PodAffinity = _PodAffinity()
+    pod_anti_affinity: _PodAffinity = _PodAffinity()
+
+
+class _SpreadConstraint(_Record, frozen=True):
+    when_unsatisfiable: str = ""
+
+
+class _Spec(_Record, frozen=True):
+    node_name: str = ""
+    scheduler_name: str = DEFAULT_SCHEDULER
+    affinity: _Affinity | None = None
+    topology_spread_constraints: tuple[_SpreadConstraint, ...] = ()
+
+
+class _Pod(_Record, frozen=True):
+    metadata: _Metadata
+    spec: msgspec.Raw
+
+
+class _Request(_Record, frozen=True):
+    uid: Uid
+    object: _Pod
+
+
+class _Review(_Record, frozen=True):
+    request: _Request
+
+
+@dataclass(frozen=True, slots=True)
+class NewPod:
+    """In ``metadata`` and ``spec``, an absent object is ``None`` if a patch may have to create it."""
+
+    review_uid: str
+    metadata: _Metadata
+    spec: _Spec
+    model: Pod
+
+    @property
+    def labels(self) -> Labels:
+        return self.metadata.labels or Labels()
+
+    @property
+    def affinity(self) -> _Affinity:
+        return self.spec.affinity or _Affinity()
+
+    @property
+    def node_affinity(self) -> _NodeAffinity:
+        return self.affinity.node_affinity or _NodeAffinity()
+
+
+def read_new_pod(body: bytes) -> NewPod:
+    """Return the pod; ``ValueError`` if the body is no AdmissionReview of one, or the pod is oversized."""
+    request = decode(body, _Review).request
+    spec = request.object.spec
+    model = KnownPod(PodUid(""), "", "", spec).read()
+    if model is None:
+        raise ValueError("the pod's spec is malformed, or has too many containers or resources")
+    return NewPod(request.uid, request.object.metadata, decode(spec, _Spec), model)
