@@ -83,6 +83,12 @@ spec:
               containerPort: {{ int $gate.port }}
             - name: metrics
               containerPort: 9402
+          # On a node whose cores are saturated, the start takes longer than the liveness probe allows.
+          startupProbe:
+            httpGet: {path: /healthz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 10
