@@ -6,6 +6,7 @@ from tempfile import TemporaryDirectory
 import pytest
 import yaml
 from numaplace.config import load_config
+from numaplace.config.load import likely_plugin_directories
 from numaplace.config.schema import Config, GpuVendor, NumaFrom, RelayConfig, SteeringMode
 from numaplace.config.yamlfile.document import SMALL_LENGTH, parse_document
 from numaplace.core.model.names import Strategy
