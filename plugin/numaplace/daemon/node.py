@@ -271,7 +271,7 @@ class Node:
         if self._probe.known.may_list_ended_pods:
             phases = None if self._cluster is None else self._cluster.phases
             observation = self._node_state.without_ended(observation, phases)
-        self._node_state.observed(observation)
+        self._node_state.observed(observation, (lambda: self._pods.specs) if self._pods.has_source else None)
         self._pods.listed(self._node_state.now.listed)
         # A decision may be waiting for this List: the features come after it.
         asyncio.get_running_loop().call_later(DECISION_SECONDS, self._after_list, self._node_state.now)

@@ -37,8 +37,8 @@ class NodeStateHolder:
         self._ended = self._ended.after_list(observation.pods, phases or Phases())
         return replace(observation, pods=self._ended.active)
 
-    def observed(self, observation: Observation) -> None:
-        self.now = self.now.observed(observation)
+    def observed(self, observation: Observation, specs: Callable[[], Specs] | None = None) -> None:
+        self.now = self.now.observed(observation, specs)
         self.first_list.set()
 
     def set_devices(self, resource: ResourceName, devices: Collection[Device] | None) -> None:

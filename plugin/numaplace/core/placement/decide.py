@@ -21,6 +21,7 @@ from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.placement.partners import role_of
 from numaplace.core.placement.place import PlacementRequest, place
 from numaplace.core.placement.reasons import Placement, PlacementOutcome, VendorChoice
+from numaplace.core.placement.reuse import with_heirs, with_reused
 from numaplace.core.placement.team import with_team
 from numaplace.core.placement.upcoming import (
     beside,
@@ -66,12 +67,22 @@ def decide(
     if advance is not None and advance.answers(request):
         return Decided(advance.placement)
     node = _with_virtual_gpus(node)
-    request = with_team(request, node)
-    if leading := upcoming_request(request, node, vendors_leader(request, node)):
+    request = with_reused(with_heirs(with_team(request, node), node), node)
+    leading = upcoming_request(request, node, vendors_leader(request, node))
+    if leading and _is_one_containers(leading):
         if advance is None or not advance.answers(leading):
             advance = Advance(leading, (yield from _choose(leading, node)))
         request = beside(request, leading.resource, advance.placement.ids, node)
     return Decided((yield from _choose(request, node)), advance)
+
+
+def _is_one_containers(request: DeviceRequest) -> bool:
+    """Return false for the sum of several containers' requests.
+
+    The kubelet would never send that size, which may crash a vendor's plugin that could serve the pod.
+    """
+    pod = request.pod
+    return pod is None or any(one.limits.get(request.resource) == request.size for one in pod.in_order)
 
 
 def _with_virtual_gpus(node: NodeFacts) -> NodeFacts:

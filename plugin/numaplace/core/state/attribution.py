@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import reduce
 
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.model.names import Amounts, PodKey, ResourceName
+from numaplace.core.model.names import Amounts, Ids, PodKey, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
 from numaplace.core.state.admission import UnderAdmission, can_ask, has_resource, is_done, last_touched
@@ -93,7 +93,9 @@ def attribute(
     size: int,
     *,
     specs: Specs,
+    is_preference: bool = False,
 ) -> Attribution:
+    """``is_preference``: the call is GetPreferredAllocation, which the kubelet skips for reused devices."""
     unknown: list[PodUse] = []
     askers: list[tuple[PodUse, _Asker]] = []
     for use in admission.able:
@@ -109,6 +111,11 @@ def attribute(
     if unknown:
         return Attribution(admission)
     found = [asker for _, asker in askers]
+    # Containers are admitted in order, and an init container's devices pass to the next one.
+    likely = min(found, key=lambda asker: asker.container.kind is ContainerKind.INIT).container.name
+    if is_preference and admission.pod is not None and found[0].container.kind is ContainerKind.INIT:
+        # The later containers of this size reuse its devices.
+        del found[1:]
     requests = [amounts_of(asker.pod, asker.container) for asker in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
     # What comes after a pod's first init container includes what comes after the others.
@@ -123,8 +130,7 @@ def attribute(
         request=request,
         rest={name: amount for name, amount in (request or {}).items() if name not in held | {resource}},
         later=reduce(_larger, (asker.later for asker in first_init.values()), _NOTHING),
-        # Containers are admitted in order, and an init container's devices pass to the next one.
-        likely=min(found, key=lambda asker: asker.container.kind is ContainerKind.INIT).container.name,
+        likely=likely,
     )
 
 
@@ -145,6 +151,15 @@ def may_still_ask(use: PodUse, resources: Collection[ResourceName], *, specs: Sp
     if spec is None or not _belong_together(use, spec):
         return any(can_ask(use, resource) for resource in resources)
     return any(True for resource in resources for _ in _askers(use, spec, resource, None))
+
+
+def may_hold_unlisted(use: PodUse, resource: ResourceName, *, besides: Ids, specs: Specs) -> bool:
+    """Return whether the pod requests more devices than its List entry and ``besides`` account for."""
+    spec = specs.pods.get(use.key)
+    if spec is None or not _belong_together(use, spec):
+        return True
+    listed = ids_by_resource(block for container in use.containers for block in container.devices)
+    return spec.effective_limits.get(resource, 0) > len(besides.union(listed.get(resource, ())))
 
 
 def _belong_together(use: PodUse, spec: Pod) -> bool:

@@ -6,8 +6,12 @@ A grant that is never listed expires:
 
 - when the kubelet offers its devices again, because it offers only free or reusable devices;
 - at the first later List without its pod, which was then rejected or deleted, or after ``pod_lost``;
-- if its pod is unknown, at the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init
-  container may still hold the devices: they then count as free, but the kubelet does not offer them.
+- if its pod is unknown, at the first List without a suspect (``core.state.suspects``). At the latest, that
+  is the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init container may still hold the
+  devices: they then count as free, but the kubelet does not offer them.
+
+A grant's pod is known from the GetPreferredAllocation before it. The kubelet skips that call for devices that
+a container reuses, and if exactly the requested number is free on the chosen NUMA nodes.
 
 Times come from the caller's monotonic clock.
 """
@@ -31,13 +35,20 @@ _LOST_POD: PodKey = ("", "")
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """An Allocate response, and its pod if known. A List sent after ``shown_since_seconds`` has it."""
+    """An Allocate response, and its pod if known. A List sent after ``shown_since_seconds`` has it.
+
+    An unknown pod is none of those ``admitted`` before. After a List, it is one of the ``suspects``.
+    ``may_reuse``: the pod is known to have init containers.
+    """
 
     resource: ResourceName
     ids: Ids
     at_seconds: float
     pod: PodKey | None = None
     shown_since_seconds: float = float("-inf")
+    admitted: frozenset[PodKey] = field(default=frozenset(), compare=False, repr=False)
+    suspects: frozenset[PodKey] = frozenset()
+    may_reuse: bool = False
 
 
 InFlight = Mapping[ResourceName, Mapping[DeviceId, Grant]]
@@ -58,22 +69,40 @@ class GrantLedger:
     _freed: Mapping[ResourceName, Mapping[DeviceId, float]] = field(default_factory=dict)
 
     def answered(
-        self, resource: ResourceName, ids: Iterable[DeviceId], *, asked_at_seconds: float, pod: PodKey | None
+        self,
+        resource: ResourceName,
+        ids: Iterable[DeviceId],
+        *,
+        asked_at_seconds: float,
+        pod: PodKey | None,
+        may_reuse: bool = False,
     ) -> GrantLedger:
-        answer = Grant(resource, frozenset(ids), asked_at_seconds, pod, asked_at_seconds)
+        answer = Grant(resource, frozenset(ids), asked_at_seconds, pod, asked_at_seconds, may_reuse=may_reuse)
         return replace(self, _answer=answer)
 
     def unanswered(self) -> GrantLedger:
         """Forget the preference: the next Allocate may be another kubelet's."""
         return replace(self, _answer=None)
 
-    def granted(self, resource: ResourceName, ids: Iterable[DeviceId], *, now_seconds: float) -> GrantLedger:
+    def granted(
+        self,
+        resource: ResourceName,
+        ids: Iterable[DeviceId],
+        *,
+        now_seconds: float,
+        admitted: frozenset[PodKey] = frozenset(),
+    ) -> GrantLedger:
         """Note that we answered Allocate with these ids. An older grant of one of them is superseded."""
-        grant, answer = Grant(resource, frozenset(ids), now_seconds, None, now_seconds), self._answer
+        grant, answer = (
+            Grant(resource, frozenset(ids), now_seconds, None, now_seconds, admitted),
+            self._answer,
+        )
         if not grant.ids:
             return self.unanswered()
         if answer is not None and (answer.resource, answer.ids) == (resource, grant.ids):
-            grant = replace(answer, at_seconds=now_seconds)
+            grant = replace(answer, at_seconds=now_seconds, admitted=admitted)
+        elif pod := self._reusing_pod(grant):
+            grant = replace(grant, pod=pod, may_reuse=True)
         return GrantLedger(
             latest=grant,
             previous=self.latest,
@@ -83,6 +112,38 @@ class GrantLedger:
             },
             _freed=_unfreed(self._freed, resource, grant.ids),
         )
+
+    def _reusing_pod(self, grant: Grant) -> PodKey | None:
+        """Return the pod of the latest grant, if its init containers have left these devices."""
+        pod = self.latest.pod if self.latest and self.latest.may_reuse else None
+        return pod if pod and grant.ids <= self.known_of(pod, grant.resource) else None
+
+    def unexplained(self, change: ListChange) -> set[Grant]:
+        """Return the grants without a pod that are older than the List, and missing from it."""
+        return {
+            grant
+            for resource, held in self._grants.items()
+            for device, grant in held.items()
+            if grant.pod is None
+            and grant.at_seconds <= change.taken_at_seconds
+            and device not in change.devices.held.get(resource, NO_IDS)
+        }
+
+    def with_suspects(self, suspects: Mapping[Grant, frozenset[PodKey]]) -> GrantLedger:
+        """Note the pods that may hold these grants. Without any, ``after_list`` frees the devices."""
+        judged = {
+            grant: replace(grant, suspects=pods, pod=None if pods else _LOST_POD)
+            for grant, pods in suspects.items()
+        }
+        grants = {
+            resource: {device: judged.get(grant, grant) for device, grant in held.items()}
+            for resource, held in self._grants.items()
+        }
+        return replace(self, _grants=grants)
+
+    def known_of(self, pod: PodKey, resource: ResourceName) -> Ids:
+        """Return the devices in flight that are known to be the pod's."""
+        return frozenset(key for key, grant in self._grants.get(resource, {}).items() if grant.pod == pod)
 
     def after_list(self, change: ListChange) -> GrantLedger:
         """Note a List; grants made after it was sent are not judged by it.
@@ -143,9 +204,11 @@ class GrantLedger:
         return _busy({}, self._grants)
 
     def in_flight_of(self, pod: PodKey) -> IdsByResource:
-        """Return the pod's devices that no List shows: those of init containers, and the latest grants."""
+        """Return the pod's probable devices that no List shows: init containers', and the latest grants."""
         return {
-            resource: frozenset(device for device, grant in grants.items() if grant.pod == pod)
+            resource: frozenset(
+                device for device, grant in grants.items() if grant.pod == pod or pod in grant.suspects
+            )
             for resource, grants in self._grants.items()
         }
 

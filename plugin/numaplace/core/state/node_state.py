@@ -5,7 +5,7 @@ Times come from the caller's monotonic clock.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -31,6 +31,7 @@ from numaplace.core.state.pod_logs import PodLogs
 from numaplace.core.state.pod_totals import ContributionCache
 from numaplace.core.state.question import Question, Requester
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
+from numaplace.core.state.suspects import narrowed
 
 
 @dataclass(slots=True)
@@ -70,12 +71,14 @@ class NodeState:
 
     # Events.
 
-    def observed(self, observation: Observation) -> NodeState:
+    def observed(self, observation: Observation, specs: Callable[[], Specs] | None = None) -> NodeState:
+        """Note a List. ``specs`` is a function, because few Lists need them; ``None`` without a source."""
         before = self.listed.observation
         change = self.listed.then(observation, cache=self._memo.contributions)
-        ledger = self.ledger.after_list(change)
+        judged = narrowed(self.ledger, change, specs) if specs else self.ledger
+        ledger = judged.after_list(change)
         logs = self.logs.after_list(change)
-        if lost := self.ledger.lost(change):
+        if lost := judged.lost(change):
             # The kubelet's checkpoint still has them.
             logs = replace(logs, unlisted=logs.unlisted.after_list(replace(change.devices, removed=lost)))
         same = (
@@ -147,14 +150,17 @@ class NodeState:
                 requester.attribution.admission, self.listed.entries, now_seconds=now_seconds
             )
             logs = replace(logs, admission=admission)
-        pod = requester.pod if requester else None
-        ledger = self.ledger.answered(resource, ids, asked_at_seconds=asked_at_seconds, pod=pod)
+        pod, spec = (requester.pod, requester.attribution.pod) if requester else (None, None)
+        may_reuse = bool(spec and spec.init_containers)
+        ledger = self.ledger.answered(
+            resource, ids, asked_at_seconds=asked_at_seconds, pod=pod, may_reuse=may_reuse
+        )
         return replace(self, ledger=ledger, logs=logs)
 
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId], *, now_seconds: float) -> NodeState:
         logs = replace(self.logs, unlisted=self.logs.unlisted.granted(resource, ids))
         unasked = {name: count for name, count in self.unasked.items() if name != resource}
-        ledger = self.ledger.granted(resource, ids, now_seconds=now_seconds)
+        ledger = self.ledger.granted(resource, ids, now_seconds=now_seconds, admitted=logs.admission.complete)
         return self._changed(ledger=ledger, logs=logs, unasked=unasked)
 
     def pod_lost(self) -> NodeState:
@@ -288,7 +294,9 @@ class NodeState:
         requester, request = None, None
         if fresh and snapshot is not None:
             latest = self.ledger.latest
-            attribution = attribute(self._asking(resource, latest), resource, size, specs=specs)
+            attribution = attribute(
+                self._asking(resource, latest), resource, size, specs=specs, is_preference=True
+            )
             container = attributed_container(attribution)
             if container is None:
                 container = holding_container(attribution.admission, resource, latest=latest)

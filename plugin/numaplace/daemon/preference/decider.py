@@ -213,22 +213,17 @@ class Decider:
         facts = ask.served.facts
         offered = ask.available.difference(ask.must_include) if ask.must_include else ask.available
         topology = self._node_state.now.topology
-        question, fitting, degraded = Question(topology), None, None
-        plan_seconds = facts.settings.deadline_seconds * PLAN_SHARE
-        if self._planner() is not None or ask.size < len(offered) + len(set(ask.must_include)):
-            deadline_seconds = facts.settings.deadline_seconds
-            async with patient_timeout(deadline_seconds) as waited:
-                # While the List is on its way.
-                fitting = fitting_masks(
-                    offered, ask.must_include, ask.size, index=facts.index, topology=topology
-                )
-                degraded = await self._refresh(ask, deadline_seconds)
-                fresh = degraded is None and ask.call.listed is not None
-                specs = await self._specs(ask, waited, deadline_seconds) if fresh else self._pods.specs
-                plan_seconds -= waited.seconds
-            state = self._node_state.offered(ask.resource, offered)
-            question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
-        state = self._node_state.now
+        deadline_seconds = facts.settings.deadline_seconds
+        # The pod is identified even if it takes all offered devices, because its other devices follow those.
+        async with patient_timeout(deadline_seconds) as waited:
+            # While the List is on its way.
+            fitting = fitting_masks(offered, ask.must_include, ask.size, index=facts.index, topology=topology)
+            degraded = await self._refresh(ask, deadline_seconds)
+            fresh = degraded is None and ask.call.listed is not None
+            specs = await self._specs(ask, waited, deadline_seconds) if fresh else self._pods.specs
+            plan_seconds = deadline_seconds * PLAN_SHARE - waited.seconds
+        state = self._node_state.offered(ask.resource, offered)
+        question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
         pod = (question.requester or NOBODY).attribution.pod
         upcoming = question.rest.keys() | (
             pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
@@ -304,7 +299,7 @@ class Decider:
         question: Question,
         *,
         offered: Ids,
-        fitting: Fitting | None,
+        fitting: Fitting,
         plan_seconds: float,
     ) -> DeviceRequest:
         requester = question.requester or NOBODY

@@ -87,6 +87,61 @@ async def test_the_containers_of_a_pod_count_together(root, first):
     assert (site.got(admission, "gpu"), site.got(admission, "net")) == ("G1 G2", "N1 N2")
 
 
+def job(name, *requests):
+    """Return a pod whose last request is the main container's, and the others are init containers'."""
+    *inits, main = requests
+    return pod(
+        name,
+        init_containers=tuple(ContainerSpec(f"init{number}", one) for number, one in enumerate(inits)),
+        containers=(ContainerSpec("main", main),),
+    )
+
+
+@ORDERS
+@pytest.mark.parametrize(
+    ("size", "affinity"), [(8, None), (4, 0b10), (3, None)], ids=["all GPUs", "all aligned GPUs", "some GPUs"]
+)
+async def test_each_gpu_has_its_port_after_init_containers(root, size, affinity, order):
+    """Each pod ends before a List has shown all its devices, so the next one needs them freed."""
+    both, gpus, vfs = {GPU: size, VF: size}, {GPU: size}, {VF: size}
+    inits = [
+        [both],
+        [both],
+        [gpus],
+        [vfs],
+        [gpus, gpus, vfs],
+        [vfs, gpus],
+        [{GPU: 1, VF: size}],
+        [{GPU: 1, VF: 1}],
+        [],
+    ]
+    async with server(root, servers.XE9680) as site:
+        site.pods_api = True
+        async with site.serving(strategy="most-allocated"):
+            for number, requests in enumerate(inits):
+                spec = job(f"p{number}", *requests, both)
+                got = site.got(
+                    await site.kubelet.admit(spec, resource_order=order, affinity=affinity)
+                ).split()
+                assert [name.replace("G", "N") for name in got[:size]] == got[size:], requests
+                await site.kubelet.remove(spec)
+
+
+@pytest.mark.parametrize(
+    ("sizes", "affinity"), [([8], None), ([4], 0b10), ([2, 2], None)], ids=["all", "all aligned", "reused"]
+)
+async def test_the_devices_of_a_short_pod_are_free_at_the_next_list(root, sizes, affinity):
+    async with server(root, servers.XE9680) as site:
+        site.pods_api = True
+        async with site.serving() as served:
+            services, spec = served.node.services, job("short", *({GPU: size} for size in sizes))
+            await site.admit("stays", {VF: 1})
+            await site.kubelet.admit(spec, affinity=affinity)
+            await site.kubelet.remove(spec)
+            await services.poller.live(timeout_seconds=30)
+            assert not services.state.now.in_use(GPU)
+
+
 async def test_relayed_vfs_are_spread_over_their_ports(root):
     async with server(root, ["Nn", "Nn"]) as site, relay_site(site) as relay:
         devices = [Device(id_, (one.numa,)) for id_, one in site.functions.items()]

@@ -1,0 +1,60 @@
+"""An init container's devices, which the kubelet passes on to the pod's next containers without a call.
+
+So the init container's call is the only chance to choose them well for those *heirs*. For example, an init
+container requests 8 VFs, and the main container 8 VFs and 8 GPUs. The VFs are chosen beside 8 GPUs, instead
+of being packed on one port. At the call for the GPUs, the main container counts as holding these VFs.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import replace
+
+from numaplace.core.model.mask import union_of
+from numaplace.core.model.names import ResourceName
+from numaplace.core.model.pod import Container, ContainerKind
+from numaplace.core.placement.call import DeviceRequest, NodeFacts
+from numaplace.core.placement.team import with_team
+from numaplace.core.placement.upcoming import beside
+
+
+def with_heirs(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
+    """Return an init container's request as if it also requested its heirs' other devices."""
+    heirs = list(_heirs(request))
+    if not heirs:
+        return request
+    wanted: Counter[ResourceName] = Counter()
+    for heir in heirs:
+        wanted.update({name: n for name, n in heir.limits.items() if name in node.located})
+    del wanted[request.resource]
+    as_heir = replace(request, container=heirs[0].name, asker=replace(request.asker, rest=wanted))
+    team = with_team(as_heir, node)
+    larger = Counter(request.asker.rest) | Counter(team.asker.rest)
+    return replace(request, held=team.held, asker=replace(request.asker, rest=dict(larger)))
+
+
+def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
+    """Return the request as if its container already held the other devices that it will reuse."""
+    for name, ids in request.reusable.items():
+        wanted = request.asker.rest.get(name)
+        if wanted and wanted == len(ids):
+            request = beside(request, name, tuple(ids), node)
+        elif wanted:
+            # Only their NUMA nodes count here. ``predicted_offer`` has the devices.
+            mask = union_of(node.masks(name).get(device, 0) for device in ids)
+            request = replace(request, asker=replace(request.asker, held=request.asker.held | mask))
+    return request
+
+
+def _heirs(request: DeviceRequest) -> Iterator[Container]:
+    """Yield the lasting containers that take over the call's devices; none unless an init container calls."""
+    left = 0
+    for container in request.pod.in_order if request.pod else ():
+        amount = container.limits.get(request.resource, 0)
+        if container.kind is ContainerKind.INIT:
+            if container.name == request.container:
+                left = request.size
+        elif amount and left > 0:
+            yield container
+            left -= amount

@@ -1,0 +1,40 @@
+"""Narrows down the pod of a grant that no GetPreferredAllocation has identified.
+
+The first List after a grant has its pod, unless that has ended. If the List lacks the devices, their pod
+requests more devices than the List shows. Such a pod is a *suspect*, and without any the devices are free.
+
+For example, a pod takes the four GPUs of a NUMA node, for which the kubelet requests no preference. If an
+init container has them, the pod is a suspect, and its VFs follow these GPUs. If the pod has been deleted, and
+all other pods are listed with their GPUs, no suspect is left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from numaplace.core.model.names import PodKey
+from numaplace.core.state.attribution import Specs, may_hold_unlisted
+from numaplace.core.state.ledger import Grant, GrantLedger
+from numaplace.core.state.list_change import ListChange
+
+
+def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]) -> GrantLedger:
+    """Return the ledger with the suspects of this List. A restarted kubelet may not list all pods yet."""
+    grants = ledger.unexplained(change)
+    if not grants or change.another:
+        return ledger
+    known = specs()
+    return ledger.with_suspects(
+        {grant: _suspects(grant, ledger, change=change, specs=known) for grant in grants}
+    )
+
+
+def _suspects(grant: Grant, ledger: GrantLedger, *, change: ListChange, specs: Specs) -> frozenset[PodKey]:
+    # A new pod may have the name of an admitted one.
+    new = change.pods.came | change.pods.emptied
+    return frozenset(
+        key
+        for key in grant.suspects or (change.entries.keys() - grant.admitted) | new
+        for use in change.entries.get(key, ())
+        if may_hold_unlisted(use, grant.resource, besides=ledger.known_of(key, grant.resource), specs=specs)
+    )
