@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from numaplace.core.placement.reasons import VendorChoice
 from numaplace.core.placement.text import why
 from numaplace.simulate.simulator.run import Simulator
 from scenario_cases import parse
@@ -107,23 +106,21 @@ def test_a_gpu_with_a_nic_leaves_the_larger_switch_whole(server):
     assert got(found) == "G4 N1"
 
 
-@pytest.mark.parametrize(
-    ("failure", "sizes"), [(VendorChoice.LATE, [1, 2]), (VendorChoice.FAILED, [1, 2, 1])]
-)
-def test_the_call_about_bridges_does_not_double_the_wait_for_a_plugin(failure, sizes):
-    calls = []
+def test_a_plugin_is_not_called_for_the_sum_of_two_containers():
+    sizes, vf = set(), "a.example/n"
 
     def plugin(call):
-        calls.append(call.size)
-        return failure
+        sizes.add(call.size)
+        return call.available[: call.size]
 
-    gpus = {"resource": GPU, "numa": 0, "ids": [f"GPU-{letter}" for letter in "abcd"]}
-    steps = [{"create": {"name": name, "containers": [{"name": "main", GPU: 1}]}} for name in "ab"]
-    node = node_section([""], {}) | {"devices": [gpus]}
+    containers = [{"name": "net", vf: 2}, {"name": "a", GPU: 1}, {"name": "b", GPU: 1}]
+    node, steps = (
+        node_section(XE9680, {"G": GPU, "N": vf}),
+        [{"create": {"name": "p", "containers": containers}}],
+    )
     scenario = parse({"node": node, "placement": {"goal": "pack"}, "steps": steps})
-    simulator = Simulator(scenario, vendors={GPU: plugin})
-    given = [got(simulator.play(step, number=n).containers[0]) for n, step in enumerate(scenario.steps)]
-    assert (given, calls) == (["GPU-a", "GPU-b"], sizes)
+    created = Simulator(scenario, vendors={GPU: plugin}).play(scenario.steps[0], number=0)
+    assert ([got(one) for one in created.containers], sizes) == (["N0 N1", "G0", "G1"], {1})
 
 
 def test_containers_with_one_kind_of_device_leave_the_pairs(server):

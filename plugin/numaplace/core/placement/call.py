@@ -19,6 +19,7 @@ from numaplace.core.placement.candidates import Fitting
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.state.bridges import Bridges
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.util.deadline import Interrupt, never
 
@@ -49,6 +50,7 @@ class NodeFacts:
     resources: Mapping[ResourceName, Resource]
     freed_at: Callable[[ResourceName], Mapping[DeviceId, float]]
     interrupt: Interrupt = never
+    bridges: Mapping[ResourceName, Bridges] = field(default_factory=dict)
 
     def masks(self, resource: ResourceName) -> Mapping[DeviceId, int]:
         """Return the NUMA mask of each device, also for a resource that another plugin serves."""

@@ -15,12 +15,13 @@ from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, NO_IDS, Chooser, DeviceId, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
+from numaplace.core.placement.bridges import least_linked
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.placement.partners import role_of
 from numaplace.core.placement.place import PlacementRequest, place
-from numaplace.core.placement.reasons import Placement, PlacementOutcome, VendorChoice
+from numaplace.core.placement.reasons import Placement, PlacementOutcome
 from numaplace.core.placement.reuse import with_heirs, with_reused
 from numaplace.core.placement.team import with_team
 from numaplace.core.placement.upcoming import (
@@ -31,7 +32,8 @@ from numaplace.core.placement.upcoming import (
     upcoming_request,
     vendors_leader,
 )
-from numaplace.core.placement.vendor import Response, Steps, least_linked, numaplace_first, vendor_first
+from numaplace.core.placement.vendor import Response, Steps, numaplace_first, vendor_first
+from numaplace.core.state.bridges import NO_BRIDGES
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,11 +119,8 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
     if not resource.leads:
         return (yield from numaplace_first(placement, call, index))
-    gpu = yield from least_linked(placement, call, index)
-    if gpu is VendorChoice.LATE:
-        # The pod does not wait for an unresponsive plugin twice.
-        return replace(placement, vendor=gpu)
-    if gpu is not None and not isinstance(gpu, VendorChoice):
+    bridges = node.bridges.get(request.resource, NO_BRIDGES).sets
+    if gpu := least_linked(placement, call, index, bridges=bridges):
         placement = _place(request, node, resource, held=held, least_linked=gpu)
     return (yield from vendor_first(placement, call, index))
 

@@ -5,7 +5,7 @@ narrowest area that holds its request, and of those the one with the fewest free
 switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets ``d``, and a
 request for two gets ``a b``. The slices of a card are packed in the same way.
 
-sysfs does not show NVLink bridges. ``vendor.least_linked`` learns of them from NVIDIA's plugin.
+sysfs does not show NVLink bridges. ``bridges`` learns of them from NVIDIA's plugin.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ class PlacementRequest:
     ``freed_at`` holds the time in seconds at which a device was freed; absent = never seen in use.
     ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
     devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
-    ``fitting_masks``, if the caller has it, and ``least_linked`` that of ``vendor.least_linked``.
+    ``fitting_masks``, if the caller has it, and ``least_linked`` that of ``bridges.least_linked``.
     """
 
     available: Collection[DeviceId]

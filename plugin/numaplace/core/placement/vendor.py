@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import DeviceId, Strategy
+from numaplace.core.model.names import DeviceId
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.order import preference_order
 from numaplace.core.placement.reasons import Placement, VendorChoice
@@ -23,35 +23,6 @@ Response = Sequence[DeviceId] | VendorChoice | None
 
 Steps = Generator[PreferredCall, Response, Placement]
 """Yields each call to a vendor's plugin, receives the response, and returns the placement."""
-
-MAX_LINKED_GPUS = 8
-"""The time that NVIDIA's plugin needs for ``least_linked`` grows fourfold with each further GPU."""
-
-
-def least_linked(
-    placement: Placement, call: PreferredCall, index: DeviceIndex
-) -> Generator[PreferredCall, Response, DeviceId | VendorChoice | None]:
-    """Find a better GPU than the placement's for a packed request of one; ``None`` if there is none.
-
-    Only NVIDIA's plugin knows the NVLink bridges, and it ignores them in a request for one GPU. So it is
-    called for all free GPUs of the chosen NUMA node but one, which allocates nothing. It returns the
-    best-linked set (``bestEffortPolicy.Allocate`` of go-gpuallocator), and so omits the GPU whose partner is
-    in use. On a tie it omits the last id, which is the placement's own.
-    """
-    packs_one = placement.strategy is Strategy.MOST_ALLOCATED and call.size == 1 and not call.must_include
-    if not (packs_one and index.sharing.may_have_bridges):
-        return None
-    (own,) = placement.ids
-    neighbors = {device for device, mask in index.mask.items() if mask == index.mask.get(own)} - {own}
-    free = neighbors.intersection(call.available)
-    # No pair is broken yet on an idle NUMA node, and the last GPU has no partner whichever is taken.
-    if free == neighbors or not 2 <= len(free) < MAX_LINKED_GPUS:
-        return None
-    response = yield replace(call, available=(*index.ordered(free), own), size=len(free))
-    if response is None or isinstance(response, VendorChoice):
-        return response
-    omitted = free.difference(response)
-    return omitted.pop() if len(omitted) == 1 and own in response else None
 
 
 def vendor_first(placement: Placement, call: PreferredCall, index: DeviceIndex) -> Steps:

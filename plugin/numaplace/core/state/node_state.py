@@ -24,6 +24,7 @@ from numaplace.core.state.attribution import (
     attributed_container,
     may_still_ask,
 )
+from numaplace.core.state.bridges import Bridges
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.ledger import Grant, GrantLedger
 from numaplace.core.state.list_change import ListChange
@@ -66,6 +67,7 @@ class NodeState:
     ledger: GrantLedger = field(default_factory=GrantLedger)
     logs: PodLogs = field(default_factory=PodLogs)
     claims: Claims = field(default_factory=Claims)
+    bridges: Mapping[ResourceName, Bridges] = field(default_factory=dict)
     version: int = 0
     _memo: _Memo = field(default_factory=_Memo, compare=False, repr=False)
 
@@ -127,6 +129,10 @@ class NodeState:
     def with_places(self, found: LocatedResources) -> NodeState:
         """Note where devices are whose source does not say it."""
         return replace(self, located={**self.located, **found})
+
+    def with_bridges(self, resource: ResourceName, bridges: Bridges) -> NodeState:
+        """Note a resource's NVLink bridges. They outlast its devices, because a plugin may restart."""
+        return replace(self, bridges={**self.bridges, resource: bridges})
 
     def with_claims(self, claims: Claims) -> NodeState:
         located, before = self.located, self.claims.devices

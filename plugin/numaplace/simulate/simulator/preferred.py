@@ -6,8 +6,9 @@ from the managers and the scenario here, complete and in time.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.devices import PreferredCall
@@ -15,12 +16,14 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
+from numaplace.core.placement.bridges import learn_bridges, unknown_gpus
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
-from numaplace.core.placement.decide import Advance, Decided, decide
+from numaplace.core.placement.decide import Advance, decide
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Asker, Placement
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.cpus import cpus_ahead
+from numaplace.core.state.bridges import NO_BRIDGES
 from numaplace.simulate.simulator.node import SimulatedNode
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
@@ -29,6 +32,8 @@ Placements = Mapping[tuple[str, ResourceName], Placement]
 
 Vendors = Mapping[ResourceName, Callable[[PreferredCall], Sequence[DeviceId]]]
 """GetPreferredAllocation of the vendors' plugins behind the relay, by resource."""
+
+_T = TypeVar("_T")
 
 
 class PreferredPlugin:
@@ -45,6 +50,7 @@ class PreferredPlugin:
         self._settings = replace(settings, vendor_chooses=frozenset(vendors))
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
+        self._bridges = dict.fromkeys(vendors, NO_BRIDGES)
         self._advance: Advance | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
         self._freed: dict[ResourceName, dict[DeviceId, float]] = {}
@@ -89,17 +95,31 @@ class PreferredPlugin:
         names = pod.effective_limits.keys() & node.devices.resources
         resources = {name: self._resource(node, name) for name in names if name not in self.foreign}
         snapshot = node.snapshot(pod, {call.resource: request.offered})
-        facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
-        steps = decide(request, facts, self._advance)
-        try:
-            vendor_call = next(steps)
-            while True:
-                vendor_call = steps.send(self._vendors[vendor_call.resource](vendor_call))
-        except StopIteration as done:
-            decided: Decided = done.value
+        for name in resources.keys() & self._vendors.keys():
+            self._learn_bridges(name, resources[name], node.hardware(name).values())
+        facts = NodeFacts(
+            node.topology, snapshot, node.located, resources, self.freed_at, bridges=self._bridges
+        )
+        decided = self._with_vendors(decide(request, facts, self._advance))
         self._advance = decided.advance
         self._placements[container.name, call.resource] = decided.placement
         return decided.placement.ids
+
+    def _learn_bridges(self, name: ResourceName, resource: Resource, devices: Collection[Device]) -> None:
+        """Learn the bridges that the daemon would have learned before the pod came."""
+        for gpus in unknown_gpus(resource, devices, known=self._bridges[name].known):
+            sets = self._with_vendors(learn_bridges(name, gpus))
+            self._bridges[name] = self._bridges[name].learned(gpus, sets)
+
+    def _with_vendors(self, steps: Generator[PreferredCall, Sequence[DeviceId], _T]) -> _T:
+        """Make the calls that the steps yield, and return their result."""
+        try:
+            call = next(steps)
+            while True:
+                call = steps.send(self._vendors[call.resource](call))
+        except StopIteration as done:
+            result: _T = done.value
+            return result
 
     def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:
         if name not in self._by_resource:

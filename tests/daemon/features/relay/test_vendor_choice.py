@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 from collections import Counter
 from dataclasses import replace
@@ -10,7 +11,7 @@ from itertools import combinations
 from operator import ge
 
 import pytest
-from daemon_site import GPU, MACHINE, PATIENT, VF, build_site, http_anywhere, pod
+from daemon_site import GPU, MACHINE, PATIENT, VF, build_site, http_anywhere, pod, until
 from demo.emulator.smallplugin import SmallPlugin, device
 from doubles.runtime import FakeRuntime
 from effort import combinations_of, part
@@ -19,8 +20,11 @@ from nri_site import Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.model.device import Device
 from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
+from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.simulator.run import Simulator
 from personas import AMD, INTEL, NVIDIA, SRIOV, Persona
 from relay_site import relay_site
+from servers import node_section
 from steering_site import GIB, home, quiet, reasons, steering, steering_site
 from turn_requests import turn
 
@@ -191,23 +195,27 @@ async def test_whole_devices_follow_the_strategy(relay, vendor, devices, size, s
 
 
 @pytest.mark.parametrize(("bridges", "partner"), [("ac bd", "GPU-c"), ("ad bc", "GPU-d"), ("", "GPU-b")])
-async def test_packing_fills_the_bridge_that_is_in_use(relay, bridges, partner):
-    async with relay.serving(NVIDIA, strategy="most-allocated"):
+async def test_packing_fills_the_bridge_that_is_in_use_as_in_the_simulator(relay, bridges, partner):
+    async with relay.serving(NVIDIA, strategy="most-allocated") as served:
         plugin = await start(relay, nvidia_with(bridges))
+        await until(lambda: len(served.log.events("linked GPUs")) == 2)
         given = [await admit(relay, f"p{number}", {GPU: 1}) for number in range(4)]
-        assert given[:2] == [["GPU-a"], [partner]]
-        # Only the second pod costs a further call.
-        assert [len(call[0]) for call in plugin.asked("GetPreferredAllocation")] == [8, 3, 7, 6, 5]
+    assert given[:2] == [["GPU-a"], [partner]]
+    # Two calls for each NUMA node, and then one for each pod.
+    assert [len(call[0]) for call in plugin.asked("GetPreferredAllocation")] == [4, 4, 4, 4, 8, 7, 6, 5]
 
+    def model(call):
+        return best_linked(call.available, call.must_include, call.size, link=link_score(bridges))
 
-@pytest.mark.parametrize("response", [[], ["GPU-c"], ["GPU-b", "unknown"]])
-async def test_a_wrong_response_about_bridges_is_ignored(relay, response):
-    def prefer(request, _devices):
-        return request.available_deviceIDs[:1] if request.allocation_size == 1 else response
-
-    async with relay.serving(NVIDIA, strategy="most-allocated"):
-        await start(relay, replace(NVIDIA, prefer=prefer))
-        assert [await admit(relay, name, {GPU: 1}) for name in "ab"] == [["GPU-a"], ["GPU-b"]]
+    devices = [{"resource": GPU, "numa": numa, "ids": [gpu]} for gpu, numa in NUMA_OF.items()]
+    steps = [{"create": {"name": name, "containers": [{"name": "main", GPU: 1}]}} for name in "abcd"]
+    node = node_section(["", ""], {}) | {"devices": devices}
+    scenario = parse_scenario(
+        json.dumps({"node": node, "placement": {"goal": "pack"}, "steps": steps}), source="test"
+    )
+    simulator = Simulator(scenario, vendors={GPU: model})
+    created = [simulator.play(step, number=number) for number, step in enumerate(scenario.steps)]
+    assert [list(one.containers[0].devices[GPU].ids) for one in created] == given
 
 
 async def test_the_strategy_decides_between_equally_linked_pairs(relay):

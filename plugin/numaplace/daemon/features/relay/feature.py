@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from numaplace.api.relay import (
     IgnoredRegistration,
@@ -11,22 +11,35 @@ from numaplace.api.relay import (
     VendorWarning,
 )
 from numaplace.api.state import InactiveFeature
-from numaplace.daemon.feature import Endpoint, Feature, NodeServices, ready_made
+from numaplace.core.state.node_state import NodeState
+from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
+from numaplace.daemon.features.relay.bridges import BridgeLearner
 from numaplace.daemon.features.relay.relay import Relay
 from numaplace.daemon.features.relay.relayed import RelayedResource
 
 
 class RelayFeature(Feature):
-    """Serves ``/relay``, and names the resources that no vendor plugin has registered."""
+    """Serves ``/relay``, names the resources that no plugin has registered, and learns NVLink bridges."""
 
     def __init__(self, services: NodeServices, *, relay: Relay) -> None:
         super().__init__(services)
         self.relay = relay
+        self._bridges = BridgeLearner(services)
         services.probe.notify(relay.attacher.wake)
+
+    def acting_tasks(self) -> Tasks:
+        return {"bridges": self._bridges.run}
+
+    def after_list(self, state: NodeState) -> None:
+        self._bridges.after_list()
 
     def endpoints(self) -> Mapping[str, Endpoint]:
         clock = self.services.clock
-        return {RelayStatus.PATH: lambda: ready_made(_status(self.relay, now_seconds=clock()))}
+        return {
+            RelayStatus.PATH: lambda: ready_made(
+                _status(self.relay, self._bridges.warnings, now_seconds=clock())
+            )
+        }
 
     def inactive(self) -> Iterator[InactiveFeature]:
         obstacles = self.relay.attacher.obstacles
@@ -44,7 +57,7 @@ class RelayFeature(Feature):
             self.services.metrics.set_stranded(without_relay=0, parked=self.relay.stranded)
 
 
-def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
+def _status(relay: Relay, warnings: Iterable[VendorWarning], *, now_seconds: float) -> RelayStatus:
     return RelayStatus(
         str(relay.directory),
         relay.listening,
@@ -58,7 +71,10 @@ def _status(relay: Relay, *, now_seconds: float) -> RelayStatus:
             )
             for parked in relay.parked
         ),
-        tuple(VendorWarning(resource, trouble.value, detail) for resource, trouble, detail in relay.troubles),
+        (
+            *(VendorWarning(resource, trouble.value, detail) for resource, trouble, detail in relay.troubles),
+            *warnings,
+        ),
         tuple(relay.attacher.obstacles.values()),
     )
 

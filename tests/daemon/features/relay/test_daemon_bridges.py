@@ -1,0 +1,100 @@
+"""The calls about NVLink bridges fail no pod, with an attached or a redirected plugin."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from attach_site import attach_site
+from cluster_site import created, known
+from daemon_site import GPU, until
+from numaplace.daemon.features.relay import bridges
+from personas import NVIDIA
+from personas.vendor import CrashError, RefusedError
+
+PACK = "most-allocated"
+CRASH, ERROR = CrashError(2, "a link has only one end"), RefusedError("a GPU is lost")
+
+
+@pytest.fixture
+async def node(site, api, monkeypatch):
+    monkeypatch.setattr(bridges, "RETRY_SECONDS", 0.05)
+    site.poll_seconds = 0.1
+    async with attach_site(site, api) as made:
+        yield made
+
+
+def nvidia(questions, fault=None):
+    """Return a plugin that adds each call for several GPUs to ``questions``, and then raises ``fault``."""
+
+    def prefer(request, _devices):
+        if request.allocation_size > 1:
+            questions.append(request)
+            if fault:
+                raise fault
+        return request.available_deviceIDs[: request.allocation_size]
+
+    return replace(NVIDIA, prefer=prefer, start_seconds=0)
+
+
+async def learned(served):
+    await until(lambda: len(served.log.events("linked GPUs")) == 2, "the bridges of both NUMA nodes")
+
+
+@pytest.mark.parametrize(("way", "fault"), [("attached", CRASH), ("redirected", CRASH), ("attached", ERROR)])
+async def test_a_failed_call_is_not_repeated_after_restarts_of_plugin_and_daemon(node, way, fault):
+    async def is_reported():
+        return any("NVLink" in one["trouble"] for one in (await node.relay.page()).get("troubles", ()))
+
+    questions, relay = [], {"accept": [GPU]} if way == "redirected" else {}
+    async with node.serving(strategy=PACK, relay=relay) as served:
+        plugin = await (node.relay if relay else node).vendor(nvidia(questions, fault))
+        await served.shows(1, "numaplace_vendor_choices_total", result="failed")
+        if fault is CRASH:
+            await until(lambda: plugin.exited)
+            plugin.start()
+            await until(lambda: plugin.registered == 2 and node.kubelet.allocatable(GPU))
+        await until(is_reported)
+        for number in range(3):
+            await node.site.admit(f"p{number}", {GPU: 1})
+    async with node.serving(strategy=PACK, relay=relay):
+        await until(is_reported)
+    assert len(questions) == 1
+
+
+async def test_a_restarted_plugin_is_not_asked_about_the_same_gpus(node):
+    plugin = await node.vendor(nvidia(questions := []))
+    async with node.serving(strategy=PACK) as served:
+        first = await node.attached(GPU)
+        await learned(served)
+        await plugin.kill()
+        plugin.start()
+        await node.attached(GPU, but=first)
+        await served.listed(3)
+    assert len(questions) == 4
+
+
+async def test_no_call_is_made_under_spread_nor_while_a_pod_arrives(node):
+    plugin, go = await node.vendor(nvidia(questions := [])), asyncio.Event()
+
+    async def slow(_):
+        await go.wait()
+
+    plugin.service.allocate_hook = slow
+    async with node.serving(strategy="least-allocated") as served:
+        await node.attached(GPU)
+        await served.listed(3)
+        created(node.api, "p", {GPU: 1})
+        await known(served, "p")
+        http = {"address": served.node.services.config().http.address}
+        assert await served.node.apply(node.site.config(**node.settings(strategy=PACK, http=http)))
+        await served.listed(3)
+        admission = asyncio.create_task(node.site.admit("p", {GPU: 1}))
+        await until(lambda: plugin.asked("Allocate"))
+        served.clock.skip(2)
+        await served.listed(3)
+        assert not questions
+        go.set()
+        await admission
+        await learned(served)
