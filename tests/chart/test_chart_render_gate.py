@@ -243,3 +243,12 @@ def test_an_upgrade_that_reuses_a_releases_values(defaults: Path, tmp_path: Path
     ]
     assert gates[0] == gates[1] != []
     assert "%!" not in str(gated.manifests)
+
+
+def test_the_gate_has_ten_minutes_to_start() -> None:
+    (container,) = Rendered(template(MINIMAL, *ON)).one("Deployment")["spec"]["template"]["spec"][
+        "containers"
+    ]
+    probe = container["startupProbe"]
+    assert probe["httpGet"] == container["livenessProbe"]["httpGet"]
+    assert probe["periodSeconds"] * probe["failureThreshold"] == 600
