@@ -1,4 +1,7 @@
-"""What the gate costs ordinary pods, and a turn the kubelet. ``python -m bench`` applies the limits."""
+"""The gate's cost for ordinary pods and for the kubelet, and its checks under a CPU limit.
+
+``python -m bench`` applies the limits of the costs.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,8 @@ import re
 import signal
 import time
 from base64 import b64decode
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle, islice, permutations
 from pathlib import Path
@@ -15,13 +19,16 @@ from statistics import median
 
 import pytest
 import yaml
+from cluster.api import Json
 from cluster.builds import built
+from cluster.cpu_limit import cpu_limit
 from cluster.gated import MARKER, NAMESPACE, PODS, GatedCluster, Worker, setting
 from harness.pods import Pod, unique
 from harness.process import Process
 from harness.waiters import until
 
 ORDINARY, ROUNDS, ADMISSIONS = int(setting("ORDINARY", "600")), int(setting("BURSTS", "5")), 6
+GUARANTEED = 20
 NODE, SCHEDULER = "without-kubelet", "unlimited"
 ALLOWING_PORT = 10251
 ANY_TAINT = [{"operator": "Exists"}]
@@ -50,29 +57,58 @@ def _start_scheduler(cluster: GatedCluster) -> Process:
     return Process(command, file.with_suffix(".log"))
 
 
-def _bind_seconds(cluster: GatedCluster, scheduler: Process, count: int) -> float:
-    def create(name: str) -> None:
-        pod = Pod.of(name, {"memory": "16Mi"}).manifest()
-        pod["spec"] |= {"schedulerName": SCHEDULER, "tolerations": ANY_TAINT}
-        pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": NODE}
-        cluster.api.create(PODS, pod)
+@pytest.fixture
+def scheduler(gated: GatedCluster) -> Iterator[Process]:
+    """A scheduler without a rate limit, and the node for its ordinary pods."""
+    if not gated.api.exists(f"/api/v1/nodes/{NODE}"):
+        _add_node(gated)
+    process = _start_scheduler(gated)
+    try:
+        _bind_seconds(gated, process, 1)
+        yield process
+    finally:
+        process.kill()
 
+
+def _pod(kind: str, limits: Mapping[str, str | int], node: str) -> Json:
+    pod = Pod.of(unique(kind), limits).manifest()
+    pod["spec"] |= {"schedulerName": SCHEDULER, "tolerations": ANY_TAINT}
+    pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
+    return pod
+
+
+def _ordinary_pods(count: int) -> list[Json]:
+    return [_pod("ordinary", {"memory": "16Mi"}, NODE) for _ in range(count)]
+
+
+def _queue(cluster: GatedCluster, scheduler: Process, pods: Sequence[Json]) -> None:
+    """Pause the scheduler and create the pods, so that ``_bind_queued`` binds them in one burst."""
     scheduler.signal(signal.SIGSTOP)
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(create, [unique("ordinary") for _ in range(count)]))
+        list(pool.map(lambda pod: cluster.api.create(PODS, pod), pods))
+
+
+def _bind_queued(cluster: GatedCluster, scheduler: Process) -> float:
+    """Resume the scheduler, and return the seconds until all pods are bound."""
     scheduler.signal(signal.SIGCONT)
     began, unbound = time.monotonic(), f"{PODS}?fieldSelector=spec.nodeName%3D&limit=1"
     until(lambda: not cluster.api.items(unbound), "the bindings", every_seconds=0.1, limit_seconds=120)
-    seconds = time.monotonic() - began
+    return time.monotonic() - began
+
+
+def _bind_seconds(cluster: GatedCluster, scheduler: Process, count: int) -> float:
+    _queue(cluster, scheduler, _ordinary_pods(count))
+    seconds = _bind_queued(cluster, scheduler)
     cluster.clear()
     return seconds
 
 
 def _failed_open(cluster: GatedCluster) -> int:
+    """Return the reviews that got no response in time. The gate counts some of the same as ``error``."""
     found = re.findall(
         r"^apiserver_admission_webhook_fail_open_count\S* (\d+)", cluster.api.text("/metrics"), re.M
     )
-    return sum(map(int, found)) + cluster.metric("bindings_total")["error"]
+    return sum(map(int, found))
 
 
 @contextlib.contextmanager
@@ -94,30 +130,67 @@ def _allowing_webhook(cluster: GatedCluster) -> Iterator[None]:
 
 
 @pytest.mark.timeout(1800)
-def test_ordinary_pods(gated: GatedCluster) -> None:
-    _add_node(gated)
+def test_ordinary_pods(gated: GatedCluster, scheduler: Process) -> None:
     setups = {
         "alone": gated.without_webhook,
         "gate": contextlib.nullcontext,
         "webhook": lambda: _allowing_webhook(gated),
     }
-    scheduler, times = _start_scheduler(gated), {name: [] for name in setups}
-    try:
-        _bind_seconds(gated, scheduler, 1)
-        failed, ignored = dict.fromkeys(setups, 0), gated.metric("bindings_total")["ignored"]
-        for order in islice(cycle(permutations(setups)), ROUNDS):
-            for name in order:
-                before = _failed_open(gated)
-                with setups[name]():
-                    times[name].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
-                failed[name] += _failed_open(gated) - before
-    finally:
-        scheduler.kill()
+    times = {name: [] for name in setups}
+    failed, ignored = dict.fromkeys(setups, 0), gated.metric("bindings_total")["ignored"]
+    for order in islice(cycle(permutations(setups)), ROUNDS):
+        for name in order:
+            before = _failed_open(gated)
+            with setups[name]():
+                times[name].append(1000 * _bind_seconds(gated, scheduler, ORDINARY))
+            failed[name] += _failed_open(gated) - before
     print(f"\n{times}, failed open {failed}, {dict(gated.metric('bindings_total'))}")
     for name in ("gate", "webhook"):
         print(f"figure ordinary_{name}: {median(times[name]):.0f} ms (alone {median(times['alone']):.0f})")
     print(f"figure open: {failed['gate']} reviews (alone 0)")
     assert 0 < gated.metric("bindings_total")["ignored"] - ignored <= ROUNDS * ORDINARY
+
+
+def _unchecked(
+    cluster: GatedCluster, scheduler: Process, *, throttled: Sequence[Process], millicores: int
+) -> int:
+    """Bind a burst with Guaranteed pods at even distances, and return how many of them got no verdict.
+
+    If reviews have failed open, that is a lower bound: the API server may have missed a verdict.
+    """
+    pods, worker = [], cluster.workers[0]
+    for _ in range(GUARANTEED):
+        pods += _ordinary_pods(ORDINARY // GUARANTEED - 1)
+        pods.append(_pod("guaranteed", {"cpu": 2, "memory": "128Mi", MARKER: 1}, worker.name))
+    before, failed = cluster.metric("bindings_total"), _failed_open(cluster)
+    _queue(cluster, scheduler, pods)
+    with contextlib.ExitStack() as limits:
+        for process in throttled:
+            limits.enter_context(cpu_limit(process.pid, millicores))
+        seconds = _bind_queued(cluster, scheduler)
+    results = cluster.metric("bindings_total") - before
+    print(f"\n{seconds:.1f} s, failed open {_failed_open(cluster) - failed}, {dict(results)}")
+    cluster.wait_running(GUARANTEED)
+    print(f"pods by NUMA nodes: {dict(Counter(map(str, worker.numa_nodes().values())))}")
+    cluster.clear()
+    return GUARANTEED - results["steered"] - results["unsteered"]
+
+
+@pytest.mark.timeout(900)
+def test_a_throttled_gate_checks_each_guaranteed_pod(gated: GatedCluster, scheduler: Process) -> None:
+    unchecked = [
+        _unchecked(gated, scheduler, throttled=gated.replicas, millicores=100) for _ in range(ROUNDS)
+    ]
+    print(f"unchecked of {GUARANTEED}, with 100m for each replica: {unchecked}")
+    assert not any(unchecked)
+
+
+@pytest.mark.timeout(900)
+def test_a_throttled_api_server_fails_no_pod(gated: GatedCluster, scheduler: Process) -> None:
+    """Such a server gives up on reviews and binds pods late, so some stay unchecked. All must still run."""
+    server = [gated.plane.api_server]
+    unchecked = [_unchecked(gated, scheduler, throttled=server, millicores=250) for _ in range(ROUNDS)]
+    print(f"unchecked of {GUARANTEED}, with 250m for the API server: {unchecked}")
 
 
 def _kubelet_ms(cluster: GatedCluster, worker: Worker) -> float:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Network, ip_address
+from itertools import islice
 from typing import Final, NamedTuple
 
 from numaplace.util.errors import InputError
@@ -22,6 +23,9 @@ MAX_OF_ONE_ADDRESS: Final = 16
 PAUSE_SECONDS: Final = 0.01
 """Follows ``Limits.at_once`` connections: thousands a second must leave the loop time for its work."""
 
+WAIT_SECONDS: Final = 0.05
+"""Pause while connections must wait in the backlog. Each check takes CPU time from the open ones."""
+
 TRUSTED_SECONDS: Final = 900.0
 """The gate calls each daemon every five minutes."""
 
@@ -29,6 +33,15 @@ MAX_TRUSTED: Final = 32
 
 EXHAUSTED_SECONDS: Final = 0.5
 """Pause after a connection that could not be taken, for lack of descriptors or memory."""
+
+ENOUGH_ACTIVE: Final = 32
+ACTIVE_SECONDS: Final = 0.5
+"""While so many connections have been used within this time, only one more is taken in that time.
+
+An API server dials for each review that finds no free connection, but sends the review on the first one that
+becomes free. A TLS handshake costs the gate as much as three reviews. So a gate that falls behind catches up
+sooner on its open connections. Kept connections do not count, because they do not become free soon.
+"""
 
 _BACKLOG = 512
 
@@ -40,7 +53,8 @@ class Limits(NamedTuple):
     """``kept``: further connections, which wait for a turn and must not make room for others.
 
     With ``grace_seconds``, a connection makes room only after it has been idle for that long, because its
-    client may be sending the next request. New connections wait in the backlog meanwhile.
+    client may be sending the next request. New connections wait in the backlog meanwhile, and also while
+    ``ENOUGH_ACTIVE`` connections are in use.
     """
 
     most: int = MAX_CONNECTIONS
@@ -112,6 +126,7 @@ class Listener:
         self._kept: set[asyncio.Task[None]] = set()
         self._of_trusted: set[asyncio.Task[None]] = set()
         self._trusted_until: dict[str, float] = {}
+        self._taken_at = 0.0
         self._pause: asyncio.TimerHandle | None = None
         listening.settimeout(0)
         self._listen()
@@ -174,11 +189,11 @@ class Listener:
     def _take(self) -> None:
         pause_seconds, left = PAUSE_SECONDS, self._limits.at_once
         while left:
-            idle = None
-            if self._limits.grace_seconds and len(self._clients) >= self._limits.most:
-                idle = self._longest_idle()
-                if idle is None:
-                    break
+            is_full = self._limits.grace_seconds and len(self._clients) >= self._limits.most
+            idle = self._longest_idle() if is_full else None
+            if (is_full and idle is None) or self._has_enough_active():
+                pause_seconds = WAIT_SECONDS
+                break
             try:
                 client, (address, *_) = self._socket.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
@@ -197,6 +212,13 @@ class Listener:
             self._clients[self._start(client, address)] = share
         self._loop.remove_reader(self._socket)
         self._pause = self._loop.call_later(pause_seconds, self._listen)
+
+    def _has_enough_active(self) -> bool:
+        since = self._loop.time() - ACTIVE_SECONDS
+        if not self._limits.grace_seconds or self._taken_at <= since:
+            return False
+        last_used = islice(reversed(self._clients), ENOUGH_ACTIVE)
+        return sum(self._activity[task].used_at > since for task in last_used) == ENOUGH_ACTIVE
 
     def _longest_idle(self) -> asyncio.Task[None] | None:
         """Return the connection that has been idle the longest, if its grace period is over."""
@@ -234,5 +256,6 @@ class Listener:
 
         task = asyncio.create_task(serve(), name="http")
         task.add_done_callback(ended)
-        self._activity[task] = _Activity(client, self._loop.time())
+        self._taken_at = self._loop.time()
+        self._activity[task] = _Activity(client, self._taken_at)
         return task
