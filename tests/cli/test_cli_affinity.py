@@ -72,24 +72,25 @@ def test_the_terms_of_a_pod_with_gpus_and_a_vf(affinity):
     first = ["free.first gpu NotIn 0 1", "free.first vf NotIn 0"]
     assert [(weight, *map(short, expressions)) for weight, expressions in terms_of(result)] == [
         (100,),
-        (33, "free.aligned gpu NotIn 0 1"),
-        (66, *first),
-        (66, "free.first gpu Lt 2", "free.other gpu Gt 1", "free.other vf NotIn 0"),
-        (66, "free.first vf Lt 1", "free.other vf Gt 0", "free.other gpu NotIn 0 1", first[0]),
         (99, "leftover.pack gpu Gt 0", *first),
         (99, "leftover.pack gpu Gt 1", *first),
         (99, "leftover.pack gpu Gt 2", *first),
         (99, "leftover gpu Gt 1", "leftover.pack gpu Gt 0", *first),
         (99, "leftover gpu In 2", "leftover.pack gpu Gt 0", *first),
+        (66, *first),
+        (66, "free.first gpu Lt 2", "free.other gpu Gt 1", "free.other vf NotIn 0"),
+        (66, "free.first vf Lt 1", "free.other vf Gt 0", "free.other gpu NotIn 0 1", first[0]),
+        (33, "free.aligned gpu NotIn 0 1"),
     ]
 
 
 @pytest.mark.parametrize("case", [one for one in CASES if one["request"]], ids=lambda case: case["id"])
 def test_the_term_that_karpenter_requires_is_empty(case, affinity):
-    """It takes the heaviest, and any one of several with that weight."""
+    """It takes the heaviest, and keeps the order of equal weights only in a sorted list."""
     terms = terms_of(affinity(manifest(case)))
     heaviest = max(weight for weight, _ in terms)
     assert [expressions for weight, expressions in terms if weight == heaviest] == [[]]
+    assert terms == sorted(terms, key=lambda term: -term[0])
 
 
 def test_json_names_the_workloads_with_devices(affinity):

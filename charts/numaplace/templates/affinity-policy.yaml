@@ -208,9 +208,9 @@ spec:
     - name: weightedTerms
       expression: >-
         variables.fitsWithoutDevices.map(term, [dyn(99), dyn(term)]) +
-        variables.leadingFits.map(term, [dyn(size(variables.whole) == 1 ? 99 : 33), dyn(term)]) +
+        variables.fuller.map(term, [dyn(99), dyn(term)]) +
         variables.restFits.map(term, [dyn(66), dyn(term)]) +
-        variables.fuller.map(term, [dyn(99), dyn(term)])
+        variables.leadingFits.map(term, [dyn(size(variables.whole) == 1 ? 99 : 33), dyn(term)])
     # Karpenter requires the heaviest term. Schedulers skip an empty one.
     - name: emptyTerm
       expression: '{"weight": dyn(100), "preference": dyn({})}'

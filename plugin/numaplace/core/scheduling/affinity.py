@@ -86,7 +86,7 @@ def preferred_terms(request: Request, *, pack: bool) -> tuple[Term, ...]:
     if not request.devices:
         return tuple(_avoid_without_devices(request))
     packing = _pack(request) if pack and request.can_be_packed else ()
-    return (*_avoid(request), *packing)
+    return (*packing, *_avoid(request))
 
 
 def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
@@ -95,9 +95,12 @@ def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
     Karpenter requires the heaviest term that an existing or a new node meets (``newPodRequirements``). With
     one of ours, it would launch and keep nodes for the sake of their fit labels. The empty term outweighs
     them, and requires nothing. Schedulers skip it (``NewPreferredSchedulingTerms``).
+
+    Karpenter's sort can reorder equal weights unless the list is sorted already. So the weights fall, and a
+    term of ``MAX_WEIGHT`` that a user puts in front stays there.
     """
     written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {}}]
-    for term in terms:
+    for term in sorted(terms, key=lambda term: -term.weight):
         expressions = list(map(_expression, term.requirements))
         written.append({"weight": term.weight, "preference": {"matchExpressions": expressions}})
     return written
