@@ -139,7 +139,8 @@ class Fresh:
         self.shell("kubectl delete pods --all --grace-period=1")
         # In one request: kubectl would delete a stream's thousand Events one by one.
         self.site.api.delete("/api/v1/namespaces/default/events")
-        self.shell(f"kubectl delete --ignore-not-found -f {REDIRECTION}")
+        if self.site.api.exists("/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"):
+            self.shell(f"kubectl delete --ignore-not-found -f {REDIRECTION}")
         self.shell(f"helm uninstall numaplace --namespace {NAMESPACE} --ignore-not-found")
         names = (NAMESPACE, GPU_OPERATOR.namespace, SRIOV_OPERATOR.namespace)
         paths = [f"/api/v1/namespaces/{name}" for name in names]
