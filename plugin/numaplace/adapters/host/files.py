@@ -81,13 +81,15 @@ def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
 
 @contextmanager
 def noting_trouble() -> Iterator[list[str]]:
-    """Collect what could not be read though it may be there, while the context is open."""
+    """Collect what could not be read though it may be there. An enclosing context gets it too."""
     found: list[str] = []
     token = _trouble.set(found)
     try:
         yield found
     finally:
         _trouble.reset(token)
+        if (enclosing := _trouble.get()) is not None:
+            enclosing.extend(found)
 
 
 def _note(path: StrPath, error: OSError) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from numaplace.adapters.host.files import exists, names_in, noting_trouble, read_text, to_int
+from numaplace.adapters.host.files import exists, names_in, read_text, to_int
 from numaplace.adapters.host.roots import HostRoots
 
 _HOST_NET = "1/net"
@@ -38,13 +38,6 @@ def default_route_carriers(roots: HostRoots) -> Mapping[str, str] | None:
                 found[name] = device
                 waiting += _below(name, roots.sysfs / "class/net")
     return found
-
-
-def routes_error(roots: HostRoots) -> str:
-    """Return why the routes cannot be read although they are mounted, as under SELinux; else ""."""
-    with noting_trouble() as errors:
-        read_text(roots.procfs / _HOST_NET / "route")
-    return next(iter(errors), "")
 
 
 def may_carry_routes(name: str, roots: HostRoots) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from numaplace.adapters.host.files import existing_directories
-from numaplace.adapters.host.host_routes import default_route_carriers, may_carry_routes, routes_error
+from numaplace.adapters.host.files import existing_directories, noting_trouble
+from numaplace.adapters.host.host_routes import default_route_carriers, may_carry_routes
 from numaplace.adapters.host.numa import NumaCheck
 from numaplace.adapters.host.pci import PciBus, PciFunction
 from numaplace.adapters.host.places import PciPlaces
@@ -58,8 +58,10 @@ class SriovSource:
         functions = tuple(self._bus.functions(classes=(NETWORK_CLASS,), all_vfs=True))
         self._pfs = self._read_pfs(functions)
         self._had_vfs.update(function.address for function in functions if function.numvfs)
-        self._uplinks = default_route_carriers(self._roots)
-        self._routes_error = routes_error(self._roots)
+        with noting_trouble() as errors:
+            self._uplinks = default_route_carriers(self._roots)
+        # The routes can be mounted and still unreadable, as under SELinux.
+        self._routes_error = next(iter(errors), "")
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()
         paths = {address: self._places.path_of(address) for address in self._pfs}
