@@ -30,7 +30,8 @@ VALUES = {
 
 @pytest.fixture(scope="module")
 def chart(tmp_path_factory):
-    return render(VALUES, tmp_path_factory.mktemp("values"))
+    # Only an API server without MutatingAdmissionPolicy gets the mutating webhook.
+    return render(VALUES, tmp_path_factory.mktemp("values"), "--kube-version=1.35.0")
 
 
 def rows(heading):
