@@ -123,7 +123,7 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
     assert "a recreated pod can be split again" in " ".join(
         fresh.shell("kubectl numaplace report").out.split()
     )
-    write_values(fresh, merged(*map(yaml.safe_load, re.findall(VALUES, assessment))))
+    write_values(fresh, yaml.safe_load(printed_values(assessment)))
     readme.run("rollout status")
     wait_for_rollout(fresh)
     wait_until_serving(fresh)
