@@ -9,12 +9,7 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.channel import new_server, start_server, to_the_end, unix_target
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
-from numaplace.adapters.kubelet.plugin.service import (
-    LAST_CALL_SECONDS,
-    DevicePluginService,
-    ErrorCallback,
-    PluginHandler,
-)
+from numaplace.adapters.kubelet.plugin.service import DevicePluginService, ErrorCallback, PluginHandler
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity, socket_name
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
@@ -97,8 +92,7 @@ class PluginServer:
 
     async def finish_calls(self) -> None:
         """Answer the open calls and end the streams, after the kubelet has turned to another endpoint."""
-        await self.idle(LAST_CALL_SECONDS)
-        self._service.drain()
+        await self._service.drain_after_calls()
 
     async def stop(self, grace_seconds: float) -> None:
         """Let calls in flight finish, end the streams without a message, remove the socket.

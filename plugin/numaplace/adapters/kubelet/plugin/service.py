@@ -145,6 +145,11 @@ class DevicePluginService:
         self._draining = True
         self._handler.board.wake()
 
+    async def drain_after_calls(self) -> None:
+        """End the streams once the open calls are answered, or after ``LAST_CALL_SECONDS``."""
+        await self.idle(LAST_CALL_SECONDS)
+        self.drain()
+
     async def drain_between_calls(self, timeout_seconds: float) -> None:
         """End the streams when the kubelet is least likely to call, because it then cancels its calls.
 
