@@ -45,9 +45,9 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
 from numaplace.adapters.kubelet.attach_records import AttachRecord, RecordFile, process_name, record_files
 from numaplace.adapters.kubelet.channel import answer_of, new_server, open_channel, serving, unix_target
 from numaplace.adapters.kubelet.checkpoint import registered_devices
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, REGISTRY_FOLDER, VERSION
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, VERSION
 from numaplace.adapters.kubelet.plugin_names import allows_several_streams
-from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, sockets_in
+from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -157,7 +157,7 @@ class HandBack:
         if self.superseded:
             return True
         directory, record = self._directory, self._record
-        sockets = _plugin_sockets(directory)
+        sockets = plugin_sockets(directory)
         if not any(has_listener(path) for path in sockets if path.name not in record.socket_names):
             return False
         async with asyncio.timeout(CALL_SECONDS):
@@ -255,10 +255,6 @@ class HandBack:
         return {"resource": self._record.resource, "endpoint": self._socket.name}
 
 
-def _plugin_sockets(directory: Path) -> list[Path]:
-    return [*sockets_in(directory), *sockets_in(directory.parent / REGISTRY_FOLDER)]
-
-
 def new_record(
     directory: Path, resource: ResourceName, *, socket: Path, kubelet: SocketIdentity, device_ids: Ids
 ) -> AttachRecord:
@@ -269,7 +265,7 @@ def new_record(
         plugin=socket_identity(socket),
         kubelet=kubelet,
         device_ids=device_ids,
-        socket_names=frozenset(path.name for path in _plugin_sockets(directory)),
+        socket_names=frozenset(path.name for path in plugin_sockets(directory)),
         daemon=process_name(os.getpid()),
     )
 

@@ -41,7 +41,7 @@ def certain_sockets(
     the known plugins. Reads directories; never raises.
     """
     places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
-    sockets = [path for place in places for path in sockets_in(place)]
+    sockets = [path for place in places for path in _sockets_in(place)]
     matches = {}
     for resource in resources:
         patterns = [named[resource]] if resource in named else socket_patterns(resource)
@@ -79,7 +79,12 @@ def vendor_at(socket: Path, resource: ResourceName) -> str:
     return plugin.vendor if plugin and fnmatchcase(resource, plugin.resources) else ""
 
 
-def sockets_in(directory: Path) -> list[Path]:
+def plugin_sockets(directory: Path) -> list[Path]:
+    """Return other plugins' sockets in a device-plugin directory, and in the registry beside it."""
+    return [*_sockets_in(directory), *_sockets_in(directory.parent / REGISTRY_FOLDER)]
+
+
+def _sockets_in(directory: Path) -> list[Path]:
     """Return the sockets of other plugins; none if the directory cannot be read."""
     try:
         with os.scandir(directory) as entries:

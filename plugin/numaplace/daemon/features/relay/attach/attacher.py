@@ -35,7 +35,7 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, KUBELET_
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.hand_back import HandBack, new_record
 from numaplace.adapters.kubelet.plugin_names import allows_several_streams
-from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, sockets_in
+from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -310,7 +310,7 @@ class Attacher:
             facts.poller.refresh_allocatable()
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
         vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
-        sockets = [path for one in self._directories for path in sockets_in(one)] if vacant else []
+        sockets = plugin_sockets(rules.kubelet_directory) if vacant else []
         found, shared = match_sockets(devices, sockets, named=rules.sockets)
         results = await asyncio.gather(
             *(self._try(name, found[name], shared, kubelet=kubelet, devices=devices[name]) for name in vacant)

@@ -15,7 +15,7 @@ from pathlib import Path
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.connections import kubelet_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
-from numaplace.adapters.kubelet.plugin_sockets import sockets_in
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
 from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.daemon.features.relay.attach.find import match_sockets
@@ -36,7 +36,8 @@ class Survey:
 
     def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
         """Return the listening sockets that are new, unless their names belong to the other resources."""
-        new = [path for path in _sockets(rules) if socket_identity(path) != self.sockets.get(path)]
+        present = plugin_sockets(rules.kubelet_directory)
+        new = [path for path in present if socket_identity(path) != self.sockets.get(path)]
         found, _ = match_sockets(other_resources, new, named=rules.sockets)
         return sorted(filter(has_listener, set(new).difference(*found.values())))
 
@@ -51,7 +52,7 @@ def take_survey(
     """Survey the sockets; this blocks. ``redirected`` are the plugins that have registered with numaplace."""
     directory = rules.kubelet_directory
     connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
-    sockets = {path: socket_identity(path) for path in _sockets(rules)}
+    sockets = {path: socket_identity(path) for path in plugin_sockets(directory)}
     resources = {*allocatable, *registered_devices(directory)} - {MARKER, *rules.served, *redirected}
     found, _ = match_sockets(resources, list(sockets), named=rules.sockets)
     without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
@@ -63,7 +64,3 @@ def take_survey(
     if connections is None:
         return Survey(sockets, surplus, None, frozenset())
     return Survey(sockets, surplus, connections.table, connections.to(plugin))
-
-
-def _sockets(rules: RelayRules) -> list[Path]:
-    return [*sockets_in(rules.kubelet_directory), *sockets_in(rules.kubelet_registry)]
