@@ -34,7 +34,12 @@ async def command(*argv):
 async def outputs(served, site, paths):
     await served.poller.live(timeout_seconds=60)
     found = {path: json.loads((await served.page(path))[1]) for path in paths}
-    for line in (*FLEET, "inspect", "topology"):
+    # Later versions must derive these outputs from the recorded /state. A second one has another age.
+    daemons = site.root / "daemons"
+    daemons.write_text(f"worker {json.dumps(found['/state'])}\n")
+    for line in FLEET:
+        found[line] = await command(*line.split(), "--daemons", str(daemons))
+    for line in ("inspect", "topology"):
         found[line] = await command(*line.split(), "--config", str(site.root / "config.yaml"))
     series = {" ".join([name, *sorted(dict(labels))]) for name, labels in await served.scrape()}
     found["/metrics"] = dict.fromkeys(sorted(series), 0)

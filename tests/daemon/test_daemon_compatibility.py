@@ -1,4 +1,7 @@
-"""The checkout against the record of each release in ``cases/released``; ``make record`` adds one."""
+"""The checkout against the record of each release in ``cases/released``; ``make record`` adds one.
+
+The tests also run on a new record of the checkout, as they will at its release.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ import pytest
 from daemon_site import MACHINE, build_site
 from numaplace.core.pinning.annotation import from_annotation, to_annotation
 from numaplace.daemon.features.relay.memory import VendorMemory
+from record_release import record
 from released_nodes import FLEET, OWN_DIRECTORY, SCENARIOS, command
 
 ROOT = Path(__file__).parents[2]
@@ -23,6 +27,7 @@ CORRECTED = {
     "a8285d8": r'config nri.sharedMin = "1"',
 }
 """Lines of a record that a correction has changed; CHANGELOG.md tells users about each."""
+CHECKOUT = "checkout"
 
 
 def recorded(name):
@@ -30,15 +35,38 @@ def recorded(name):
 
 
 def each_release(name):
-    files = recorded(name)
-    return pytest.mark.parametrize("file", files.values(), ids=files)
+    releases = [*recorded(name), CHECKOUT]
+    return pytest.mark.parametrize("file", [(one, name) for one in releases], ids=releases, indirect=True)
 
 
-OUTPUTS = {
-    (release, scenario): outputs
-    for release, file in recorded("outputs.json").items()
-    for scenario, outputs in json.loads(file.read_text()).items()
-}
+@pytest.fixture(scope="module")
+def new_record(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("record") / CHECKOUT
+    record(directory)
+    return directory
+
+
+@pytest.fixture
+def file(request):
+    release, name = request.param
+    return request.getfixturevalue("new_record") / name if release == CHECKOUT else recorded(name)[release]
+
+
+@pytest.fixture(scope="module")
+def outputs(new_record):
+    return OUTPUTS | read_outputs({CHECKOUT: new_record / "outputs.json"})
+
+
+def read_outputs(files):
+    return {
+        (release, scenario): outputs
+        for release, file in files.items()
+        for scenario, outputs in json.loads(file.read_text()).items()
+    }
+
+
+OUTPUTS = read_outputs(recorded("outputs.json"))
+WITH_STATE = [key for key in OUTPUTS if "/state" in OUTPUTS[key]] + [(CHECKOUT, name) for name in SCENARIOS]
 
 
 @each_release("interface.txt")
@@ -70,14 +98,14 @@ def test_a_released_relay_file_is_read_whole(file, root):
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
-async def test_no_released_field_route_or_label_is_missing(root, scenario):
+async def test_no_released_field_route_or_label_is_missing(root, outputs, scenario):
     found = await SCENARIOS[scenario](root)
     series = found.pop("/metrics")
     names = {entry.split()[0] for entry in series}
     current = set(interface.fields(found))
     paths = {path for path, _ in current}
-    for release in (release for release, name in OUTPUTS if name == scenario):
-        released = dict(OUTPUTS[release, scenario])
+    for release in (release for release, name in outputs if name == scenario):
+        released = dict(outputs[release, scenario])
         # A counter has no series before its first event, so only series that exist are compared.
         assert {entry for entry in released.pop("/metrics") if entry.split()[0] in names} <= series.keys()
         missing = set(interface.fields(released)) - current
@@ -86,9 +114,9 @@ async def test_no_released_field_route_or_label_is_missing(root, scenario):
         )
 
 
-@pytest.mark.parametrize("key", [key for key in OUTPUTS if "/state" in OUTPUTS[key]], ids="-".join)
-async def test_commands_read_a_released_daemon(root, key):
-    released = OUTPUTS[key]
+@pytest.mark.parametrize("key", WITH_STATE, ids="-".join)
+async def test_commands_read_a_released_daemon(root, outputs, key):
+    released = outputs[key]
 
     async def respond(reader, writer):
         path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
