@@ -120,9 +120,7 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
     groups = assessed(fresh, containers=len(sizes))
     assessment = readme.run("assess")
     assert [(one["nodes"], one["oldKubelet"]) for one in groups] == [([new.name, old.name], False)]
-    assert "a recreated pod can be split again" in " ".join(
-        fresh.shell("kubectl numaplace report").out.split()
-    )
+    assert "so a new pod can be split" in " ".join(fresh.shell("kubectl numaplace report").out.split())
     write_values(fresh, yaml.safe_load(printed_values(assessment)))
     readme.run("rollout status")
     wait_for_rollout(fresh)

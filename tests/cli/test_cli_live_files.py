@@ -177,6 +177,55 @@ def test_a_restart_is_enough_only_if_the_new_pod_is_placed(run, changes, enough)
     assert ("a restart is enough" in text, "assess" in text) == (enough, not enough)
 
 
+def running(*pods, **changes):
+    """Return a node with 4 served GPUs per NUMA node. A pod is its containers' (GPUs by NUMA node, CPUs)."""
+
+    def container(number, gpus, cpus):
+        held = [{"resource": GPU, "numaNodes": [numa], "count": n} for numa, n in enumerate(gpus) if n]
+        return {"name": f"c{number}", "devices": held, "cpus": cpus}
+
+    listed = [
+        {"namespace": "n", "name": f"p{at}", "containers": [container(n, *one) for n, one in enumerate(each)]}
+        for at, each in enumerate(pods)
+    ]
+    devices = [{"resource": GPU, "numaNodes": [numa], "healthy": 4} for numa in (0, 1)]
+    return {"a": PLAIN | {"policy": "none", "devices": devices, "pods": listed, "served": [GPU]} | changes}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "advice"),
+    [
+        (running([((4, 0), "1")], [((0, 1), "2")]), "use an aligning policy"),
+        (running([((4, 0), "1")], [((0, 1), "2")], policy="best-effort"), "a restart is enough"),
+        (running([((3, 0), "1")], [((0, 1), "2")]), "a restart is enough"),
+        (running([((3, 0), ""), ((0, 3), ""), ((1, 1), "")]), "other containers may take the room"),
+        (running([((1, 0), ""), ((1, 1), "")]), "a restart is enough"),
+    ],
+)
+def test_a_restart_is_not_advised_for_a_pod_that_is_split_again(run, nodes, advice):
+    text = " ".join(run(nodes, "report")[1].split())
+    assert advice in text
+    assert ("is enough" in text) == ("is enough" in advice)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "request_", "caveat"),
+    [
+        (running(), "gpu=2,cpu=1", ""),
+        (running(followsCpus=False), "gpu=2,cpu=1", "do not follow the CPUs"),
+        (running(memory=PLAIN["machineMemory"]), "gpu=1,memory=1Gi", "do not follow the memory"),
+        (running(policy=None), "gpu=2,cpu=1", "the policy is unknown"),
+        (running(served=[]), "gpu=2", "does not choose"),
+        (running(served=[]), "gpu=1", ""),
+        (running([((0, 4), "")], served=[]), "gpu=2", ""),
+    ],
+)
+def test_fit_says_why_a_pod_may_miss_the_room(run, nodes, request_, caveat):
+    [node] = json.loads(run(nodes, "fit", request_, "-o", "json")[1])["nodes"]
+    assert (node["aligns"], len(node["caveats"])) == ("now", bool(caveat))
+    assert caveat in "".join(node["caveats"])
+
+
 def test_the_report_states_the_age_of_its_oldest_data(run):
     nodes = {"a": PLAIN | {"ageSeconds": 0.2}, "b": PLAIN | {"ageSeconds": 7.1}}
     assert "up to 8 s old" in run(nodes, "report")[1]

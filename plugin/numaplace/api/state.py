@@ -172,7 +172,8 @@ class State(Endpoint, frozen=True):
     resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
     ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
     hides which GPUs and NICs share a switch. ``strict`` is true if ``placement.policy`` rejects pods.
-    ``age_seconds`` is the time since the kubelet's List. Older daemons omit these two, and ``plugins``.
+    ``age_seconds`` is the time since the kubelet's List. ``follows_cpus`` is true if the daemon can put
+    devices beside predicted CPUs. Older daemons omit these three, and ``plugins``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -202,6 +203,7 @@ class State(Endpoint, frozen=True):
     plugins: Plugins | None = None
     strict: bool | None = None
     age_seconds: float | None = None
+    follows_cpus: bool | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

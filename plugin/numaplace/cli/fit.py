@@ -8,13 +8,14 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from numaplace.api.state import DRA
+from numaplace.cli.advice import advise
 from numaplace.cli.cause import MOST_ADVISED_NODES, cause_document, cause_lines, pods_document
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
 from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.evictions import held_by
-from numaplace.core.explain.room import Room, find_room, rejection_cause
+from numaplace.core.explain.room import Room, rejection_cause
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import (
     CPU,
@@ -148,22 +149,13 @@ def _answers(nodes: Iterable[FleetNode], request: Amounts) -> Iterator[Answer]:
 
 
 def _answer(node: FleetNode, request: Amounts) -> Answer:
-    if node.view is None:
+    if node.state is None or node.view is None:
         problem = node.problem or "its kubelet has not responded yet"
         return Answer(node.name, Room(0, problem=problem, known=False), {})
-    room = find_room(node.view, request)
-    caveats = tuple(feature.why for feature in (node.state.off if node.state else ()) if feature.part == DRA)
-    return Answer(
-        node.name, room, held_by(node.view.snapshot, room.leaving), caveats + claim_caveats(node, request)
-    )
-
-
-def claim_caveats(node: FleetNode, request: Amounts) -> tuple[str, ...]:
-    """Return a clause if the request has claimed devices and the kubelet's managers choose the rest."""
-    claimed = [name for name in node.state.claimed if name in request] if node.state else []
-    if not claimed or len(claimed) == len(request) or (node.view and node.view.nri):
-        return ()
-    return (f"the kubelet does not align with claimed devices ({', '.join(claimed)}); see nri.mode",)
+    advice = advise(node.state, node.view, request=request)
+    room, without_dra = advice.room, (feature.why for feature in node.state.off if feature.part == DRA)
+    caveats = tuple(filter(None, (*without_dra, *advice.doubts, room.alternative)))
+    return Answer(node.name, room, held_by(node.view.snapshot, room.leaving), caveats)
 
 
 def pods_text(held: Mapping[PodKey, Amounts], names: Collection[ResourceName]) -> str:
@@ -211,15 +203,21 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
         if nodes:
             where = _nodes_text(nodes)
             lines.append(f"{name} is not counted on {where}: the kubelet takes it from any NUMA node there.")
-    for caveat in sorted({caveat for answer in answers for caveat in answer.caveats}):
-        nodes = sorted(answer.name for answer in answers if caveat in answer.caveats)
-        lines.append(f"On {_nodes_text(nodes)}, {caveat}.")
+    lines += caveat_lines((answer.name, caveat) for answer in answers for caveat in answer.caveats)
     causes: dict[str, list[str]] = {}
     for answer in answers:
         if answer.cause is not None:
             causes.setdefault(" ".join(cause_lines(answer.cause)), []).append(answer.name)
     lines += [f"On {_nodes_text(nodes)}: {text}" for text, nodes in causes.items()]
     return "\n\n".join((table, "\n".join(lines)))
+
+
+def caveat_lines(caveats: Iterable[tuple[str, str]]) -> list[str]:
+    """Return one sentence for each distinct clause of these (node, clause) pairs."""
+    nodes: dict[str, set[str]] = {}
+    for node, caveat in caveats:
+        nodes.setdefault(caveat, set()).add(node)
+    return [f"On {_nodes_text(sorted(nodes[caveat]))}, {caveat}." for caveat in sorted(nodes)]
 
 
 def _nodes_text(nodes: Sequence[str]) -> str:

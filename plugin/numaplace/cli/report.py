@@ -5,15 +5,16 @@ from __future__ import annotations
 import math
 import time
 from argparse import ArgumentParser
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from numaplace.api.state import State
+from numaplace.cli.advice import Advice, advise, claim_doubts
 from numaplace.cli.cause import pods_document
 from numaplace.cli.console import Console, command_parser
-from numaplace.cli.fit import claim_caveats, pods_text
+from numaplace.cli.fit import caveat_lines, pods_text
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import GPU_HEADINGS, gpus_document, gpus_text
 from numaplace.cli.table import NOTHING, filled, render_table
@@ -21,13 +22,13 @@ from numaplace.cli.unknowns import Unknowns
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.located import kinds_of
-from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import Amounts, PodKey, is_extended_resource
+from numaplace.core.model.mask import nodes_of, width
+from numaplace.core.model.names import Amounts, PodKey, ResourceName
 from numaplace.core.model.ranges import ranges
-from numaplace.core.model.text import counted, listed
+from numaplace.core.model.text import counted
 from numaplace.core.state.gpu_nics import GpuNics, gpu_nics
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology, misaligned_containers
-from numaplace.core.topology_manager.options import PolicyName
+from numaplace.core.state.view import NodeView
 
 DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
 """The last line. The kubectl plugin leaves it out with ``--watch``."""
@@ -35,18 +36,19 @@ DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A container; ``room`` is where it would be aligned if its pod were recreated.
-
-    ``unplaced`` are its resources that neither numaplace nor the kubelet would take from that room.
-    """
+    """A container, and the ``advice`` for recreating its pod. ``held`` is of the pods to evict."""
 
     node: str
     found: Misaligned
     amounts: Amounts
     created_seconds: int
-    room: Room
+    advice: Advice
     held: Mapping[PodKey, Amounts]
-    unplaced: tuple[str, ...]
+
+    @property
+    def caveats(self) -> list[str]:
+        room = self.advice.room
+        return list(filter(None, (*self.advice.doubts, room.alternative))) if room.mask else []
 
 
 def parser() -> ArgumentParser:
@@ -98,7 +100,8 @@ def main(argv: Sequence[str], console: Console) -> int:
         parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
         if teams:
             parts.append(gpus_text([one for _, one in teams]))
-        parts += map(filled, (*_unplaced_text(cases), *unknowns.lines()))
+        caveats = caveat_lines((case.node, caveat) for case in cases for caveat in case.caveats)
+        parts += map(filled, (*caveats, *unknowns.lines()))
         parts.append(problems_text(failed))
         if ages:
             parts.append(DATA_AGE.format(seconds=math.ceil(max(ages))))
@@ -113,39 +116,31 @@ def _cases(node: FleetNode) -> Iterator[Case]:
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
     for found in misaligned_containers(snapshot, kinds_of(node.view.located)):
         amounts = amounts_with_topology(snapshot, found.container)
-        room = find_room(node.view, amounts, but={found.pod.key})
-        if room.mask and (caveats := claim_caveats(node, amounts)):
-            room = Room(0, problem=f"a restart may not help: {caveats[0]}")
-        held, unplaced = held_by(snapshot, room.leaving), _unplaced(node.state, amounts)
-        yield Case(node.name, found, amounts, created[found.pod.key], room, held, unplaced)
+        advice = advise(node.state, node.view, request=amounts, but={found.pod.key})
+        if advice.room.mask and (doubt := next(claim_doubts(node.state, amounts), "")):
+            advice = replace(advice, room=Room(0, problem=f"a restart may not help: {doubt}"))
+        if advice.room.mask and not _has_room_for_siblings(node.view, found, leaving=advice.room.leaving):
+            advice = replace(advice, doubts=(*advice.doubts, "a pod's other containers may take the room"))
+        held = held_by(snapshot, advice.room.leaving)
+        yield Case(node.name, found, amounts, created[found.pod.key], advice, held)
 
 
-def _unplaced(state: State, amounts: Amounts) -> tuple[str, ...]:
-    # Under NRI the policy is numaplace's own, which has no say in other plugins' devices.
-    if state.policy not in (None, PolicyName.NONE) and not state.nri:
-        return ()
-    devices = set(filter(is_extended_resource, amounts)).difference(state.claimed)
-    if not (devices or state.nri):
-        return tuple(sorted(amounts))
-    return tuple(sorted(devices.difference(state.served)))
-
-
-def _unplaced_text(cases: Sequence[Case]) -> Iterator[str]:
-    if nodes := sorted({case.node for case in cases if case.unplaced}):
-        resources = sorted({name for case in cases for name in case.unplaced})
-        yield (
-            f"On {listed(nodes)}, numaplace does not choose {listed(resources)}, so a recreated pod can be "
-            "split again. For the chart values that change this, run: kubectl numaplace assess"
-        )
+def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequence[PodKey]) -> bool:
+    """Return whether the whole pod fits where the container does. Its containers are admitted one by one."""
+    each = [Counter(amounts_with_topology(view.snapshot, one)) for one in found.pod.containers]
+    if sum(map(bool, each)) == 1:
+        return True
+    room = find_room(view, sum(each, Counter[ResourceName]()), but={found.pod.key, *leaving})
+    return not room.leaving and width(room.mask) == found.needed
 
 
 def _remedy(case: Case) -> str:
-    restart = "none, but a restart may not help" if case.unplaced else "none: a restart is enough"
-    return case.room.problem or pods_text(case.held, case.amounts) or restart
+    restart = "none, but a restart may not help" if case.advice.doubts else "none: a restart is enough"
+    return case.advice.room.problem or pods_text(case.held, case.amounts) or restart
 
 
 def _document(case: Case) -> dict[str, Any]:
-    found, room = case.found, case.room
+    found, room = case.found, case.advice.room
     created = datetime.fromtimestamp(case.created_seconds, UTC).isoformat().replace("+00:00", "Z")
     return {
         "node": case.node,
@@ -158,7 +153,8 @@ def _document(case: Case) -> dict[str, Any]:
         "couldBeOn": list(nodes_of(room.mask)),
         "leaving": pods_document(case.held),
         "problem": room.problem,
-        "unplacedResources": list(case.unplaced),
+        "unplacedResources": list(case.advice.unplaced),
+        "caveats": case.caveats,
     }
 
 

@@ -98,11 +98,34 @@ def test_memory_of_two_numa_nodes_ties_them() -> None:
 @pytest.mark.parametrize(
     "request_", [{GPU: 6, CPU: 2}, {GPU: 6, MEMORY: GIB}, {CPU: 10}, {MEMORY: 40 * GIB}], ids=str
 )
-@pytest.mark.parametrize("policy", [PolicyName.NONE, PolicyName.BEST_EFFORT])
-def test_memory_of_one_numa_node_blocks_a_wide_request(request_, policy) -> None:
+def test_memory_of_one_numa_node_blocks_a_wide_request(request_) -> None:
     narrow = pod("narrow", memory=(MemoryBlock(MEMORY, GIB, (1,)),))
-    found = find_room(node(narrow, pod("other", "0a", cpus=(1,)), policy=policy), request_)
+    found = find_room(node(narrow, pod("other", "0a", cpus=(1,)), policy=PolicyName.BEST_EFFORT), request_)
     assert (found.mask, leaving(found.leaving)) == (0b11, {"narrow"})
+
+
+FILLS_0 = pod("a", "0a", "0b", "0c", "0d", cpus=(1, 2))
+NARROW = pod("narrow", memory=(MemoryBlock(MEMORY, GIB, (1,)),))
+
+
+@pytest.mark.parametrize(
+    ("pods", "request_", "mask", "gone", "names_remedy"),
+    [
+        pytest.param([pod("a", "0a", cpus=(1,))], {GPU: 1, CPU: 2}, 0b01, set(), False, id="beside"),
+        pytest.param([FILLS_0], {GPU: 1, CPU: 2}, 0b01, {"a"}, True, id="cpus-apart"),
+        pytest.param([FILLS_0], {GPU: 1, MEMORY: GIB}, 0b01, {"a"}, True, id="memory-apart"),
+        pytest.param(
+            [FILLS_0, pod("b", "1a")], {GPU: 4, CPU: 2}, 0b01, {"a"}, False, id="not-the-lighter-pod"
+        ),
+        pytest.param([], {CPU: 8}, 0, set(), True, id="memory-apart-from-cpus"),
+        pytest.param([NARROW], {GPU: 6, CPU: 2}, 0b11, set(), False, id="memory-need-not-span"),
+        pytest.param([NARROW], {MEMORY: 40 * GIB}, 0b11, {"narrow"}, False, id="memory-must-span"),
+    ],
+)
+def test_under_the_policy_none_the_managers_choose_alone(pods, request_, mask, gone, names_remedy) -> None:
+    found = find_room(node(*pods, policy=PolicyName.NONE), request_)
+    assert (found.mask, leaving(found.leaving)) == (mask, gone)
+    assert ("aligning policy" in found.problem + found.alternative) == names_remedy
 
 
 def test_tied_memory_blocks_exclusive_cpus_although_the_request_names_no_memory() -> None:

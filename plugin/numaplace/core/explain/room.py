@@ -1,7 +1,7 @@
 """Where a node could align a request, now or after evicting pods. The result is advice for people.
 
 Counts propose the pods to evict. The reimplemented kubelet managers then check each proposal, so no advice
-leads to a request that the kubelet would still spread.
+leads to a request that the node's own policy would still split.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from numaplace.core.prediction.harm import Prediction, harm
 from numaplace.core.prediction.model import KubeletModel, model_of
 from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.predict import predict
-from numaplace.core.prediction.request import Request
+from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.prediction.state import ManagersState, StateUnknown, state_of
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
@@ -40,13 +40,18 @@ NO_LIMIT = 1 << 60
 MAX_TRIES = 4
 """How many sets of pods to evict the managers check, smallest first."""
 
+ALIGNING_REMEDY = "use an aligning policy or nri.mode: exclusive"
+_NO_EVICTION = "no eviction was found that would help"
+_UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {ALIGNING_REMEDY}"
+
 
 @dataclass(frozen=True, slots=True)
 class Room:
     """The ``mask`` of the NUMA nodes that would hold the request after evicting the pods ``leaving``.
 
     The mask is 0 if nothing helps, or if that is not ``known``; ``problem`` is a clause that says why.
-    ``uncounted`` are the requested resources that no manager of this node pins.
+    ``uncounted`` are the requested resources that no manager of this node pins. ``alternative`` is a
+    clause on a remedy that needs no eviction.
     """
 
     mask: int
@@ -54,6 +59,7 @@ class Room:
     problem: str = ""
     uncounted: tuple[ResourceName, ...] = ()
     known: bool = True
+    alternative: str = ""
 
 
 def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ()) -> Room:
@@ -77,7 +83,11 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
     if not total:
         return Room(now.topology.mask, uncounted=uncounted)
     try:
-        return replace(_room(node, _Judge(model, wanted), now, but=but), uncounted=uncounted)
+        if model.policy is PolicyName.NONE and not node.nri and any(map(is_compute, total)):
+            room = _unaligned_room(node, model, wanted=wanted, but=but)
+        else:
+            room = _room(node, _Judge(model, wanted), now, but=but)
+        return replace(room, uncounted=uncounted)
     except _UnknownError as unknown:
         return Room(0, problem=str(unknown), uncounted=uncounted, known=False)
 
@@ -113,7 +123,28 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
     for leaving in evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
-    return Room(0, problem="no eviction was found that would help")
+    return Room(0, problem=_NO_EVICTION)
+
+
+def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
+    """Return the room in which the static managers' own choices happen to meet the devices."""
+    # Placement would add a seventh to the start of each command, and few nodes need it.
+    from numaplace.core.explain.unaligned import landing_mask
+
+    def landing(snapshot: Snapshot) -> int:
+        state = _state(model, snapshot)
+        return landing_mask(model, wanted, state=state, snapshot=snapshot, located=node.located)
+
+    now = node.without(but)
+    if mask := landing(now):
+        return Room(mask)
+    judge = _Judge(model, wanted)
+    if_aligning = _room(node, judge, now, but=but)
+    has_room = if_aligning.mask and not if_aligning.leaving
+    for leaving in evictions(now, judge.total, spread=False)[:MAX_TRIES]:
+        if mask := landing(node.without({*but, *leaving})):
+            return Room(mask, leaving, alternative=f"there is room now, but {_UNALIGNED}" if has_room else "")
+    return Room(0, problem=_UNALIGNED if if_aligning.mask else _NO_EVICTION)
 
 
 class _UnknownError(Exception):
@@ -149,33 +180,33 @@ class _Judge:
             return True
         if self._refuses:
             return False
-        self._best = predict(self._lenient, self._state(empty), self._wanted)
+        self._best = predict(self._lenient, _state(self._lenient, empty), self._wanted)
         return self._best.admitted
 
     def mask(self, snapshot: Snapshot) -> int:
         """Return the NUMA nodes on which the request would be aligned, 0 for none."""
         if self._best is None:
             return self._preferred(snapshot)
-        found = predict(self._lenient, self._state(snapshot), self._wanted)
+        found = predict(self._lenient, _state(self._lenient, snapshot), self._wanted)
         return 0 if harm(found, instead_of=self._best) else self._nodes(found)
 
     def _preferred(self, snapshot: Snapshot) -> int:
-        forecast = Forecast(
-            self._strict, self._state(snapshot), strategic=self._strict.options, budget=Budget(NO_LIMIT)
-        )
+        state = _state(self._strict, snapshot)
+        forecast = Forecast(self._strict, state, strategic=self._strict.options, budget=Budget(NO_LIMIT))
         found = forecast.outcome(self._wanted)
         return self._nodes(found) if found.admitted else 0
 
     def _nodes(self, found: Prediction) -> int:
         return found.mask or self._strict.topology.mask
 
-    def _state(self, snapshot: Snapshot) -> ManagersState:
-        assert self._strict.cpu is not None  # noqa: S101 - ``find_room`` has checked it
-        assert self._strict.memory is not None  # noqa: S101
-        state = state_of(_merged(snapshot), cpu=self._strict.cpu, memory=self._strict.memory)
-        if isinstance(state, StateUnknown):
-            raise _UnknownError(state.what)
-        return state
+
+def _state(model: KubeletModel, snapshot: Snapshot) -> ManagersState:
+    assert model.cpu is not None  # noqa: S101 - ``find_room`` has checked it
+    assert model.memory is not None  # noqa: S101
+    state = state_of(_merged(snapshot), cpu=model.cpu, memory=model.memory)
+    if isinstance(state, StateUnknown):
+        raise _UnknownError(state.what)
+    return state
 
 
 def _merged(snapshot: Snapshot) -> Snapshot:

@@ -1,0 +1,74 @@
+"""What ``fit`` and ``report`` may promise: a room, and the reasons why a new pod may miss it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from numaplace.api.state import State
+from numaplace.core.explain.room import ALIGNING_REMEDY, Room, find_room
+from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName
+from numaplace.core.model.text import listed
+from numaplace.core.prediction.request import is_compute
+from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """``doubts`` are clauses; without any, the container is aligned once ``room.leaving`` have left.
+
+    ``unplaced`` are the resources that neither numaplace nor the kubelet aligns.
+    """
+
+    room: Room
+    doubts: tuple[str, ...] = ()
+    unplaced: tuple[ResourceName, ...] = ()
+
+
+def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[PodKey] = ()) -> Advice:
+    """Judge one container on a node, where the pods ``but`` count as deleted."""
+    room = find_room(view, request, but=but)
+    devices = sorted(name for name in request if not is_compute(name) and name not in state.claimed)
+    # Under NRI the policy is numaplace's own, which has no say in other plugins' devices.
+    kubelet_aligns = state.policy not in (None, PolicyName.NONE) and not state.nri
+    doubts = list(claim_doubts(state, request))
+    if kubelet_aligns:
+        return Advice(room, tuple(doubts))
+    if room.mask not in (0, view.topology.mask):
+        after = view.without({*but, *room.leaving})
+        elsewhere = view.topology.mask & ~room.mask
+        counted = {name: n for name, n in request.items() if after.usage(name, room.mask).allocatable}
+        may_stray = [name for name in devices if after.usage(name, elsewhere).free]
+        doubts += _policy_doubts(state, counted, may_stray=may_stray)
+    to_place = devices if devices or state.nri else sorted(request)
+    return Advice(room, tuple(doubts), tuple(name for name in to_place if name not in state.served))
+
+
+def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
+    claimed = [name for name in state.claimed if name in request]
+    if claimed and len(claimed) < len(request) and not state.nri:
+        yield f"the kubelet does not align with claimed devices ({', '.join(claimed)}); see nri.mode"
+
+
+def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:
+    """Yield the doubts without an aligning policy.
+
+    ``counted`` resources have NUMA nodes. Those that ``may_stray`` also have free devices outside the room.
+    """
+    if sum(counted.values()) == 1:
+        return  # A single device is aligned wherever it is.
+    # The oldest daemons report only the resources of their configuration.
+    served = state.served if state.served or state.plugins else state.strategies
+    if unserved := [name for name in may_stray if name not in served]:
+        yield (
+            f"numaplace does not choose {listed(unserved)}, so a new pod can be split; "
+            "for the chart values that change this, run kubectl numaplace assess"
+        )
+    elif state.nri or not any(map(is_compute, counted)):
+        return
+    elif state.policy is None:
+        yield "the policy is unknown, and may not align CPUs and memory; run kubectl numaplace doctor"
+    elif may_stray and (CPU not in counted or state.follows_cpus is False):
+        pinned = "CPUs" if CPU in counted else "memory"
+        yield f"the policy is none, and devices do not follow the {pinned}; {ALIGNING_REMEDY}"
