@@ -56,10 +56,7 @@ def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh)
     assert float(alone) >= float(packed) == 0
 
     (fresh.checkout / "values.yaml").write_text(printed_values(assessment))
-    assert yaml.safe_load(printed_values(assessment)) == {
-        "goal": "pack",
-        "config": {"cluster": {"legacyFitLabels": False}},
-    }
+    assert yaml.safe_load(printed_values(assessment)) == {"goal": "pack"}
     readme.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
     assert node.held()[small] == before[0]

@@ -32,6 +32,12 @@ for word; do
     before=$previous previous=$word
 done
 
+case $output in *'{{define "amounts"}}'*)
+    keyword=${output#*'{{range .items}}'}
+    exec grep -s "^${keyword%% *} " "$site/said/rollout.out"
+    ;;
+esac
+
 case "$1 $2" in
 "auth can-i") if listed refused "$3 $4$subresource"; then echo no; else echo yes; fi ;;
 "get pods")

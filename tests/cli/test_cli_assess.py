@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import re
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,7 +24,6 @@ from numaplace.simulate.simulator.run import Simulator
 
 GPU, VF = "nvidia.com/gpu", "intel.com/vf"
 STATIC = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,16"}
-FEW_LABELS = {"cluster": {"legacyFitLabels": False}}
 
 
 def state(running, *, resource=GPU, kubelet=None, policy="none", unpinned=(), numa_nodes=2, minor=0, **more):
@@ -65,12 +65,12 @@ PILED = [pod(f"upf-{i}", [f"0{'abc'[i]}"], resource=VF, cpus=range(1 + 4 * i, 5 
 
 
 @pytest.fixture
-def assess(tmp_path):
-    def run(states, *options, code=0):
-        file = tmp_path / "daemons"
-        file.write_text("".join(f"{name} {text}\n" for name, text in states.items()))
+def assess(monkeypatch):
+    def run(states, *options, code=0, objects=()):
+        lines = [*(f"{name} {text}" for name, text in states.items()), "---", *objects]
+        monkeypatch.setattr("sys.stdin", io.StringIO("\n".join(lines)))
         out, err = io.StringIO(), io.StringIO()
-        assert main(["assess", "--daemons", str(file), *options], Console(out=out, err=err, env={})) == code
+        assert main(["assess", "--daemons", "-", *options], Console(out=out, err=err, env={})) == code
         text = out.getvalue() or err.getvalue()
         return json.loads(text) if "json" in options else text
 
@@ -95,13 +95,12 @@ def test_packing_would_keep_the_large_job_on_one_numa_node(assess):
     assert group["recommended"]["values"] == {
         "goal": "pack",
         "relay": {"vendors": ["nvidia"]},
-        "config": FEW_LABELS,
     }
 
 
 def test_the_goal_is_enough_where_all_kubelets_allow_attaching(assess):
     (group,) = assess({f"n{one}": state(SCATTERED, minor=one) for one in (37, 38)}, "-o", "json")["groups"]
-    assert group["recommended"]["values"].keys() == {"goal", "config"}
+    assert group["recommended"]["values"] == {"goal": "pack"}
 
 
 @pytest.mark.parametrize(("minor", "optional"), [(34, {}), (36, {"gate": {"enabled": False}})])
@@ -112,7 +111,7 @@ def test_the_goal_is_enough_before_1_37_and_the_gate_stays_where_it_may_add_the_
     found = assess({"n": state(SCATTERED, minor=minor, plugins=plugins, strict=False)}, "-o", "json")
     (group,) = found["groups"]
     assert (group["oldKubelet"], group["foreignResources"]) == (False, [])
-    assert group["recommended"]["values"] == {"goal": "pack", "config": FEW_LABELS}
+    assert group["recommended"]["values"] == {"goal": "pack"}
     assert found["optionalValues"] == optional
 
 
@@ -159,7 +158,7 @@ def test_the_gate_would_spread_pods_under_an_aligning_policy(assess):
         "gate most-allocated": {"cpu": 80, VF: 50},
         "gate least-allocated": {"cpu": 0, VF: 0},
     }
-    assert group["recommended"]["values"] == {"goal": "spread", "config": FEW_LABELS}
+    assert group["recommended"]["values"] == {"goal": "spread"}
 
 
 def test_nri_would_pin_guaranteed_pods_on_a_node_without_devices(assess):
@@ -174,7 +173,7 @@ def test_nri_would_pin_guaranteed_pods_on_a_node_without_devices(assess):
     assert estimates(group, "emptyNumaNodes")["nri least-allocated"] == 0
     assert group["recommended"]["values"] == {
         "goal": "spread",
-        "config": {"nri": {"mode": "exclusive"}, **FEW_LABELS},
+        "config": {"nri": {"mode": "exclusive"}},
     }
 
 
@@ -395,3 +394,75 @@ def test_the_gate_is_optional_only_if_no_node_needs_it(assess, other, optional):
 def test_a_gate_that_is_off_is_not_mentioned(assess, gated):
     node = state([], minor=37, strict=False, gated=gated, **PACKING)
     assert ("binding gate" in assess({"n": node})) == gated
+
+
+def last_command(text):
+    return shlex.split(text.replace("\\\n", "").splitlines()[-1])
+
+
+def settings(text):
+    return [word for word in last_command(text) if "=" in word]
+
+
+def objects_of(node, room_millis, *, request="250m", limits="limits", release="np"):
+    """Return the kubectl plugin's lines for a node whose job leaves so much CPU to the daemons."""
+    return [
+        f"allocatable {node} node,cpu=8,pods=110",
+        f"requests {node} app,cpu={8000 - room_millis}m",
+        f"requests {node} app,cpu={request}",
+        f"daemon-pod {node} infra/np-numaplace/{release} app,cpu={request} {limits}",
+    ]
+
+
+def test_the_text_ends_with_one_command_for_all_groups(assess):
+    states = {"new": state([], minor=37), "old": state([], minor=30), "down": "! pod Pending"}
+    assert shlex.join(last_command(assess(states, objects=objects_of("new", 1000)))) == (
+        "helm upgrade np charts/numaplace --namespace infra --reuse-values --wait --set goal=pack "
+        "--set 'relay.vendors={nvidia}' --set relay.redirect=false --set resources.requests.cpu=500m"
+    )
+
+
+@pytest.mark.parametrize(
+    ("room_millis", "daemon", "chosen", "warned"),
+    [
+        (1000, {}, "500m", False),
+        (999, {}, None, False),
+        (999, {"request": "20m"}, "250m", False),
+        (350, {}, "100m", False),
+        (349, {}, None, True),  # 100m fit twice, but not beside the present daemon.
+        (199, {"request": "20m"}, None, False),
+        (39, {"request": "20m"}, None, True),
+        (2000, {"request": "1"}, None, False),
+        (2000, {"limits": "limits,cpu=250m"}, None, False),
+    ],
+)
+def test_the_cpu_request_fits_twice_on_the_fullest_node(assess, room_millis, daemon, chosen, warned):
+    objects = [*objects_of("idle", 8000, **daemon), *objects_of("full", room_millis, **daemon)]
+    text = assess({"idle": state([], minor=37)}, objects=objects)
+    assert dict(one.split("=") for one in settings(text)).get("resources.requests.cpu") == chosen
+    assert ("evict a pod on full," in text) == warned
+
+
+@pytest.mark.parametrize("unread", ["allocatable", "requests", ""])
+def test_the_cpu_request_stays_if_the_room_is_unknown(assess, unread):
+    objects = [line for line in objects_of("n", 8000) if not line.startswith(unread)]
+    text = assess({"n": state([], minor=37)}, objects=objects)
+    assert settings(text) == ["goal=pack"]
+    assert "request stays as it is" in text
+
+
+def test_the_command_has_the_goal_of_most_nodes_and_nri_only_if_all_need_it(assess):
+    cpus = {f"db-{n}": state([], resource=None) for n in range(3)}
+    assert settings(assess(cpus)) == ["goal=spread", "config.nri.mode=exclusive"]
+    gpus, vfs = state([], minor=37), state([], resource=VF, minor=37, policy="single-numa-node")
+    assert settings(assess({**cpus, "a": gpus, "b": gpus, "c": vfs})) == ["goal=pack"]
+    assert settings(assess({**cpus, "a": gpus, "b": vfs, "c": vfs})) == ["goal=spread"]
+
+
+def test_there_is_no_command_without_a_change_or_without_the_chart(assess):
+    assert "helm upgrade" not in assess({"n": state([], **PACKING)})
+    assert "helm upgrade" not in assess({"n": state([])}, objects=objects_of("n", 8000, release=""))
+
+
+def test_a_malformed_line_of_the_kubectl_plugin_is_named(assess):
+    assert 'invalid line "requests n app,cpu=x"' in assess({}, objects=["requests n app,cpu=x"], code=2)

@@ -532,6 +532,20 @@ def test_assess_runs_in_one_pod_with_its_options(plugin: Plugin) -> None:
     assert plugin.ran() == [["numaplace", "assess", "--strategy", "least-allocated", "--daemons", "-"]]
 
 
+def test_doctor_gets_the_requests_of_its_node_and_assess_those_of_all(plugin: Plugin) -> None:
+    lines = ["strategy numaplace/np OnDelete 0"]
+    for node in ("a.b", "a-b"):
+        lines += [f"allocatable {node} node,cpu=4", f"requests {node} app,cpu=1"]
+        lines += [f"daemon-pod {node} numaplace/np/np app,cpu=1"]
+    said = {"np-1": ("fine\n", "", 0), "rollout": ("\n".join(lines), "", 0)}
+    plugin.site([pod("a.b", "np-1")], said=said)
+    assert plugin("doctor").code == 0
+    (rollout,) = plugin.objects().rollouts
+    assert (rollout.daemon.node, rollout.free["cpu"], rollout.surges) == ("a.b", 3000, False)
+    assert plugin("assess").code == 0
+    assert set((plugin.folder / "stdin").read_text().partition("---")[2].strip().splitlines()) == set(lines)
+
+
 def test_each_is_asked_where_they_do_not_answer_each_other(plugin: Plugin) -> None:
     """A NetworkPolicy may be between them."""
     pods = (*TWO, pod("worker-3", "np-3", phase="Pending", ready="", address=""))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import textwrap
 import time
 import zlib
@@ -19,6 +20,7 @@ from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, rea
 from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
 from numaplace.cli.table import BOLD, filled, paint
 from numaplace.cli.unknowns import Unknowns, gaps_of
+from numaplace.cli.upgrade_command import upgrade_lines
 from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
@@ -27,6 +29,7 @@ from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.measures import Measures, combined, measure
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.doctor.rollout import parse_rollouts
 from numaplace.simulate.assessment import (
     STRATEGIES,
     NodeKind,
@@ -59,7 +62,6 @@ NO_SETTING = "numaplace cannot change placement here without a change of the kub
 GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
-LEGACY_LABELS = "Leave out legacyFitLabels if your manifests have an affinity that numaplace 0.4.0 printed."
 OLD_KUBELET = (
     "The kubelet is too old for attaching to the plugin of {resources}, or its version is unknown. "
     "numaplace cannot attach to that plugin on {nodes}."
@@ -87,8 +89,8 @@ GATE_OPTIONAL = (
 REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
 FOREIGN = "numaplace does not choose {resources}, also in the estimate. {reason} (docs/relay.md)."
 DIFFERENT_ADVICE = (
-    "The advice differs between nodes, but goal applies to all. Use nodeConfigs for the exceptions "
-    "(docs/install.md), or see one strategy's figures with --strategy."
+    "The advice differs between nodes, but a chart value applies to all. Use nodeConfigs for the "
+    "exceptions (docs/install.md), or see one strategy's figures with --strategy."
 )
 NEXT_STEP = {
     Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their "
@@ -139,6 +141,12 @@ class Assessed:
     advice: Setting | None
     redirection: Redirection
 
+    @property
+    def settled(self) -> bool:
+        """Whether there is nothing to change: no advice, or every node follows it."""
+        group = self.group
+        return self.advice is None or (group.active[self.advice] == len(group.names) and not group.unserved)
+
 
 class Pace:
     """Limits the replays' time, and reports progress in lines: ``kubectl exec`` is no terminal."""
@@ -165,8 +173,8 @@ def parser() -> ArgumentParser:
     made = command_parser(
         "assess",
         "Shows how many containers are split over NUMA nodes and how unevenly the NUMA nodes are used.\n"
-        "Then replays the running pods under each setting that the nodes allow, and prints the chart\n"
-        "values to use. It changes nothing, and works with daemons that only observe.",
+        "Then replays the running pods under each setting that the nodes allow, and prints the helm\n"
+        "command for the best one. It changes nothing, and works with daemons that only observe.",
         epilog="example: numaplace assess --strategy least-allocated",
     )
     add_fleet_options(made)
@@ -225,6 +233,7 @@ def main(argv: Sequence[str], console: Console) -> int:
                 )
             del group.sample[arguments.sample :]
     strategies = (Strategy(arguments.strategy),) if arguments.strategy else STRATEGIES
+    rollouts = parse_rollouts(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
     vendors = {vendor for group in groups.values() for vendor in group.vendors}
     redirection = Redirection(tuple(sorted(vendors)), mixed)
     pace, assessed = Pace(console), []
@@ -240,13 +249,16 @@ def main(argv: Sequence[str], console: Console) -> int:
         console.say_result({**document, "optionalValues": optional}, arguments.output)
     else:
         parts = [part for one in assessed for part in _text(one, colour=console.colour)]
-        if len({one.advice.strategy for one in assessed if one.advice}) > 1:
+        if len({_release_wide(one.advice) for one in assessed if one.advice}) > 1:
             parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
         if optional:
             parts.append(_prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  "))))
         if any(one.results for one in assessed):
             parts += [LEGEND, _prose(ESTIMATE)]
-        console.say("\n\n".join(filter(None, (*parts, _prose(problems_text(skipped))))))
+        parts.append(_prose(problems_text(skipped)))
+        if values := _common_values(assessed):
+            parts.append(_prose(with_installed_paths("\n".join(upgrade_lines(values, rollouts)))))
+        console.say("\n\n".join(filter(None, parts)))
     return 0
 
 
@@ -343,8 +355,27 @@ def _values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
         values["relay"] = {"vendors": list(redirection.vendors)}
         if redirection.mixed:
             values["relay"]["redirect"] = False
-    if not group.active:
-        values.setdefault("config", {})["cluster"] = {"legacyFitLabels": False}
+    return values
+
+
+def _release_wide(advice: Setting) -> tuple[bool, Strategy]:
+    """Return the parts of an advice in which groups can conflict: whether it needs NRI, and the strategy."""
+    return advice.enforcement is Enforcement.NRI, advice.strategy
+
+
+def _common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
+    """Return the values of the advice that most nodes share; none if those nodes already follow it.
+
+    NRI changes the CPUs of every pod, so it is chosen only if all groups need it.
+    """
+    advised = [(one, one.advice) for one in assessed if one.advice]
+    nodes = Counter(_release_wide(advice) for one, advice in advised for _ in one.group.names)
+    without_nri = [(needs_nri, strategy) for needs_nri, strategy in nodes if not needs_nri]
+    chosen = max(without_nri or nodes, key=lambda choice: nodes[choice], default=None)
+    values: dict[str, Any] = {}
+    for one, advice in advised:
+        if _release_wide(advice) == chosen and not one.settled:
+            values |= _values(one, advice)
     return values
 
 
@@ -383,7 +414,7 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         elif not (kind.unlocated_gpus or kind.foreign):
             yield with_installed_paths(NO_SETTING)
         return
-    settled = group.active[advice] == len(group.names) and not group.unserved
+    settled = assessed.settled
     if not settled:
         yield f'use "{_title(advice, kind)}". {_gain(assessed, advice)}'
     elif group.unknowns:
@@ -403,9 +434,7 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         )
         step = with_installed_paths("\n".join(_next_steps(assessed, advice)))
         values = textwrap.indent(yaml_text(_values(assessed, advice)), "  ")
-        yield f"Add these chart values:\n{values}{OVERRIDDEN if switches else step}"
-        if not group.active:
-            yield LEGACY_LABELS
+        yield f"Recommended chart values:\n{values}{OVERRIDDEN if switches else step}"
     elif any(one.split or one.far or one.far_nics for one in group.now):
         yield "Running pods are not moved. To see which to recreate, run: kubectl numaplace report"
     unpinned = any(one.unpinned for one in group.now)

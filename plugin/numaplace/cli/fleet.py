@@ -157,7 +157,7 @@ def _read_list(file: str) -> dict[str, str | bytes]:
 
 def _lines(stream: Iterable[str], *, where: str) -> Iterator[tuple[str, str | bytes]]:
     for number, line in enumerate(stream, start=1):
-        if line.strip() == "---":  # ``explain`` reads a manifest from the rest.
+        if line.strip() == "---":  # ``explain`` and ``assess`` read the rest.
             return
         if not line.strip():
             continue

@@ -1,7 +1,7 @@
 """The objects that ``kubectl numaplace doctor`` collects, and passes to the ``doctor`` of each node.
 
 A daemon may not list Nodes, policies or webhooks, so the plugin reads them with its user's credentials. It
-sends only names, never a pod's spec. Each line has a keyword and a value, which a shell can write safely::
+sends only names and requests. Each line has a keyword and a value, which a shell can write safely::
 
     node worker-1
     daemon worker-1
@@ -14,7 +14,7 @@ sends only names, never a pod's spec. Each line has a keyword and a value, which
     unread validating
 
 The plugin itself finds the stranded plugins and their unused policies, because its ``cleanup`` has to repair
-them when no daemon is left.
+them when no daemon is left. ``doctor.rollout`` describes further lines.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from enum import StrEnum
 
+from numaplace.doctor import rollout
 from numaplace.util.errors import InputError
 
 
@@ -75,6 +76,8 @@ class ClusterObjects:
     """The MutatingWebhookConfigurations that add the affinity, and have a ``caBundle``."""
     probe: str
     """The API server's response to a dry-run binding to ``node``."""
+    rollouts: tuple[rollout.Rollout, ...]
+    """The rollouts on ``node``."""
     unread: frozenset[str]
     """Each ``Listing`` that failed. Its objects are unknown, not absent."""
     unserved: frozenset[str]
@@ -114,7 +117,8 @@ def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:
         webhooks=take("webhook"),
         affinity_webhooks=take("affinity-webhook"),
         probe=" ".join(take("probe")),
+        rollouts=rollout.parse_rollouts(text.splitlines(), source=source),
         unread=frozenset(take("unread")),
         unserved=frozenset(take("unserved")),
-        unknown_keywords=tuple(values),
+        unknown_keywords=tuple(keyword for keyword in values if keyword not in rollout.KEYWORDS),
     )

@@ -17,9 +17,12 @@ from numaplace.doctor.vendors import EXAMPLE_POLICY
 _CLEANUP = "kubectl numaplace cleanup"
 _PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/upgrade.md, With GitOps"
 _NEEDED_FOR = {
-    Listing.PODS: ("pods of all namespaces", "redirected device plugins and other nodes' fit labels"),
+    Listing.PODS: (
+        "pods of all namespaces",
+        "redirected device plugins, other nodes' fit labels and the room for an upgrade",
+    ),
     Listing.REDIRECTIONS: ("the chart's policies or DaemonSets", "unused redirections"),
-    Listing.NODES: ("Nodes", "stale fit labels and missing devices"),
+    Listing.NODES: ("Nodes", "stale fit labels, missing devices and the room for an upgrade"),
     Listing.WEBHOOKS: ("ValidatingWebhookConfigurations", "the binding gate"),
     Listing.MUTATING: ("MutatingAdmissionPolicies", "the policies for the redirection and the affinity"),
     Listing.VALIDATING: ("ValidatingAdmissionPolicies", "the policy that confines the daemons"),
@@ -33,6 +36,7 @@ def installation(facts: Facts) -> Iterator[Finding]:
     yield from _unchecked(objects)
     yield from _not_handed_back(objects)
     yield from _redirections(objects)
+    yield from _room_for_upgrade(objects)
     has_gate = bool(facts.config.gate.service_account)
     yield from _gate(objects, expected=has_gate)
     # The daemon's endpoint also shows a setting from its flags, which doctor's configuration lacks.
@@ -99,6 +103,18 @@ def _redirections(objects: ClusterObjects) -> Iterator[Finding]:
             f"MutatingAdmissionPolicy {listed(objects.unused_redirections)}",
             f"{_CLEANUP} deletes it. {_PRUNE}",
         )
+
+
+def _room_for_upgrade(objects: ClusterObjects) -> Iterator[Finding]:
+    for rollout in objects.rollouts:
+        if rollout.surges and (lacking := rollout.lacking()):
+            yield Finding.warning(
+                "upgrade-evicts",
+                f"an upgrade with maxSurge would evict a pod on node {rollout.daemon.node}",
+                f"insufficient {listed(lacking)} for a second pod of DaemonSet {rollout.daemon.owner}",
+                "upgrade when the node has room, or change the chart's updateStrategy: "
+                "see docs/upgrade.md#the-handover",
+            )
 
 
 def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:

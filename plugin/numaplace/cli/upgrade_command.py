@@ -1,0 +1,79 @@
+"""The ``helm upgrade`` command with which ``assess`` ends, and the daemon's CPU request in it."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from numaplace.core.model.names import CPU
+from numaplace.core.model.text import listed
+from numaplace.doctor.rollout import Rollout
+
+CPU_REQUESTS_MILLIS = (500, 250, 100)
+"""Where jobs use every core, a larger request starts pods sooner (docs/internals/benchmarks.md)."""
+DOCUMENTED_NAME = "numaplace"
+ROOM_UNKNOWN = (
+    "The daemon's CPU request stays as it is. To choose one, kubectl numaplace assess needs permission to "
+    "list Nodes and the pods of all namespaces."
+)
+NO_ROOM = (
+    "Warning: the upgrade can evict a pod on {nodes}, where a second daemon pod does not fit. To avoid that, "
+    "see docs/upgrade.md#the-handover."
+)
+CPU_CHOSEN = "A CPU request of {millis}m fits twice on each node now, as a rollout of the daemons requires."
+APPLY = (
+    "Run this command in numaplace's source directory. Also put its values into your values.yaml, or the "
+    "next upgrade with that file undoes them."
+)
+
+
+def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Iterator[str]:
+    """Yield notes and then the command, for each Helm release. Daemons without the chart get neither."""
+    releases: dict[tuple[str, str], list[Rollout]] = defaultdict(list)
+    for one in rollouts:
+        if one.daemon.release:
+            releases[one.daemon.namespace, one.daemon.release].append(one)
+    if not rollouts:
+        releases[DOCUMENTED_NAME, DOCUMENTED_NAME] = []
+    for (namespace, release), own in sorted(releases.items()):
+        settings = list(_settings(values))
+        if not own or any(one.free is None for one in own):
+            yield ROOM_UNKNOWN
+        elif millis := _cpu_request(own):
+            settings.append(f"resources.requests.cpu={millis}m")
+            yield CPU_CHOSEN.format(millis=millis)
+        elif full := [one.daemon.node for one in own if one.lacking()]:
+            yield NO_ROOM.format(nodes=listed(full))
+        yield APPLY
+        helm = shlex.join(("helm", "upgrade", release, "charts/numaplace", "--namespace", namespace))
+        options = (f"    --set {shlex.quote(one)}" for one in settings)
+        yield " \\\n".join((f"  {helm} --reuse-values --wait", *options))
+
+
+def _cpu_request(rollouts: Sequence[Rollout]) -> int | None:
+    """Return the largest request that fits twice on each node; ``None`` to keep the present one."""
+    # A request above the limit is invalid, and one below it can change the pod's QoS class.
+    if any(one.daemon.has_cpu_limit for one in rollouts):
+        return None
+    present = max(one.daemon.requests.get(CPU, 0) for one in rollouts)
+    fitting = (
+        millis
+        for millis in (*CPU_REQUESTS_MILLIS, present)
+        if not any(one.lacking(cpu_millis=millis) for one in rollouts)
+    )
+    largest = max(fitting, default=present)
+    return None if largest == present else largest
+
+
+def _settings(values: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
+    """Yield each value in the syntax of Helm's ``--set``."""
+    for key, value in values.items():
+        if isinstance(value, Mapping):
+            yield from _settings(value, f"{prefix}{key}.")
+        elif isinstance(value, list):
+            yield f"{prefix}{key}={{{','.join(value)}}}"
+        else:
+            yield f"{prefix}{key}={value if isinstance(value, str) else json.dumps(value)}"
