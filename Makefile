@@ -111,6 +111,7 @@ check: $(STAMP)
 	$(BIN)/lint-imports --no-cache
 	proto/generate.sh --check
 	$(BIN)/python -m charts.version --check
+	$(BIN)/python -m charts.vendors --check
 	$(BIN)/python -m charts.schema --check
 	$(BIN)/python -m charts.readme --check
 	$(BIN)/python -m charts.dashboard --check
@@ -130,9 +131,10 @@ study: $(STAMP)
 proto: $(STAMP)
 	proto/generate.sh
 
-# The copies of the version, and the chart's schema, README and dashboard.
+# The copies of the version and of the table of vendors, and the chart's schema, README and dashboard.
 schema: $(STAMP)
 	$(BIN)/python -m charts.version
+	$(BIN)/python -m charts.vendors
 	$(BIN)/python -m charts.schema
 	$(BIN)/python -m charts.readme
 	$(BIN)/python -m charts.dashboard

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from numaplace.core.model.device import Device
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import CPU, Amounts, DeviceId, ResourceName
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import PciPath
 from numaplace.simulate.scenario.records import Machine, NumaNode
 

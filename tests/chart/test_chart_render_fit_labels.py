@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from chart_tools import CHART, HelmError, load, render
-from numaplace.core.scheduling import keys, legacy, request
+from numaplace.core.scheduling import keys, legacy
 
 IMAGE = {"image": {"repository": "example.com/numaplace"}}
 OFF = {"config": {"cluster": {"fitLabels": False}}}
@@ -92,8 +92,7 @@ def test_the_policies_have_the_limits_of_the_daemon():
     )
     most_labels = 1 + legacy.MAX_RESOURCES * (2 + len(legacy.CPUS_BESIDE) + len(legacy.FEWEST_CPUS))
     most_labels += 5 * keys.MAX_RESOURCES + 3 * len(keys.COMPUTE)
-    patterns = (request.GPU_NAME, request.NIC_NAME, request.GPU_VENDOR)
-    for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", str(keys.UNLIMITED), *patterns):
+    for limit in (f"{{1,{keys.MAX_DOMAIN_LENGTH}}}", f"<= {most_labels} ", str(keys.UNLIMITED)):
         assert limit in text
 
 

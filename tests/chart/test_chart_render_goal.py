@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 from chart_tools import CASES, CHART, ROOT, VALUES, Rendered, helm, load, render, template
-from numaplace.adapters.kubelet.plugin_names import KNOWN_PLUGINS
 from numaplace.config.values import VENDORS
+from numaplace.core.model.vendors import KNOWN_PLUGINS
 
 IMAGE = {"image": {"repository": "example.com/numaplace"}}
 OPENSHIFT = ("--api-versions", "security.openshift.io/v1")

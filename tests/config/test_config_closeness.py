@@ -11,8 +11,7 @@ from numaplace.config import load_config
 from numaplace.config.dump import as_document
 from numaplace.config.schema import Config
 from numaplace.core.model.names import ResourceName
-from numaplace.core.model.pairs import CLOSENESS_AUTO, CLOSENESS_OFF, Closeness, StatedPair, usual_kind
-from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pairs import CLOSENESS_AUTO, CLOSENESS_OFF, Closeness, StatedPair
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("nvidia.com/rdma_vf")
 PAIR = Closeness((StatedPair((GPU, VF)),))
@@ -51,25 +50,3 @@ def test_a_pair_that_numaplace_serves_nothing_of_is_warned_about(tmp_path: Path)
     warning = f"{tmp_path}/c.yaml:1: closeness[0]: has no effect: names none of the resources"
     assert warning in loaded(tmp_path, pair).warnings
     assert loaded(tmp_path, pair + "resources: [{name: nvidia.com/gpu, relay: {}}]").warnings == ()
-
-
-@pytest.mark.parametrize(
-    ("name", "kind"),
-    [
-        ("nvidia.com/gpu", "gpu"),
-        ("nvidia.com/mig-1g.10gb", "gpu"),
-        ("gpu.intel.com/i915", "gpu"),
-        ("intel.com/sriov_vf", "nic"),
-        ("rdma/hca_shared_devices_a", "nic"),
-        ("nvidia.com/rdma_vf", "nic"),
-        ("habana.ai/gaudi", "gpu"),
-        ("aws.amazon.com/neuron", "gpu"),
-        ("nvidia.com/rail0", "nic"),
-        ("nvidia.com/ibp26s0", "nic"),
-        ("mellanox.com/ib", "nic"),
-        ("ibm.com/spyre_pf", "other"),
-        ("example.com/widget", "other"),
-    ],
-)
-def test_what_the_name_of_a_resource_says(name: str, kind: str) -> None:
-    assert usual_kind(ResourceName(name)) is DeviceKind(kind)

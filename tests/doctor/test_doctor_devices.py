@@ -237,8 +237,9 @@ async def test_a_topology_file_that_is_of_no_use_is_reported_once(running, resou
         ("nvidia.com/gpu", "42", "auto", Level.WARNING),
         ("nvidia.com/gpu", "42", "off", None),
         ("nvidia.com/mig-1g.10gb", "MIG-3f45d38c", "auto", Level.WARNING),
-        ("nvidia.com/GA102GL_A10", "42", "auto", Level.UNKNOWN),
-        ("nvidia.com/GA102GL_A10", "42", [["nvidia.com/GA102GL_A10", "intel.com/vf"]], Level.WARNING),
+        ("nvidia.com/GA102GL_A10", "42", "auto", Level.WARNING),
+        ("nvidia.com/large", "42", "auto", Level.UNKNOWN),
+        ("nvidia.com/large", "42", [["nvidia.com/large", "intel.com/vf"]], Level.WARNING),
         ("gpu.intel.com/i915_monitoring", "all", "auto", None),
     ],
 )

@@ -9,11 +9,11 @@ from dataclasses import replace
 
 import pytest
 from doctor_site import Report
-from numaplace.adapters.kubelet.plugin_names import KNOWN_PLUGINS
 from numaplace.api.relay import RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.cli.console import Console
 from numaplace.cli.doctor import MAX_OBJECTS_BYTES
 from numaplace.cli.main import main
+from numaplace.core.model.vendors import KNOWN_PLUGINS
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.cluster_objects import parse_cluster_objects
 from numaplace.doctor.facts import DaemonFact

@@ -1,26 +1,3 @@
-{{/* The vendors of relay.vendors: the resources of their device plugins, and the labels of those plugins' pods. */}}
-{{- define "numaplace.vendors" -}}
-nvidia:
-  accept: ["nvidia.com/*"]
-  pods:
-    app: [nvidia-device-plugin-daemonset]
-    app.kubernetes.io/name: [nvidia-device-plugin]
-    name: [nvidia-device-plugin-ds]
-amd:
-  accept: ["amd.com/*"]
-  pods:
-    daemonset-name: []
-    name: [amdgpu-dp-ds, amd-gpu-dp-ds]
-intel:
-  accept: ["gpu.intel.com/*"]
-  pods:
-    app: [intel-gpu-plugin]
-sriov:
-  accept: ["openshift.io/*", "intel.com/*"]
-  pods:
-    app: [sriov-device-plugin, sriovdp]
-{{- end -}}
-
 {{/* (list ROOT CONFIG) -> the configuration with the vendors' resources in relay.accept, as JSON. */}}
 {{- define "numaplace.vendors.config" -}}
 {{- $config := index . 1 -}}

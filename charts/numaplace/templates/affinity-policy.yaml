@@ -112,9 +112,7 @@ spec:
           .filter(name, name.startsWith("deviceclass.resource.kubernetes.io/") ||
             name.matches("^[^/]{1,226}/") && !name.contains("kubernetes.io/"))
           .map(name, (
-            name.matches("(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)") ? "0" :
-            name.matches("(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib([^m]|$)|efa|roce|infiniband|rail)") ? "2" :
-            name.matches("^(nvidia|amd)[.]com/") ? "1" : "3") + name)
+            {{- include "numaplace.vendors.importance" . | nindent 12 }}) + name)
     - name: devices
       expression: >-
         [0, 1, 2, 3, 4].map(position, position < size(variables.ranked),

@@ -23,9 +23,9 @@ from numaplace.core.managers.cpu.options import CPU_OPTIONS, CpuPolicyOptions
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import NOT_LOCATED, LocatedResources, locate
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources
 from numaplace.core.model.mask import MAX_NODE, nodes_of
-from numaplace.core.model.names import DeviceId, PodKey, ResourceName, Strategy
+from numaplace.core.model.names import DeviceId, PodKey, ResourceName, Strategy, Unit
 from numaplace.core.model.pci import DeviceKind, Level
 from numaplace.core.model.podresources import (
     Allocatable,
@@ -91,7 +91,8 @@ class DeviceGroup(Record, frozen=True):
     """The devices of one resource on the same NUMA nodes.
 
     ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices
-    in use, and ``positions`` the devices by their position (``_positions_of``); older daemons omit both.
+    in use, and ``positions`` the devices by their position (``_positions_of``); older daemons omit both, and
+    ``unit``. ``kind`` is ``other`` if only the resource's name suggests one.
     """
 
     resource: ResourceName
@@ -102,6 +103,7 @@ class DeviceGroup(Record, frozen=True):
     allocated: _Count | None = None
     kind: DeviceKind = DeviceKind.OTHER
     positions: dict[_Position, _Count] = {}  # noqa: RUF012 - msgspec copies it
+    unit: Unit | None = None
 
 
 class HeldDevices(Record, frozen=True):
@@ -264,7 +266,6 @@ class State(Endpoint, frozen=True):
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),
             machine_memory=dict(machine),
-            located={name: locate(name, found.values()) for name, found in devices.items()},
         )
 
 
@@ -314,13 +315,14 @@ def _write_groups(view: NodeView, positions: _Positions) -> Iterator[DeviceGroup
         counts = Counter((device.mask, device.healthy) for device in devices.values())
         allocated = Counter(devices[id_].mask for id_ in in_use if devices[id_].healthy)
         unlisted = Counter(devices[id_].mask for id_ in in_use.difference(listed.get(resource, ())))
-        kind = view.located.get(resource, NOT_LOCATED).kind
+        there = view.located.get(resource, NOT_LOCATED)
+        unit = there.sharing.unit if there.ports else None
         places = Counter((device.mask, positions.get((resource, id_))) for id_, device in devices.items())
         for mask in sorted({mask for mask, _ in counts}):
             healthy, unhealthy = counts[mask, True], counts[mask, False]
             here = {place: n for (where, place), n in places.items() if place and where == mask}
             amounts = (healthy, unhealthy, unlisted[mask], allocated[mask])
-            yield DeviceGroup(resource, nodes_of(mask), *amounts, kind, here)
+            yield DeviceGroup(resource, nodes_of(mask), *amounts, there.known_kind, here, unit)
 
 
 def _shared_numbers(snapshot: Snapshot) -> _Numbers:
@@ -472,7 +474,9 @@ class _NumberedDevices:
             for index, id_ in enumerate(ids):
                 position = self._positions[id_] if id_ in self._positions else next(left, "")
                 healthy, path = index < group.healthy, tuple(filter(None, position.split("/")))
-                devices[id_] = Device(id_, group.numa_nodes, healthy=healthy, pci_path=path, kind=group.kind)
+                devices[id_] = Device(
+                    id_, group.numa_nodes, healthy=healthy, pci_path=path, kind=group.kind, unit=group.unit
+                )
         return found
 
     @property

@@ -8,7 +8,6 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from numaplace.adapters.kubelet.plugin_names import title_at
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
@@ -26,11 +25,12 @@ from numaplace.cli.table import (
     table_or_list,
     unit_of,
 )
+from numaplace.core.model.located import Kinds
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
 from numaplace.core.model.ranges import ranges
-from numaplace.core.state.gpu_nics import Kinds
+from numaplace.core.model.vendors import title_at
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.usage import NO_USAGE, Usage

@@ -20,7 +20,7 @@ from numaplace.adapters.host.memory import read_memory
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.kubelet.config.running_version import running_version
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
-from numaplace.adapters.kubelet.plugin_sockets import served_for_kubevirt
+from numaplace.adapters.kubelet.plugin_sockets import socket_names
 from numaplace.adapters.kubelet.podsapi.client import PodsApi
 from numaplace.api.steering import Steering
 from numaplace.cli.console import Console
@@ -75,13 +75,13 @@ class _Reader:
         if not kubelet.version or not specs:
             kubelet, specs = await self._server(kubelet, specs)
         ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
-        kubevirt = served_for_kubevirt(ids, (config.kubelet.device_plugin_directory, config.relay.directory))
+        sockets = socket_names((config.kubelet.device_plugin_directory, config.relay.directory))
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
         return LiveNode(
             view=replace(view, machine_memory=read_memory(sysfs, view.topology.nodes)),
             cpu_topology=read_cpu_topology(sysfs, procfs=config.host.procfs),
             specs={pod.key: pod for pod in specs},
-            places=places_by_resource(roots, ids, kubevirt=kubevirt),
+            places=places_by_resource(roots, ids, sockets=sockets),
             kubelet=kubelet,
             config=config if known else None,
         )

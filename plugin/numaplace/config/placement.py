@@ -5,7 +5,7 @@ from __future__ import annotations
 from numaplace.config.schema import Config, SteeringMode
 from numaplace.config.yamlfile.kinds import HIGHEST_CPU
 from numaplace.config.yamlfile.names import parse_cpu_list
-from numaplace.core.model.names import Chooser
+from numaplace.core.model.names import Chooser, ResourceName
 from numaplace.core.placement.settings import Headroom, PlacementSettings
 from numaplace.core.prediction.request import Request
 
@@ -23,11 +23,8 @@ def placement_settings(config: Config) -> PlacementSettings:
         max_numa_nodes=config.max_allowable_numa_nodes,
         follow_cpus=config.follow_cpus,
         closeness=config.closeness,
-        vendor_chooses=frozenset(
-            resource.name
-            for resource in config.resources
-            if resource.relay is not None and resource.relay.chooser is Chooser.VENDOR
-        ),
+        vendor_chooses=_chosen_by(Chooser.VENDOR, config),
+        numaplace_chooses=_chosen_by(Chooser.NUMAPLACE, config),
         deadline_seconds=config.deadline_seconds,
         policy=config.placement.policy,
         scope=config.placement.scope,
@@ -40,3 +37,7 @@ def placement_settings(config: Config) -> PlacementSettings:
         headroom=Headroom(steering.headroom.cpu, steering.headroom.memory_bytes),
         always=steering.mode is SteeringMode.ALWAYS,
     )
+
+
+def _chosen_by(chooser: Chooser, config: Config) -> frozenset[ResourceName]:
+    return frozenset(one.name for one in config.resources if one.relay and one.relay.chooser is chooser)

@@ -43,8 +43,11 @@ class Row(Generic[_F]):
 
 
 CLAIMS: Row[ClaimTracker] = Row(f"{_IN}.dra.claims:ClaimTracker", api_server=True)
+PAIRS: Row[Any] = Row(f"{_IN}.pairs.feature:PairsFeature")
 VARIABLES: Row[VariablesFeature] = Row(
-    f"{_IN}.variables.feature:VariablesFeature", lambda config: config.variables, {"claims": CLAIMS}
+    f"{_IN}.variables.feature:VariablesFeature",
+    lambda config: config.variables,
+    {"claims": CLAIMS, "classifier": PAIRS},
 )
 PINNING: Row[PinningFeature] = Row(
     f"{_IN}.pinning.feature:PinningFeature",
@@ -57,11 +60,11 @@ RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda confi
 FEATURES: tuple[Row[Any], ...] = (
     RELAY,
     CLAIMS,
+    PAIRS,
     VARIABLES,
     PINNING,
     STEERING,
     Row(f"{_IN}.dra.report:ClaimsReport", needs={"tracker": CLAIMS}),
-    Row(f"{_IN}.pairs.feature:PairsFeature"),
     Row(
         f"{_IN}.events.feature:EventsFeature",
         lambda config: config.cluster.events,

@@ -18,6 +18,7 @@ from numaplace.adapters.kubelet.config.running_version import ask_version
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.config.schema import Config
 from numaplace.core.managers.cpu.topology import CpuTopology
+from numaplace.core.model.located import shared_resources
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import Allocatable, MemoryBlock
 from numaplace.core.model.topology import NumaTopology
@@ -49,7 +50,7 @@ NOT_ASKED = KnownKubelet(problem="it has not been read yet")
 
 _REFUSED = ("401", "403")
 
-_Basis = tuple[int, frozenset[int], tuple[MemoryBlock, ...], frozenset[ResourceName]]
+_Basis = tuple[int, frozenset[int], tuple[MemoryBlock, ...], frozenset[ResourceName], frozenset[ResourceName]]
 
 
 class ApiServer(Protocol):
@@ -191,10 +192,11 @@ class KubeletProbe:
         """The kubelet by what is known now; an equal one is the same object."""
         seen, steerable = self._node.now.observation, frozenset(self._steerable())
         allocatable = Allocatable() if seen is None else seen.allocatable
+        shared = shared_resources(self._node.now.located)
         # What is shown of devices changes with each withheld set, and is no part of the model.
-        basis = (self._generation, allocatable.cpus, allocatable.memory, steerable)
+        basis = (self._generation, allocatable.cpus, allocatable.memory, steerable, shared)
         if self._model is None or self._model[0] != basis:
-            model = self._source.model(self.known, allocatable, steerable)
+            model = replace(self._source.model(self.known, allocatable, steerable), shared=shared)
             if self._model is not None and self._model[1] == model:
                 model = self._model[1]
             self._model = (basis, model)

@@ -12,7 +12,6 @@ from numaplace.core.model.names import DeviceId, Ids, IdsByResource, ResourceNam
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.attribution import Specs
-from numaplace.core.state.bridges import NO_BRIDGES
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.ended_pods import EndedPods, Phases
 from numaplace.core.state.node_state import NodeState
@@ -55,9 +54,7 @@ class NodeStateHolder:
     def learned_bridges(
         self, resource: ResourceName, gpus: Collection[DeviceId], sets: Collection[Ids]
     ) -> None:
-        self.now = self.now.with_bridges(
-            resource, self.now.bridges.get(resource, NO_BRIDGES).learned(gpus, sets)
-        )
+        self.now = self.now.with_bridges(resource, gpus, sets)
 
     def set_claims(self, claims: Claims) -> None:
         self.now = self.now.with_claims(claims)

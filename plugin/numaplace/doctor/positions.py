@@ -6,16 +6,14 @@ from collections import defaultdict
 from collections.abc import Collection
 from pathlib import Path
 
+from numaplace.adapters.host.classify import classify
 from numaplace.adapters.host.flat_bus import is_flat
-from numaplace.adapters.host.functions_by_id import places_by_resource
-from numaplace.adapters.host.places import Place
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.host.vendor_numa import rule_for
-from numaplace.adapters.kubelet.plugin_sockets import served_for_kubevirt
+from numaplace.adapters.kubelet.plugin_sockets import socket_names
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import locate
 from numaplace.core.model.names import ResourceName
-from numaplace.core.model.podresources import Allocatable, ids_by_resource
+from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.doctor.facts import PositionsFact
@@ -28,15 +26,11 @@ def read_positions(
     *,
     topology: NumaTopology,
 ) -> PositionsFact:
-    ids = ids_by_resource(capacity.devices if capacity else ())
-    places = places_by_resource(roots, ids, kubevirt=served_for_kubevirt(ids, plugin_directories))
     devices: dict[ResourceName, list[Device]] = defaultdict(list)
     for block in capacity.devices if capacity else ():
         nodes = tuple(node for node in topology.nodes if node in block.nodes)
-        for id_ in block.ids:
-            place = places[block.resource].get(id_, Place())
-            devices[block.resource].append(Device(id_, nodes, pci_path=place.path, kind=place.kind))
-    located = {name: locate(name, found) for name, found in devices.items()}
+        devices[block.resource] += [Device(id_, nodes) for id_ in block.ids]
+    located = classify(roots, devices, sockets=socket_names(plugin_directories))
     rules = {
         name: rule_for(roots, [device.id for device in devices[name] if not device.nodes])
         for name in without_numa_node(located, topology)

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
-from numaplace.adapters.kubelet.plugin_names import KnownPlugin, plugin_at
+from numaplace.core.model.known_plugin import KnownPlugin
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.vendors import plugin_at
 from numaplace.doctor.cluster_objects import Listing
 from numaplace.doctor.facts import Facts
 
@@ -16,17 +15,6 @@ WITHOUT_REDIRECTION = "use the marker or nri.mode instead (docs/relay.md, Limits
 
 _MOUNT = "/var/lib/kubelet/device-plugins"
 _VOLUME = "in its DaemonSet, give the volume that is mounted at " + _MOUNT + " the hostPath {directory}"
-_RECIPES: Mapping[str, str] = {
-    "nvidia": "set its environment variable KUBELET_SOCKET to {socket} (version 0.17 or newer); under the "
-    "GPU operator that is spec.devicePlugin.env in the ClusterPolicy",
-    "sriov": _VOLUME + ", and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or "
-    "remove that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
-    "amd": _VOLUME + "; under AMD's GPU operator (1.5 or newer), set spec.devicePlugin.kubeletSocketPath in "
-    "the DeviceConfig to {directory}",
-    "intel": _VOLUME + ". That volume is called kubeletsockets. Intel's operator keeps the change for as "
-    "long as the DaemonSet exists",
-}
-"""By vendor: the change that redirects its plugin on all nodes."""
 
 
 def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
@@ -42,10 +30,10 @@ def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
     """
     if plugin is None:
         return _on_all_nodes(_VOLUME, facts)
-    if not plugin.vendor:
+    if plugin.redirection is None:
         return f"the chart cannot redirect this plugin: {WITHOUT_REDIRECTION}"
     objects, restart = facts.cluster_objects, restart_command(facts, plugin)
-    by_hand = _on_all_nodes(_RECIPES[plugin.vendor], facts)
+    by_hand = _on_all_nodes(plugin.redirection.by_hand, facts)
     if objects is None or Listing.MUTATING in objects.unread:
         return (
             f"{restart}. That is enough with the chart's relay.vendors, if the API server has version 1.36 "
@@ -71,6 +59,7 @@ def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
 def _on_all_nodes(recipe: str, facts: Facts) -> str:
     directory = facts.config.relay.directory
     change = recipe.format(
+        volume=_VOLUME.format(directory=directory),
         directory=directory,
         registry=directory.parent / "plugins_registry",
         socket=f"{_MOUNT}/{OWN_FOLDER}/{KUBELET_SOCKET}",

@@ -16,12 +16,11 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import Plugins, State
 from numaplace.config.accept import accepted
 from numaplace.config.values import VENDORS
-from numaplace.core.model.located import kinds_of
+from numaplace.core.model.located import kind_of, kinds_of
 from numaplace.core.model.names import CPU, PodKey, ResourceName, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse
-from numaplace.core.state.gpu_nics import kind_of
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView

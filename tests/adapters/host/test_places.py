@@ -239,7 +239,7 @@ def test_only_kubevirts_numbers_are_iommu_groups(host):
         for name in members:
             host.tree.directory(f"sys/kernel/iommu_groups/{group}/devices/{name}")
     ids = {"nvidia.com/GH100": [*groups, "5", "1/../1", other, vgpu], "rdma/shared": [*groups]}
-    found = places_by_resource(host.roots, ids, kubevirt=["nvidia.com/GH100"])
+    found = places_by_resource(host.roots, ids, sockets=["kubevirt-GH100.sock"])
     assert found["rdma/shared"] == {}
     assert {id_: (place.path[-1], place.kind) for id_, place in found["nvidia.com/GH100"].items()} == {
         "1": (GPU, "gpu"),

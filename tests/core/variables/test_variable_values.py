@@ -30,6 +30,12 @@ def cards(layout):
     return gpus, nics
 
 
+def resource(*gpus):
+    """Return the GPUs as the devices of one resource."""
+    sharing = locate("example.com/gpu", [Device(gpu.id) for gpu in gpus]).sharing
+    return [gpu.shared_as(sharing) for gpu in gpus]
+
+
 def values(gpus, nics=()):
     found = variables_of(TOPOLOGY, gpus, [nics])
     assert variables_of(TOPOLOGY, gpus[::-1], [nics[::-1]]) == found
@@ -103,10 +109,14 @@ def test_a_hidden_rdma_name_is_unknown_and_its_address_stays():
 def test_entries_ascend_by_address_and_time_slices_are_one_gpu():
     gpus = [
         Function("MIG-1", nodes=(2,)),
-        Function("GPU-a::10", "10000:01:00.0", nodes=(0,)),
-        Function("GPU-a::2", "10000:01:00.0", nodes=(0,)),
-        Function("amdgpu_xcp_1", "c001:0a:00.0", nodes=(1,)),
-        Function("amdgpu_xcp_2", "c001:0a:00.0", nodes=(1,)),
+        *resource(
+            Function("GPU-a::10", "10000:01:00.0", nodes=(0,)),
+            Function("GPU-a::2", "10000:01:00.0", nodes=(0,)),
+        ),
+        *resource(
+            Function("amdgpu_xcp_1", "c001:0a:00.0", nodes=(1,)),
+            Function("amdgpu_xcp_2", "c001:0a:00.0", nodes=(1,)),
+        ),
         Function("GPU-z", "0000:ff:00.0"),
     ]
     assert values(gpus) == {
@@ -128,8 +138,8 @@ def test_an_id_that_is_not_safe_in_a_shell_is_unknown(id_):
     "gpus",
     [
         pytest.param([Function("0")], id="no position"),
-        pytest.param([Function(f"{UUID}-3", "0000:01:00.0")], id="HAMi"),
-        pytest.param([Function(f"{UUID}-_-3", "0000:01:00.0")], id="Aliyun"),
+        pytest.param(resource(Function(f"{UUID}-3", "0000:01:00.0")), id="HAMi"),
+        pytest.param(resource(Function(f"{UUID}-_-3", "0000:01:00.0")), id="Aliyun"),
         pytest.param([Function(f"mib{n}", nodes=(0,)) for n in range(MAX_DEVICES + 1)], id="memory"),
     ],
 )

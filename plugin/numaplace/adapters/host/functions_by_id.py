@@ -14,16 +14,10 @@ from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES
 from numaplace.adapters.host.places import PciPlaces, Place, PlacesByResource
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.vendors import known_ids, own_plugin_at
 
 # Leading zeros of the domain are no part of the name in sysfs.
 _ADDRESS = re.compile(rf"(?<![0-9a-f:.])0*({PCI_ADDRESS.pattern})(?![0-9a-f])")
-# Intel's plugin: the card and one of its shares.
-_SHARE = re.compile(r"(card[0-9]{1,4})-[0-9]{1,4}")
-# NVIDIA's plugin lists UUIDs under every deviceIDStrategy, and numbers replicas after this.
-_REPLICA = "::"
-# HAMi's and Aliyun's shares, GPU-<uuid>-3 and GPU-<uuid>-_-3; GKE's MIG instances and shares,
-# nvidia0/gi1/vgpu0. MIG UUIDs name no GPU.
-_NVIDIA_PART = re.compile(r"(GPU-.+?)(?:-_)?-\d{1,6}|(nvidia\d+)(?:/gi\d+)?(?:/vgpu\d+)?", re.ASCII)
 # RDMA and network devices by their names, such as mlx5_0 and ens1f0.
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,31}", re.ASCII)
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -49,18 +43,21 @@ def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     """Find the NVIDIA GPU that an id names, whole or in part, by its UUID or its device node."""
     addresses = addresses_by_name(roots.procfs)
+    # GKE's nvidia0/gi1/vgpu0 is a share of an instance of a card.
+    parts = {id_: known.card for id_, known in known_ids(ids).items()}
+    cards = {part: known.card for part, known in known_ids(set(parts.values())).items()}
     for id_ in ids:
-        name = id_.partition(_REPLICA)[0]
-        part = _NVIDIA_PART.fullmatch(name)
-        if address := addresses.get(name) or (part and addresses.get(part[1] or part[2])):
+        part = parts.get(id_, "")
+        if address := addresses.get(id_) or addresses.get(part) or addresses.get(cards.get(part, "")):
             yield id_, address
 
 
 def by_parent_id(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the card of which an id names a share."""
-    for id_ in ids:
-        if share := _SHARE.fullmatch(id_):
-            yield id_, _function_behind(f"{roots.sysfs}/class/drm/{share[1]}/device")
+    """Find the card that an id names, in the sysfs class of its format."""
+    for id_, known in known_ids(ids).items():
+        name, directory = known.card or id_, known.format.sysfs_class
+        if directory and _NAME.fullmatch(name):
+            yield DeviceId(id_), _function_behind(f"{roots.sysfs}/class/{directory}/{name}/device")
 
 
 def by_name(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
@@ -130,11 +127,13 @@ def find_places(
 
 
 def places_by_resource(
-    roots: HostRoots, ids: Mapping[ResourceName, Collection[DeviceId]], *, kubevirt: Collection[ResourceName]
+    roots: HostRoots, ids: Mapping[ResourceName, Collection[DeviceId]], *, sockets: Collection[str]
 ) -> PlacesByResource:
-    """Locate the devices of several resources. Only those in ``kubevirt`` have IOMMU groups as ids."""
+    """Locate the devices of several resources. ``sockets`` show the plugins whose ids are IOMMU groups."""
     common = find_places(roots, [id_ for some in ids.values() for id_ in some])
     found = {name: {id_: common[id_] for id_ in some if id_ in common} for name, some in ids.items()}
-    for name in kubevirt:
-        found[name].update(find_places(roots, ids[name], by_iommu_group))
+    for name in ids:
+        plugins = filter(None, (own_plugin_at(socket, name) for socket in sockets))
+        if any(plugin.has_iommu_group_ids for plugin in plugins):
+            found[name].update(find_places(roots, ids[name], by_iommu_group))
     return found

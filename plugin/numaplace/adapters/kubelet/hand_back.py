@@ -46,7 +46,6 @@ from numaplace.adapters.kubelet.attach_records import AttachRecord, RecordFile, 
 from numaplace.adapters.kubelet.channel import answer_of, new_server, open_channel, serving, unix_target
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, VERSION
-from numaplace.adapters.kubelet.plugin_names import allows_several_streams
 from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
@@ -56,6 +55,7 @@ from numaplace.adapters.kubelet.sockets import (
     socket_identity,
 )
 from numaplace.core.model.names import NO_IDS, Ids, ResourceName
+from numaplace.core.model.vendors import allows_several_streams
 from numaplace.util.errors import PeerError
 from numaplace.util.threads import in_thread
 

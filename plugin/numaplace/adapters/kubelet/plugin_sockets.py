@@ -19,14 +19,9 @@ from numaplace.adapters.kubelet.constants import (
     OWN_PREFIX,
     REGISTRY_FOLDER,
 )
-from numaplace.adapters.kubelet.plugin_names import (
-    KUBEVIRT_PLUGINS,
-    allows_several_streams,
-    plugin_at,
-    socket_patterns,
-)
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.vendors import allows_several_streams, own_plugin_at, socket_patterns
 
 MAX_ENTRIES = 1024
 """Of one directory."""
@@ -59,24 +54,15 @@ def attaches_from_minor(socket: Path, resource: ResourceName) -> int:
     return ATTACH_FROM_MINOR if allows_several_streams(socket.name, resource) else FALLS_BACK_FROM_MINOR
 
 
-def served_for_kubevirt(
-    resources: Iterable[ResourceName], directories: Collection[Path]
-) -> set[ResourceName]:
-    """Return the resources with the socket of a plugin whose numeric ids are IOMMU groups. Never raises."""
-    return {
-        resource
-        for resource in resources
-        for plugin in KUBEVIRT_PLUGINS
-        if fnmatchcase(resource, plugin.resources)
-        and any(socket_identity(directory / plugin.socket_for(resource)) for directory in directories)
-    }
+def socket_names(directories: Iterable[Path]) -> list[str]:
+    """Return the names of the ``plugin_sockets`` of several directories. Never raises."""
+    return [path.name for directory in directories for path in plugin_sockets(directory)]
 
 
 def vendor_at(socket: Path, resource: ResourceName) -> str:
     """Return ``KnownPlugin.vendor`` of the plugin at this socket."""
-    plugin = plugin_at(socket.name, resource)
-    # The chart cannot redirect a plugin that is only built like a known one.
-    return plugin.vendor if plugin and fnmatchcase(resource, plugin.resources) else ""
+    plugin = own_plugin_at(socket.name, resource)
+    return plugin.vendor if plugin else ""
 
 
 def plugin_sockets(directory: Path) -> list[Path]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 
 from numaplace.core.model.mask import MAX_NODE, mask_of
-from numaplace.core.model.names import DeviceId
+from numaplace.core.model.names import DeviceId, Unit
 from numaplace.core.model.pci import DeviceKind, PciPath
 
 JsonObject = Mapping[str, object]
@@ -92,6 +92,7 @@ class Device:
     ``group`` is what it shares hardware with: a VF's PF, a GPU partition's parent; empty means itself.
     ``pci_path`` is where it is, for a VF where its PF is; empty means not known.
     ``address`` is its own PCI address, if its source states one apart from the id.
+    ``unit`` is stated only if the id is invented, and so cannot show it.
     """
 
     id: DeviceId
@@ -102,6 +103,7 @@ class Device:
     pci_path: PciPath = ()
     kind: DeviceKind = DeviceKind.OTHER
     address: str = ""
+    unit: Unit | None = None
 
     @property
     def mask(self) -> int:

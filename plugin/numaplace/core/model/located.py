@@ -1,20 +1,45 @@
-"""The positions of each resource's devices in the machine."""
+"""The one classification of each resource: its kind, its plugin, and its devices' positions, cards and links.
+
+``locate`` computes it when a resource's devices change. Placement, steering, labels, variables, ``doctor``
+and the simulator read the result, and have no rules of their own about names or ids.
+
+For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first there is only its name, so
+it is guessed to be GPUs. Milliseconds later, the daemon has read their PCI class (``adapters.host.classify``)
+and knows that they are NICs. A guess may break a tie, but must not be published as a fact.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from functools import cached_property
 from typing import NamedTuple
 
+from numaplace.core.model.bridges import NO_BRIDGES, Bridges
 from numaplace.core.model.device import Device, natural_key
+from numaplace.core.model.kinds import usual_kind
+from numaplace.core.model.known_plugin import KnownPlugin
 from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import DeviceId, Ids, ResourceName
-from numaplace.core.model.pairs import usual_kind
-from numaplace.core.model.pci import NOWHERE, DeviceKind, PciPath, Site, site_of
+from numaplace.core.model.names import DeviceId, Ids, ResourceName, Unit
+from numaplace.core.model.pci import NOWHERE, DeviceKind, Level, PciPath, Site, site_of
+from numaplace.core.model.sharing import Sharing, sharing_of, stated_sharing
+from numaplace.core.model.vendors import (
+    SHARED_RDMA,
+    known_ids,
+    own_plugin_at,
+    plugin_named,
+    shared_rdma_socket,
+)
 
 Placed = tuple[DeviceId, Site]
 """A device and its site."""
+
+Kinds = Mapping[ResourceName, DeviceKind]
+
+_USUAL_CARDS = 8
+"""An unknown plugin with so few numbered devices may well serve accelerators."""
 
 
 class Port(NamedTuple):
@@ -28,7 +53,7 @@ class Port(NamedTuple):
 _UNKNOWN = Port(NOWHERE, "", 0)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Located:
     """The devices of one resource. A decision reads its few ``ports``, not hundreds of VFs.
 
@@ -39,6 +64,33 @@ class Located:
     ports: Mapping[Port, Ids]
     sites: Mapping[DeviceId, Site]
     port_of: Mapping[DeviceId, str]
+    is_kind_known: bool = False
+    """Whether ``kind`` comes from the source, the PCI class or the plugin. Otherwise the name suggests it."""
+    plugin: KnownPlugin | None = None
+    """The vendor's plugin that serves the resource, or would serve it without numaplace."""
+    bridges: Bridges = NO_BRIDGES
+    is_final: bool = False
+    """False while the host may still show more about these devices."""
+    stated_unit: Unit | None = None
+
+    @property
+    def known_kind(self) -> DeviceKind:
+        """The kind that may be published."""
+        return self.kind if self.is_kind_known else DeviceKind.OTHER
+
+    @cached_property
+    def masks(self) -> Mapping[DeviceId, int]:
+        """The NUMA nodes of each device."""
+        return {id_: port.mask for port, ids in self.ports.items() for id_ in ids}
+
+    @cached_property
+    def sharing(self) -> Sharing:
+        # The VFs of a NIC have the path of their PF, but are whole devices.
+        located = self.sites if self.kind is DeviceKind.GPU else {}
+        gpu_of = {id_: f"{site[Level.CARD]} {self.port_of[id_]}" for id_, site in located.items()}
+        if self.stated_unit is None:
+            return sharing_of(self.masks, gpu_of=gpu_of)
+        return stated_sharing(self.stated_unit, self.masks, gpu_of=gpu_of, plugin=self.plugin)
 
     @property
     def at(self) -> Mapping[Site, Ids]:
@@ -63,29 +115,104 @@ LocatedResources = Mapping[ResourceName, Located]
 NOT_LOCATED = Located(DeviceKind.OTHER, {}, {}, {})
 
 
-def locate(resource: ResourceName, devices: Iterable[Device]) -> Located:
-    """Locate devices. The kind is that of the first one that has any; without PCI paths, the name's."""
-    kind = DeviceKind.OTHER
+def locate(
+    resource: ResourceName, devices: Iterable[Device], *, sockets: Collection[str] | None = None
+) -> Located:
+    """Classify a resource. ``sockets`` are the names of the node's plugin sockets, if the host was read."""
+    devices = list(devices)
+    ports, sites, port_of = _positions(devices)
+    plugin = _plugin_of(resource, devices, sockets or ())
+    kind = next((device.kind for device in devices if device.kind is not DeviceKind.OTHER), DeviceKind.OTHER)
+    unit = devices[0].unit if devices else None
+    is_kind_known = True
+    if plugin and fnmatchcase(resource, plugin.tickets):
+        kind, unit = DeviceKind.OTHER, Unit.TICKET
+    elif kind is DeviceKind.OTHER and not sites:
+        is_kind_known = plugin is not None and plugin.kind is not DeviceKind.OTHER
+        kind = plugin.kind if plugin and is_kind_known else usual_kind(resource)
+    if unit is None and kind is DeviceKind.NIC and _are_bare_numbers(devices):
+        unit = Unit.TICKET
+    return Located(
+        kind,
+        ports,
+        sites,
+        port_of,
+        is_kind_known=is_kind_known,
+        plugin=plugin,
+        is_final=bool(sites) or sockets is not None,
+        stated_unit=unit,
+    )
+
+
+def relocate(resource: ResourceName, devices: Collection[Device], *, before: Located) -> Located:
+    """Classify a changed list of devices, and keep what the host has shown about them.
+
+    A vendor's plugin lists no PCI paths. Its list changes with each health event, and is empty in a restart.
+    """
+    if not any(device.pci_path or device.kind is not DeviceKind.OTHER for device in devices):
+        if before.ports and all(before.masks.get(device.id) == device.mask for device in devices):
+            return before
+        if any(device.id in before.sites for device in devices):
+            return replace(before, is_final=False)
+    return replace(locate(resource, devices), bridges=before.bridges)
+
+
+def _positions(
+    devices: Iterable[Device],
+) -> tuple[dict[Port, Ids], dict[DeviceId, Site], dict[DeviceId, str]]:
+    """Return ``ports``, ``sites`` and ``port_of``."""
     # Hundreds of VFs or time slices have only a few positions.
-    by_position: dict[tuple[PciPath, tuple[int, ...], str], list[Device]] = defaultdict(list)
+    by_position: dict[tuple[PciPath, tuple[int, ...], str], list[DeviceId]] = defaultdict(list)
     for device in devices:
-        by_position[device.pci_path, device.nodes, device.group].append(device)
+        by_position[device.pci_path, device.nodes, device.group].append(device.id)
     ports: dict[Port, list[DeviceId]] = {}
     sites, port_of = {}, {}
-    for (path, nodes, group), there in by_position.items():
-        if kind is DeviceKind.OTHER:
-            kind = next((device.kind for device in there if device.kind is not kind), kind)
-        mask, name, ids = mask_of(nodes), group or "".join(path[-1:]), [device.id for device in there]
+    for (path, nodes, group), ids in by_position.items():
+        mask, name = mask_of(nodes), group or "".join(path[-1:])
         port = Port(site_of(path, mask), name, mask)
         ports.setdefault(port, []).extend(ids)
         if path:
             sites.update(dict.fromkeys(ids, port.site))
             port_of.update(dict.fromkeys(ids, name))
-    if kind is DeviceKind.OTHER and not sites:
-        kind = usual_kind(resource)
     ordered = sorted(ports, key=lambda port: natural_key(min(ports[port])))
-    return Located(kind, {port: frozenset(ports[port]) for port in ordered}, sites, port_of)
+    return {port: frozenset(ports[port]) for port in ordered}, sites, port_of
 
 
-def kinds_of(located: LocatedResources) -> Mapping[ResourceName, DeviceKind]:
+def _plugin_of(
+    resource: ResourceName, devices: Sequence[Device], sockets: Collection[str]
+) -> KnownPlugin | None:
+    """Identify the plugin by its ids, else by its socket, else by a name that its vendor has defined.
+
+    The ids come first, because HAMi's plugin takes both the socket and the name of NVIDIA's.
+    """
+    for known in known_ids([device.id for device in devices[:1]]).values():
+        if known.plugin.may_serve(resource):
+            return known.plugin
+    by_socket = (own_plugin_at(socket, resource) for socket in sockets)
+    if plugin := next(filter(None, by_socket), None):
+        return plugin
+    if shared_rdma_socket(resource) in sockets and _are_bare_numbers(devices):
+        is_counted_from_zero = {device.id for device in devices} == set(map(str, range(len(devices))))
+        may_be_cards = len(devices) <= _USUAL_CARDS and usual_kind(resource) is not DeviceKind.NIC
+        if is_counted_from_zero and not may_be_cards:
+            return SHARED_RDMA
+    return plugin_named(resource)
+
+
+def _are_bare_numbers(devices: Sequence[Device]) -> bool:
+    """Return whether the ids are numbers that have neither a NUMA node nor a PCI path."""
+    return bool(devices) and all(one.id.isdecimal() and not (one.nodes or one.pci_path) for one in devices)
+
+
+def kinds_of(located: LocatedResources) -> Kinds:
     return {name: there.kind for name, there in located.items()}
+
+
+def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
+    """Return a resource's kind, known or guessed, also if it has not been classified yet."""
+    return kinds.get(resource) or usual_kind(resource)
+
+
+def shared_resources(located: LocatedResources) -> frozenset[ResourceName]:
+    """Return the resources whose devices are shares of cards."""
+    return frozenset(name for name, there in located.items() if there.sharing.shared)

@@ -67,3 +67,22 @@ class Chooser(StrEnum):
 
     VENDOR = "vendor"
     NUMAPLACE = "numaplace"
+
+
+class Unit(StrEnum):
+    """The hardware that a container gets with one device of a resource."""
+
+    WHOLE = "whole"
+    """A card or a VF."""
+    INSTANCE = "instance"
+    """A part of a card that its neighbours cannot slow down, and that has no links: a MIG instance."""
+    PARTITION = "partition"
+    """A share of a card that programs see as a GPU of its own: a vGPU, or one of AMD's partitions."""
+    TIME_SLICE = "time-slice"
+    """A share of a card that programs see as the card itself."""
+    BOOKED = "booked"
+    """A share of the card that the plugin's own scheduler has chosen, whichever id the kubelet takes."""
+    TICKET = "ticket"
+    """Access to all cards of the resource, as with the RDMA shared plugin."""
+    UNKNOWN = "unknown"
+    """Possibly a share: the ids look like shares, in no known format."""

@@ -2,31 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
+from numaplace.core.model.located import kind_of
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.pci import DeviceKind
 
 _PARTNER = {DeviceKind.GPU: DeviceKind.NIC, DeviceKind.NIC: DeviceKind.GPU}
-
-# The chart's admission policy sees only a resource's name. It repeats these patterns, which are valid in CEL.
-GPU_NAME = "(?i)(^|[^a-z0-9])([pv]?gpu|mig|i915|xe|gaudi|neuron|tpu)([^a-z0-9]|$)"
-NIC_NAME = (
-    "(?i)(^|[^a-z0-9])(vf|nic|mlnx|sriov|netdevice|hostdev|e?rdma|hca|ib([^m]|$)|efa|roce|infiniband|rail)"
-)
-"""Matches the start of a word, as in ``rail0`` and ``ibp26s0``, but not ``ibm.com``."""
-
-
-def usual_kind(resource: ResourceName) -> DeviceKind:
-    """Return the kind that a resource's name suggests. It is the fallback if the PCI class is not known."""
-    for text in (resource.rpartition("/")[2], resource):
-        if re.search(GPU_NAME, text):
-            return DeviceKind.GPU
-        if re.search(NIC_NAME, text):
-            return DeviceKind.NIC
-    return DeviceKind.OTHER
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +62,7 @@ def leading_resources(
     names: Collection[ResourceName], kinds: Mapping[ResourceName, DeviceKind]
 ) -> Collection[ResourceName]:
     """Return the resources of a container that its CPUs follow: those of GPUs, else all."""
-    return [name for name in names if kinds.get(name, usual_kind(name)) is DeviceKind.GPU] or names
+    return [name for name in names if kind_of(name, kinds) is DeviceKind.GPU] or names
 
 
 CLOSENESS_AUTO = Closeness()

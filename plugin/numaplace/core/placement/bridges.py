@@ -35,7 +35,7 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
     """Return the healthy GPUs of each NUMA node whose bridges matter, unless all of them are ``known``."""
     settings, index = resource.settings, resource.index
     may_pack = settings.strategy is Strategy.MOST_ALLOCATED or PodOverride.STRATEGY in settings.pod_overrides
-    if not (may_pack and resource.leads and index.sharing.may_have_bridges):
+    if not (may_pack and resource.leads and resource.sharing.may_have_bridges):
         return []
     by_mask: dict[int, list[DeviceId]] = {}
     for gpu in index.ordered(device.id for device in devices if device.healthy):

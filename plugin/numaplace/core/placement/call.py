@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from numaplace.core.model.located import LocatedResources
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources
 from numaplace.core.model.names import (
     Chooser,
     DeviceId,
@@ -14,12 +14,12 @@ from numaplace.core.model.names import (
     ResourceName,
 )
 from numaplace.core.model.pod import Pod
+from numaplace.core.model.sharing import Sharing
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.candidates import Fitting
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
-from numaplace.core.state.bridges import Bridges
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.util.deadline import Interrupt, never
 
@@ -31,13 +31,12 @@ class Resource:
     index: DeviceIndex
     settings: PlacementSettings
     has_preference: bool = False
+    sharing: Sharing = NOT_LOCATED.sharing
 
     @property
     def leads(self) -> bool:
         """Whether its devices may end up anywhere, so that a container's other devices have to follow."""
-        return self.settings.chooser is Chooser.VENDOR and bool(
-            self.has_preference or self.index.sharing.card
-        )
+        return self.settings.chooser is Chooser.VENDOR and bool(self.has_preference or self.sharing.card)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +49,6 @@ class NodeFacts:
     resources: Mapping[ResourceName, Resource]
     freed_at: Callable[[ResourceName], Mapping[DeviceId, float]]
     interrupt: Interrupt = never
-    bridges: Mapping[ResourceName, Bridges] = field(default_factory=dict)
 
     def masks(self, resource: ResourceName) -> Mapping[DeviceId, int]:
         """Return the NUMA mask of each device, also for a resource that another plugin serves."""

@@ -13,7 +13,7 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, Chooser, DeviceId, IdsByResource, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, DeviceId, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.bridges import least_linked
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
@@ -33,7 +33,6 @@ from numaplace.core.placement.upcoming import (
     vendors_leader,
 )
 from numaplace.core.placement.vendor import Response, Steps, numaplace_first, vendor_first
-from numaplace.core.state.bridges import NO_BRIDGES
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +67,6 @@ def decide(
     """
     if advance is not None and advance.answers(request):
         return Decided(advance.placement)
-    node = _with_virtual_gpus(node)
     request = with_reused(with_heirs(with_team(request, node), node), node)
     leading = upcoming_request(request, node, vendors_leader(request, node))
     if leading and _is_one_containers(leading):
@@ -85,20 +83,6 @@ def _is_one_containers(request: DeviceRequest) -> bool:
     """
     pod = request.pod
     return pod is None or any(one.limits.get(request.resource) == request.size for one in pod.in_order)
-
-
-def _with_virtual_gpus(node: NodeFacts) -> NodeFacts:
-    """Treat a vendor's GPUs as shares if their ids look like whole GPUs, but several lead to one function.
-
-    Such vGPUs take turns on their card, so packing them would slow pods down while other cards are idle.
-    """
-    for name, resource in node.resources.items():
-        there, is_relayed = node.located.get(name, NOT_LOCATED), resource.settings.chooser is Chooser.VENDOR
-        has_parts = there.kind is DeviceKind.GPU and len(there.ports) < len(there.sites)
-        if is_relayed and has_parts and resource.index.sharing.whole:
-            shared = replace(resource, index=replace(resource.index, card=there.port_of))
-            node = replace(node, resources={**node.resources, name: shared})
-    return node
 
 
 def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
@@ -119,10 +103,10 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
     if not resource.leads:
         return (yield from numaplace_first(placement, call, index))
-    bridges = node.bridges.get(request.resource, NO_BRIDGES).sets
+    bridges = node.located.get(request.resource, NOT_LOCATED).bridges.sets
     if gpu := least_linked(placement, call, index, bridges=bridges):
         placement = _place(request, node, resource, held=held, least_linked=gpu)
-    return (yield from vendor_first(placement, call, index))
+    return (yield from vendor_first(placement, call, index, resource.sharing))
 
 
 def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from functools import cached_property
 
 from numaplace.core.model.device import Device, natural_key
 from numaplace.core.model.names import DeviceId
-from numaplace.core.placement.shares import Sharing, sharing_of
 
 
 @dataclass(frozen=True)
 class DeviceIndex:
     """Per device id its natural-order rank, NUMA mask (0 = no topology) and group; the ids on each node.
 
-    ``grouped``: some device belongs to a group, as VFs do and whole GPUs do not. ``card`` has the card of
-    each share, if the ids do not show it.
+    ``grouped``: some device belongs to a group, as VFs do and whole GPUs do not.
     """
 
     rank: Mapping[DeviceId, int]
@@ -25,13 +21,6 @@ class DeviceIndex:
     group: Mapping[DeviceId, str]
     on_node: Mapping[int, frozenset[DeviceId]]
     grouped: bool
-    card: Mapping[DeviceId, str] | None = None
-
-    @cached_property
-    def sharing(self) -> Sharing:
-        if self.card:
-            return Sharing(self.card, Counter(self.card.values()), whole=False)
-        return sharing_of(self.mask)
 
     def same_but_health(self, devices: Collection[Device]) -> bool:
         """Return whether the devices are those of this index: health, which changes often, is not in it."""

@@ -7,13 +7,18 @@ from collections.abc import Collection, Sequence
 
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, Ids, Strategy
+from numaplace.core.model.sharing import Sharing
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.reasons import Placement
-from numaplace.core.placement.shares import Sharing
 
 
 def preference_order(
-    placement: Placement, offered: Ids, must_include: Sequence[DeviceId], *, index: DeviceIndex
+    placement: Placement,
+    offered: Ids,
+    must_include: Sequence[DeviceId],
+    *,
+    index: DeviceIndex,
+    sharing: Sharing,
 ) -> list[DeviceId]:
     """Return must-include and all offered ids, the preferred first.
 
@@ -30,8 +35,8 @@ def preference_order(
         key=lambda device: (device not in placement.equals, by_mask[index.mask.get(device, 0)]),
     )
     ordered = [device for device in dict.fromkeys((*placement.ids, *rest)) if device in offered]
-    if index.sharing.card:
-        ordered = _spread(ordered, must_include, index.sharing)
+    if sharing.card:
+        ordered = _spread(ordered, must_include, sharing)
     return [*must_include, *ordered]
 
 

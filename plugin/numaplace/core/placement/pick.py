@@ -10,7 +10,7 @@ from itertools import islice
 from math import inf
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids, Strategy
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, Strategy, Unit
 from numaplace.core.model.pci import NOWHERE, DeviceKind, Site
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.linked import LinkedGpus, has_links
@@ -108,7 +108,7 @@ def _linked_gpus(
 ) -> LinkedGpus | None:
     """Return the links that the strategy keeps whole, if any. Time slices are not packed onto a card."""
     packs_gpus = strategy is Strategy.MOST_ALLOCATED and own.kind is DeviceKind.GPU
-    if not packs_gpus or not has_links(own) or index.sharing.card:
+    if not packs_gpus or not has_links(own) or own.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
         return None
     return LinkedGpus(own, frozenset(offered), holds=frozenset(taken), grouped=index.grouped)
 

@@ -35,7 +35,8 @@ class PlacementSettings:
     """The configuration's placement keys as values; ``config.placement`` builds them.
 
     ``strategies`` overrides ``strategy`` per resource. ``vendor_chooses`` are the relayed resources whose
-    plugin chooses the devices; ``for_resource`` derives ``chooser`` from it.
+    plugin chooses the devices; ``for_resource`` derives ``chooser`` from it. ``numaplace_chooses`` are the
+    other relayed resources.
     """
 
     strategy: Strategy = Strategy.NONE
@@ -47,6 +48,7 @@ class PlacementSettings:
     follow_cpus: bool = True
     closeness: Closeness = CLOSENESS_AUTO
     vendor_chooses: frozenset[ResourceName] = frozenset()
+    numaplace_chooses: frozenset[ResourceName] = frozenset()
     chooser: Chooser = Chooser.NUMAPLACE
     deadline_seconds: float = 0.2
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import DeviceId
+from numaplace.core.model.sharing import Sharing
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.order import preference_order
 from numaplace.core.placement.reasons import Placement, VendorChoice
@@ -25,14 +26,14 @@ Steps = Generator[PreferredCall, Response, Placement]
 """Yields each call to a vendor's plugin, receives the response, and returns the placement."""
 
 
-def vendor_first(placement: Placement, call: PreferredCall, index: DeviceIndex) -> Steps:
+def vendor_first(placement: Placement, call: PreferredCall, index: DeviceIndex, sharing: Sharing) -> Steps:
     """Let the plugin choose from the whole offer."""
     offered = frozenset(call.available).difference(call.must_include)
-    order = preference_order(placement, offered, call.must_include, index=index)
+    order = preference_order(placement, offered, call.must_include, index=index, sharing=sharing)
     own = _with_ids(placement, tuple(order[: call.size]), index)
     whole = replace(call, available=tuple(order))
     chosen = _accept(own, whole, (yield whole), index)
-    lossless = index.sharing.unlinked or (call.size == 1 and index.sharing.whole)
+    lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
     if chosen.by_vendor and lossless and not _agrees(chosen.ids, placement):
         # A plugin that has to have its first choice, such as a scheduler's booking, returns nothing here.
         narrow = _among_equals(placement, call, index)

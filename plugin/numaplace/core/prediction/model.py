@@ -29,7 +29,8 @@ class KubeletModel:
     ``steerable`` are the resources whose published topology steering may change; hints of the others count
     all the same. ``hints_over_all_nodes``: as before 1.36, device hints name nodes without devices, too,
     which matters under ``best-effort`` only; which kubelet it is is not known (``Forecast.worse``).
-    ``minor`` is the kubelet's minor version, 0 if it is not known.
+    ``minor`` is the kubelet's minor version, 0 if it is not known. The devices of ``shared`` resources
+    are shares of cards.
     """
 
     topology: NumaTopology
@@ -42,6 +43,7 @@ class KubeletModel:
     problem: str = ""
     hints_over_all_nodes: bool = False
     minor: int = 37
+    shared: frozenset[ResourceName] = frozenset()
 
     @property
     def refuses(self) -> bool:

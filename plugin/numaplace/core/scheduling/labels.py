@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.names import ResourceName
-from numaplace.core.placement.shares import sharing_of
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.scheduling.keys import (
     ALIGNED,
     COMPUTE,
@@ -22,7 +23,7 @@ from numaplace.core.scheduling.keys import (
 )
 from numaplace.core.scheduling.legacy import legacy_labels
 from numaplace.core.scheduling.limits import Limits
-from numaplace.core.scheduling.request import by_importance, is_named_as_gpu
+from numaplace.core.scheduling.request import by_importance
 from numaplace.core.scheduling.room import Arrival, Room
 from numaplace.core.state.claims import NO_CLAIMS, Claims
 from numaplace.core.state.view import NodeView
@@ -90,5 +91,5 @@ def _are_whole_devices(view: NodeView, resource: ResourceName) -> bool:
 
     Devices without a NUMA node are mostly tickets to one shared device, such as an RDMA port or /dev/fuse.
     """
-    masks = view.snapshot.device_states[resource].table.healthy
-    return (any(masks.values()) or is_named_as_gpu(resource)) and sharing_of(masks).whole
+    there = view.located.get(resource, NOT_LOCATED)
+    return (any(port.mask for port in there.ports) or there.kind is DeviceKind.GPU) and there.sharing.whole

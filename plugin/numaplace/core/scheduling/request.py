@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName, is_memory
-from numaplace.core.model.pairs import GPU_NAME, NIC_NAME
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import (
     COMPUTE,
@@ -23,8 +23,7 @@ from numaplace.core.scheduling.keys import (
 MAX_POD_RESOURCES = 5
 """GPUs and four rails. The size of the affinity grows with the square of this number."""
 
-GPU_VENDOR = "^(nvidia|amd)[.]com/"
-"""The other resources of these vendors are likely GPUs. That is enough to sort them, but not to pair them."""
+KINDS_BY_IMPORTANCE = (DeviceKind.GPU, DeviceKind.NIC, DeviceKind.OTHER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,20 +67,8 @@ def request_of(
 
 
 def by_importance(resources: Iterable[ResourceName]) -> list[ResourceName]:
-    """Sort GPUs first, then likely GPUs such as ``nvidia.com/GH100_H100``, then NICs, then the rest."""
-    return sorted(resources, key=lambda name: (_rank(name), name))
-
-
-def is_named_as_gpu(resource: ResourceName) -> bool:
-    return _rank(resource) <= 1
-
-
-def _rank(resource: ResourceName) -> int:
-    if re.search(GPU_NAME, resource):
-        return 0
-    if re.search(NIC_NAME, resource):
-        return 2
-    return 1 if re.search(GPU_VENDOR, resource) else 3
+    """Sort by the kind that the name suggests, since a pod's affinity has only names."""
+    return sorted(resources, key=lambda name: (KINDS_BY_IMPORTANCE.index(usual_kind(name)), name))
 
 
 def _in_label_units(resource: ResourceName, amount: int) -> int:

@@ -37,7 +37,9 @@ class Room:
         snapshot = view.snapshot
         if arrivals and view.granted:
             # A grant in flight has no pod yet, and would count a second time in its arrival.
-            snapshot = NodeView.of(view.topology, view.allocatable, view.pods, devices=view.devices).snapshot
+            snapshot = NodeView.of(
+                view.topology, view.allocatable, view.pods, devices=view.devices, located=view.located
+            ).snapshot
         self._snapshot = snapshot
         self.nodes = snapshot.topology.nodes
         self.claimable = dict(_first_fit_stocks(claims, snapshot))

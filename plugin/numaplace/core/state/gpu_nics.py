@@ -6,20 +6,18 @@ The counts are relative to the machine and the request, so that every machine ca
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from functools import cache
 
-from numaplace.core.model.located import LocatedResources, Port, kinds_of
+from numaplace.core.model.located import Kinds, LocatedResources, Port, kind_of, kinds_of
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, level_between
 from numaplace.core.model.podresources import ContainerUse, PodUse, ids_by_resource
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.snapshot import Snapshot
 
-Kinds = Mapping[ResourceName, DeviceKind]
 Team = tuple[ContainerUse, ...]
 _PAIR = frozenset({DeviceKind.GPU, DeviceKind.NIC})
 
@@ -37,10 +35,6 @@ class GpuNics:
     far: int
     sharing: int
     far_nics: int
-
-
-def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
-    return kinds.get(resource) or usual_kind(resource)
 
 
 def numa_distance(topology: NumaTopology, one: int, other: int) -> int:

@@ -14,11 +14,12 @@ from functools import partial
 from itertools import combinations
 from math import comb
 
+from numaplace.core.model.located import Kinds, kind_of
 from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
 from numaplace.core.model.names import Amounts, ResourceName, is_memory
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ContainerUse, PodUse
-from numaplace.core.state.gpu_nics import Kinds, Team, kind_of, numa_distance, teams_of
+from numaplace.core.state.gpu_nics import Team, numa_distance, teams_of
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_COMBINATIONS = 256

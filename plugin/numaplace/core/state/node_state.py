@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from numaplace.core.model.device import Device, DeviceTable
-from numaplace.core.model.located import LocatedResources, locate
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources, locate, relocate
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, PodKey, ResourceName
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.pod import Pod
@@ -24,7 +24,6 @@ from numaplace.core.state.attribution import (
     attributed_container,
     may_still_ask,
 )
-from numaplace.core.state.bridges import Bridges
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.ledger import Grant, GrantLedger
 from numaplace.core.state.list_change import ListChange
@@ -50,7 +49,7 @@ class NodeState:
     All versions share one mutable ``ContributionCache``, which is not thread-safe. Use a ``NodeState`` only
     on the event loop, and pass a ``Snapshot`` to other threads.
 
-    ``devices`` are those of our resources, and ``located`` has the PCI paths of these and other devices.
+    ``devices`` are those of our resources, and ``located`` classifies these and all other resources.
     Resources ``elsewhere`` are configured as ours, but served by another plugin. ``unasked`` counts, by
     resource, the Lists since our last Allocate in which more of our devices were in use. ``listed`` is the
     latest List. ``claims`` are the DRA devices, which only the snapshot of a ``question`` includes.
@@ -67,7 +66,6 @@ class NodeState:
     ledger: GrantLedger = field(default_factory=GrantLedger)
     logs: PodLogs = field(default_factory=PodLogs)
     claims: Claims = field(default_factory=Claims)
-    bridges: Mapping[ResourceName, Bridges] = field(default_factory=dict)
     version: int = 0
     _memo: _Memo = field(default_factory=_Memo, compare=False, repr=False)
 
@@ -117,9 +115,7 @@ class NodeState:
             located.pop(resource, None)
         else:
             others[resource] = DeviceTable.of(devices)
-            own = locate(resource, devices)
-            if own.sites or not located.get(resource, own).sites:
-                located[resource] = own
+            located[resource] = relocate(resource, devices, before=located.get(resource, NOT_LOCATED))
         return self._changed(devices=others, located=located)
 
     def served_elsewhere(self, resource: ResourceName, *, elsewhere: bool) -> NodeState:
@@ -127,12 +123,20 @@ class NodeState:
         return self._changed(elsewhere=others | {resource} if elsewhere else others)
 
     def with_places(self, found: LocatedResources) -> NodeState:
-        """Note where devices are whose source does not say it."""
-        return replace(self, located={**self.located, **found})
+        """Note what the host shows about resources. It does not show their bridges."""
+        located = dict(self.located)
+        for name, there in found.items():
+            located[name] = replace(there, bridges=located.get(name, there).bridges)
+        return replace(self, located=located)
 
-    def with_bridges(self, resource: ResourceName, bridges: Bridges) -> NodeState:
-        """Note a resource's NVLink bridges. They outlast its devices, because a plugin may restart."""
-        return replace(self, bridges={**self.bridges, resource: bridges})
+    def with_bridges(
+        self, resource: ResourceName, gpus: Collection[DeviceId], sets: Collection[Ids]
+    ) -> NodeState:
+        """Note the NVLink bridges among these GPUs. They outlast a restart of the plugin."""
+        if (there := self.located.get(resource)) is None:
+            return self
+        linked = replace(there, bridges=there.bridges.learned(gpus, sets))
+        return replace(self, located={**self.located, resource: linked})
 
     def with_claims(self, claims: Claims) -> NodeState:
         located, before = self.located, self.claims.devices

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from numaplace.core.model.located import Located, LocatedResources
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.names import ResourceName, Unit
 from numaplace.core.model.pci import DeviceKind, Level
 from numaplace.core.model.topology import NumaTopology
 
@@ -25,18 +25,8 @@ def without_pci_path(located: LocatedResources) -> list[ResourceName]:
     return [name for name, there in cards.items() if not all(port.site[Level.CARD] for port in there.ports)]
 
 
-def has_only_tokens(resource: ResourceName, there: Located, *, ids: Iterable[DeviceId] = ()) -> bool:
-    """Return whether each device of the resource stands for all cards, so that there is nothing to locate.
-
-    Those are Intel's ``i915_monitoring``, and the RDMA shared plugin's NICs, which have no position at all.
-    That plugin numbers its devices, which is checked if the caller knows the real ``ids``.
-    """
-    is_unlocated_nic = there.kind is DeviceKind.NIC and not any(any(port.site) for port in there.ports)
-    return (is_unlocated_nic and all(map(str.isdecimal, ids))) or resource.endswith("monitoring")
-
-
 def _cards(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
     """Yield the resources whose devices are particular GPUs or NICs."""
     for name, there in sorted(located.items()):
-        if there.ports and there.kind is not DeviceKind.OTHER and not has_only_tokens(name, there):
+        if there.ports and there.kind is not DeviceKind.OTHER and there.sharing.unit is not Unit.TICKET:
             yield name, there

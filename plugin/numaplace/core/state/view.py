@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import LocatedResources
+from numaplace.core.model.located import LocatedResources, locate
 from numaplace.core.model.names import CPU, Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.core.model.topology import NumaTopology
@@ -46,7 +46,7 @@ class NodeView:
     ``policy`` is ``None`` if unknown. ``cpu_policy`` has the cores and options of the CPU manager, if known.
     ``machine_memory`` is each NUMA node's physical memory in bytes, empty if it was not read. ``nri`` is
     true if numaplace manages the CPUs. ``kubelet_minor`` is the kubelet's minor version; 0 if it is unknown,
-    and under ``nri``. ``located`` has the devices' positions.
+    and under ``nri``. ``located`` classifies the resources.
     """
 
     snapshot: Snapshot
@@ -70,8 +70,9 @@ class NodeView:
         *,
         devices: Devices | None = None,
         granted: IdsByResource | None = None,
+        located: LocatedResources | None = None,
     ) -> NodeView:
-        """Build the view of one PodResources List."""
+        """Build the view of one PodResources List. Without ``located``, the ``devices`` are classified."""
         devices, granted, cache = devices or {}, granted or {}, ContributionCache()
         snapshot = build_snapshot(
             topology=topology,
@@ -82,7 +83,16 @@ class NodeView:
             taken_at_seconds=0.0,
             cache=cache,
         )
-        return cls(snapshot=snapshot, allocatable=allocatable, devices=devices, granted=granted, _cache=cache)
+        if located is None:
+            located = {name: locate(name, found.values()) for name, found in devices.items()}
+        return cls(
+            snapshot=snapshot,
+            allocatable=allocatable,
+            devices=devices,
+            granted=granted,
+            located=located,
+            _cache=cache,
+        )
 
     @classmethod
     def of_state(cls, state: NodeState) -> NodeView | None:

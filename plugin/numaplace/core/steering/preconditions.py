@@ -6,9 +6,7 @@ from collections.abc import Iterable
 
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.placement.settings import PlacementSettings
-from numaplace.core.placement.shares import are_shares
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.prediction.state import ManagersState
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.topology_manager.options import PolicyName
 
@@ -29,13 +27,12 @@ def node_refusal(node: KubeletModel) -> Refusal | None:
 
 
 def shares_refusal(
-    state: ManagersState, resources: Iterable[ResourceName], settings: PlacementSettings
+    node: KubeletModel, requested: Iterable[ResourceName], settings: PlacementSettings
 ) -> Refusal | None:
-    """Refuse to steer shares that a vendor's plugin chooses: scores do not show a card's load."""
-    states = {} if state.snapshot is None else state.snapshot.device_states
-    shared = frozenset(
-        name
-        for name in settings.vendor_chooses.intersection(resources)
-        if name in states and are_shares(states[name].table.free)
-    )
+    """Refuse to steer a pod with shares that a vendor's plugin chooses: scores do not show a card's load.
+
+    The shares need not be steerable themselves, since the marker or a VF would take them along.
+    """
+    own = (node.steerable - settings.vendor_chooses) | settings.numaplace_chooses
+    shared = node.shared.intersection(requested) - own
     return Refusal(Reason.SHARED_CARDS, shared) if shared else None

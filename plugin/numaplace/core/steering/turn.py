@@ -162,10 +162,9 @@ class _Planning:
         aligns = node.policy is not PolicyName.NONE
         alone = LoadedKubelet(node, state, merge=self.merge if aligns else None)
         stock = prediction_of(alone.admit_once(pod), pod, alone)
-        requested = [resource for resource, _ in grants_of(pod.in_order, node)]
-        if refusal is None and not requested:
+        if refusal is None and not grants_of(pod.in_order, node):
             refusal = Refusal(Reason.NOTHING_STEERABLE, mask=self._missed(stock))
-        refusal = refusal or shares_refusal(state, requested, self.settings)
+        refusal = refusal or shares_refusal(node, amounts_of(pod, None), self.settings)
         steps: tuple[Step, ...] = ()
         if refusal is None:
             admission = _SteeredAdmission(self)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from numaplace.core.model.device import Device, natural_key
 from numaplace.core.model.mask import mask_of
+from numaplace.core.model.names import DeviceId, Unit
 from numaplace.core.model.pci import DeviceKind, PciPath, Site, site_of
+from numaplace.core.model.sharing import Sharing
 
 _ADDRESS = re.compile(r"([0-9a-f]{4,8}:)?[0-9a-f]{2}:[01][0-9a-f]\.[0-7]")
 
@@ -18,7 +20,8 @@ class Function:
 
     For a VF, ``address`` is its own, and ``path`` leads to its PF: NICs with one path share a port.
     A NIC may have ``has_rdma`` without ``rdma_names``, because a pod's network namespace can hide the names.
-    ``has_real_root_port`` is false on the flat bus of a virtual machine.
+    ``has_real_root_port`` is false on the flat bus of a virtual machine. ``unit`` and ``card`` are from
+    the ``Sharing`` of a GPU's resource.
     """
 
     id: str
@@ -28,6 +31,8 @@ class Function:
     has_rdma: bool = False
     rdma_names: tuple[str, ...] = ()
     has_real_root_port: bool = True
+    unit: Unit = Unit.WHOLE
+    card: str = ""
 
     @property
     def mask(self) -> int:
@@ -36,6 +41,11 @@ class Function:
     @property
     def site(self) -> Site:
         return site_of(self.path, self.mask)
+
+    def shared_as(self, sharing: Sharing) -> Function:
+        if not sharing.shared:
+            return self
+        return replace(self, unit=sharing.unit, card=sharing.card.get(DeviceId(self.id), self.id))
 
 
 def pci_order(function: Function) -> tuple[object, ...]:

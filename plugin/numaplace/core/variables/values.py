@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 
+from numaplace.core.model.names import Unit
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.variables.function import Function, pci_order
@@ -28,11 +29,6 @@ MAX_VALUE_LENGTH = 32 * 1024
 """Linux starts no program with a variable above 128 KiB (``MAX_ARG_STRLEN``)."""
 
 _SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
-# The time slices of NVIDIA's, GKE's and Intel's plugins. Partitions are not among them, because a program
-# sees each partition as a GPU.
-_TIME_SLICE = re.compile(r"(.+)::\d+|(.+)/vgpu\d+|(card\d+)-\d+")
-# The shares of HAMi's and Aliyun's plugins. Their schedulers choose the GPU, whichever id the kubelet takes.
-_BOOKED_ELSEWHERE = re.compile(r"GPU-[0-9a-f-]{36}(-_)?-\d+")
 
 
 def variables_of(
@@ -41,7 +37,7 @@ def variables_of(
     """Return the variables that have a known entry; none if the ids say nothing about the GPUs' positions."""
     if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
         return {}
-    if any(_BOOKED_ELSEWHERE.fullmatch(gpu.id) for gpu in gpus):
+    if any(gpu.unit is Unit.BOOKED for gpu in gpus):
         return {}
     slices = _by_gpu(gpus)
     distinct = [same[0] for same in slices]
@@ -68,8 +64,8 @@ def _by_gpu(devices: Iterable[Function]) -> list[list[Function]]:
     """Return the devices in the order of the entries, with the time slices of each GPU together."""
     found: dict[str, list[Function]] = {}
     for device in sorted(devices, key=pci_order):
-        match = _TIME_SLICE.fullmatch(device.id)
-        gpu = (match[1] or match[2] or match[3]) if match else device.id
+        # A program sees each partition as a GPU.
+        gpu = device.card if device.unit is Unit.TIME_SLICE else device.id
         found.setdefault(f"{device.address} {gpu}", []).append(device)
     return list(found.values())
 

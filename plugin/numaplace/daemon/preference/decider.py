@@ -236,15 +236,7 @@ class Decider:
         )
         # The limit starts anew after each call to a vendor.
         search = _cpu_limit(facts.settings.deadline_seconds)
-        node = NodeFacts(
-            topology,
-            question.snapshot,
-            state.located,
-            resources,
-            state.ledger.freed_at,
-            search,
-            state.bridges,
-        )
+        node = NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at, search)
         steps = decide(request, node, self._advance)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
         try:

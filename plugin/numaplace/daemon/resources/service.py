@@ -12,6 +12,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.plugin.devicelist import DeviceListBroadcaster, StreamCursor
 from numaplace.adapters.kubelet.plugin.service import Prefer
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.call import Resource
@@ -55,7 +56,8 @@ class ResourceService:
     @property
     def facts(self) -> Resource:
         prefers = self.choose is not None and self._supply.options.get_preferred_allocation_available
-        return Resource(self._index, self.settings, prefers)
+        located = self._node_state.now.located.get(self.resource, NOT_LOCATED)
+        return Resource(self._index, self.settings, prefers, located.sharing)
 
     @property
     def choose(self) -> Choose | None:

@@ -9,12 +9,11 @@ from numaplace.adapters.host.sriov.selectors import NOT_REQUESTED
 from numaplace.config.accept import may_relay
 from numaplace.core.model.device import natural_key
 from numaplace.core.model.located import LocatedResources, kinds_of, locate
-from numaplace.core.model.names import NO_IDS, DeviceId, ResourceName
+from numaplace.core.model.names import NO_IDS, DeviceId, ResourceName, Unit
 from numaplace.core.model.pairs import CLOSENESS_OFF
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.text import counted, listed
-from numaplace.core.state.unlocated import has_only_tokens
 from numaplace.doctor.facts import Facts, ScanFact
 from numaplace.doctor.findings import Finding
 
@@ -234,7 +233,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     for resource, there in resources.items():
         every = NO_IDS.union(*there.ports.values())
         ids = sorted(every.difference(there.sites), key=natural_key)
-        if not ids or (resource not in facts.scans and has_only_tokens(resource, there, ids=ids)):
+        if not ids or (resource not in facts.scans and there.sharing.unit is Unit.TICKET):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
-from numaplace.adapters.kubelet.plugin_names import KnownPlugin, plugin_at
 from numaplace.adapters.kubelet.sockets import socket_prefix
 from numaplace.config.accept import accepted
 from numaplace.config.schema import ResourceConfig
+from numaplace.core.model.known_plugin import KnownPlugin
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.text import listed
+from numaplace.core.model.vendors import plugin_at
 from numaplace.doctor.checks.devices import allocatable_ids
 from numaplace.doctor.facts import Facts, SocketFact
 from numaplace.doctor.findings import Finding

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from numaplace.adapters.kubelet.plugin_names import plugin_at, title_at
 from numaplace.api.relay import NotAttached, RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.config.accept import accepted
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import ids_by_resource
+from numaplace.core.model.vendors import plugin_at, title_at
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level

@@ -8,9 +8,9 @@ from typing import Any
 
 from numaplace.core.managers.cpu.topology import CpuTopology
 from numaplace.core.model.device import natural_key
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.printable import printable_id
 from numaplace.core.model.quantity import binary_text

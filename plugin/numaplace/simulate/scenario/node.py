@@ -14,8 +14,8 @@ from numaplace.config.yamlfile.names import CPU_LIST, DEVICE_ID, NUMA_NODE, PCI_
 from numaplace.config.yamlfile.quantities import SIZE
 from numaplace.config.yamlfile.readers import Leaf, ListOf
 from numaplace.core.model.device import Device
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName, is_memory
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.simulate.scenario.amounts import page_size, read_amounts
 from numaplace.simulate.scenario.records import CpuGroups, Machine, NumaNode

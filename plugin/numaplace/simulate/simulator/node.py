@@ -157,7 +157,9 @@ class SimulatedNode:
             pods.append(PodUse(*(pod.key if pod else ("", uid)), containers))
         cpu = self.cpu_policy
         allocatable = Allocatable(cpus=cpu.allocatable - self._kept, memory=self.memory_policy.allocatable())
-        view = NodeView.of(self.topology, allocatable, pods, devices=dict(self._hardware))
+        view = NodeView.of(
+            self.topology, allocatable, pods, devices=dict(self._hardware), located=self.located
+        )
         return replace(view, cpu_policy=cpu if isinstance(cpu, StaticCpuPolicy) else None)
 
     def hardware(self, resource: ResourceName) -> Mapping[DeviceId, Device]:

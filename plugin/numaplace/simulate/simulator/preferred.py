@@ -23,7 +23,6 @@ from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Asker, Placement
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.cpus import cpus_ahead
-from numaplace.core.state.bridges import NO_BRIDGES
 from numaplace.simulate.simulator.node import SimulatedNode
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
@@ -50,7 +49,6 @@ class PreferredPlugin:
         self._settings = replace(settings, vendor_chooses=frozenset(vendors))
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
-        self._bridges = dict.fromkeys(vendors, NO_BRIDGES)
         self._advance: Advance | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
         self._freed: dict[ResourceName, dict[DeviceId, float]] = {}
@@ -96,20 +94,21 @@ class PreferredPlugin:
         resources = {name: self._resource(node, name) for name in names if name not in self.foreign}
         snapshot = node.snapshot(pod, {call.resource: request.offered})
         for name in resources.keys() & self._vendors.keys():
-            self._learn_bridges(name, resources[name], node.hardware(name).values())
-        facts = NodeFacts(
-            node.topology, snapshot, node.located, resources, self.freed_at, bridges=self._bridges
-        )
+            self._learn_bridges(node, name, resources[name])
+        facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
         decided = self._with_vendors(decide(request, facts, self._advance))
         self._advance = decided.advance
         self._placements[container.name, call.resource] = decided.placement
         return decided.placement.ids
 
-    def _learn_bridges(self, name: ResourceName, resource: Resource, devices: Collection[Device]) -> None:
+    def _learn_bridges(self, node: SimulatedNode, name: ResourceName, resource: Resource) -> None:
         """Learn the bridges that the daemon would have learned before the pod came."""
-        for gpus in unknown_gpus(resource, devices, known=self._bridges[name].known):
+        for gpus in unknown_gpus(
+            resource, node.hardware(name).values(), known=node.located[name].bridges.known
+        ):
             sets = self._with_vendors(learn_bridges(name, gpus))
-            self._bridges[name] = self._bridges[name].learned(gpus, sets)
+            there = node.located[name]
+            node.located = {**node.located, name: replace(there, bridges=there.bridges.learned(gpus, sets))}
 
     def _with_vendors(self, steps: Generator[PreferredCall, Sequence[DeviceId], _T]) -> _T:
         """Make the calls that the steps yield, and return their result."""
@@ -124,7 +123,12 @@ class PreferredPlugin:
     def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:
         if name not in self._by_resource:
             self._by_resource[name] = self._settings.for_resource(name)
-        return Resource(self.index(node, name), self._by_resource[name], has_preference=name in self._vendors)
+        return Resource(
+            self.index(node, name),
+            self._by_resource[name],
+            has_preference=name in self._vendors,
+            sharing=node.located[name].sharing,
+        )
 
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
         return self._freed.get(resource, {})

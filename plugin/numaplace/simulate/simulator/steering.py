@@ -11,6 +11,7 @@ from abc import ABC, abstractmethod
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.located import shared_resources
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.prediction.model import KubeletModel
@@ -48,6 +49,7 @@ class Publisher(ABC):
             managers.cpu,
             managers.memory,
             self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached,
+            shared=shared_resources(node.located),
         )
 
     def begin(self, pod: Pod) -> None:

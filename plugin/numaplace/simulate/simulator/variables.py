@@ -19,6 +19,7 @@ def simulated_variables(
     machine: Machine, held: Mapping[ResourceName, Collection[DeviceId]]
 ) -> dict[str, str]:
     """Return the daemon's values, as far as the scenario states the addresses and names."""
+    located = {resource: locate(resource, machine.devices.get(resource, ())) for resource in held}
     gpus: list[Function] = []
     nics: dict[ResourceName, list[Function]] = {}
     for resource, ids in held.items():
@@ -28,10 +29,9 @@ def simulated_variables(
                 if name := machine.rdma_names.get((resource, device.id)):
                     function = replace(function, has_rdma=True, rdma_names=(name,))
                 if device.kind is DeviceKind.GPU:
-                    gpus.append(function)
+                    gpus.append(function.shared_as(located[resource].sharing))
                 elif device.kind is DeviceKind.NIC:
                     nics.setdefault(resource, []).append(function)
     if not gpus:
         return {}
-    located = {resource: locate(resource, machine.devices[resource]) for resource in nics}
     return variables_of(numa_topology(machine), gpus, networks_of(nics, located))

@@ -8,8 +8,8 @@ from itertools import count, islice, product
 from typing import Any
 
 from numaplace.config.yamlfile.document import yaml_comment, yaml_text
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import MEMORY, ResourceName
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges

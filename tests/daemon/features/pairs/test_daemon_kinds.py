@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 import servers
 from daemon_site import until
-from numaplace.adapters.kubelet.plugin_names import socket_patterns
 from numaplace.core.model.device import Device
+from numaplace.core.model.vendors import socket_patterns
 from numaplace.daemon.features.pairs import feature
 from personas import SRIOV
 from vendor_server import OBSERVE, vendor_server
@@ -52,10 +52,15 @@ async def test_each_gpu_of_a_virtual_machine_gets_the_vf_of_its_switch(root, api
         assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 
 
-@pytest.mark.parametrize(("socket", "goal"), [(KUBEVIRT.socket, "pack"), ("counters.sock", "spread")])
+@pytest.mark.parametrize(
+    ("socket", "goal"), [("kubevirt-example.com-large.sock", "pack"), ("counters.sock", "spread")]
+)
 async def test_assess_packs_numbered_devices_only_if_they_are_gpus(root, api, socket, goal):
     async with vendor_server(root, api, LAYOUT) as server:
-        await server.vendor(replace(KUBEVIRT, socket=socket), iommu_groups(server.site.host.tree))
+        await server.vendor(
+            replace(KUBEVIRT, resource="example.com/large", socket=socket),
+            iommu_groups(server.site.host.tree),
+        )
         await server.vendor(SRIOV, server.nics)
         async with server.serving(**OBSERVE):
             await server.sees(resources=2)
@@ -64,7 +69,7 @@ async def test_assess_packs_numbered_devices_only_if_they_are_gpus(root, api, so
 
 @pytest.mark.parametrize("finishing", [0, 1], ids=["starved", "hanging"])
 async def test_a_late_lookup_still_locates_the_devices(root, api, monkeypatch, finishing):
-    look_up, releases = feature.places_by_resource, []
+    look_up, releases = feature.classify, []
 
     def blocking(roots, masks, **options):
         if masks.get(VF):
@@ -72,7 +77,7 @@ async def test_a_late_lookup_still_locates_the_devices(root, api, monkeypatch, f
             release.wait()
         return look_up(roots, masks, **options)
 
-    monkeypatch.setattr(feature, "places_by_resource", blocking)
+    monkeypatch.setattr(feature, "classify", blocking)
     monkeypatch.setattr(feature, "LIMIT_SECONDS", 0.02)
     async with vendor_server(root, api, LAYOUT) as server:
         await server.vendor(SRIOV, server.nics)

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from attach_site import attach_site
 from daemon_site import GPU, MACHINE, VF, Served, Site, until
+from demo.emulator.smallplugin import SmallPlugin, device
 from doubles.host import FakeHost
 from in_memory import short_folder
 from numaplace.core.model.device import Device
@@ -63,8 +64,8 @@ async def test_four_pods_get_four_switches(four_switches: Site, strategy: str, o
 
 
 async def test_a_late_lookup_keeps_the_positions_of_discovered_devices(site: Site, monkeypatch) -> None:
-    """After a restart, a List can show a running pod's VFs before the daemon has found its own."""
-    discovered, lookups, find_places = threading.Event(), [], feature.places_by_resource
+    """The lookup is for the devices of the plugin that served the resource before."""
+    discovered, lookups, find_places = threading.Event(), [], feature.classify
 
     def slowly(*arguments, **keywords):
         lookups.append(threading.current_thread())
@@ -73,10 +74,12 @@ async def test_a_late_lookup_keeps_the_positions_of_discovered_devices(site: Sit
 
     async with site.serving():
         assert await site.nodes("running", {GPU: 2, VF: 2}) == {0}
-    monkeypatch.setattr(feature, "places_by_resource", slowly)
+    monkeypatch.setattr(feature, "classify", slowly)
     gpus = [one for one in site.document()["resources"] if one["name"] == GPU]
     async with site.serving(resources=gpus) as served:
-        await until(lambda: lookups)
+        async with SmallPlugin(site.kubelet.device_plugins_dir, VF, [device("other", [0])]) as plugin:
+            await plugin.register()
+            await until(lambda: lookups)
         await served.node.apply(site.config())
         await site.registered()
         discovered.set()

@@ -13,8 +13,8 @@ from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.host.scan import Scan
 from numaplace.adapters.host.spec import DeclaredSpec
 from numaplace.core.model.device import Device
+from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import ResourceName
-from numaplace.core.model.pairs import usual_kind
 from numaplace.core.model.pci import DeviceKind
 from numaplace.util.errors import ConfigError
 

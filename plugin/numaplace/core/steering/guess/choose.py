@@ -122,7 +122,8 @@ class _Steering:
         withheld: Withheld = {}
         components = list(self._components(requests))
         for resources, units in components:
-            strategy = self._strategy_of(resources)
+            requested = (name for unit in units for name in unit.total)
+            strategy = shares_refusal(self._node, requested, self._settings) or self._strategy_of(resources)
             if isinstance(strategy, Refusal):
                 found.append(strategy)
                 continue
@@ -168,8 +169,6 @@ class _Steering:
         return self._interchangeable.clash(units)
 
     def _strategy_of(self, resources: AbstractSet[ResourceName]) -> Strategy | Refusal:
-        if shared := shares_refusal(self._states[0], resources, self._settings):
-            return shared
         strategies = self._settings.strategies_of(resources)
         concerned = frozenset(resources)
         if len(strategies) != 1:

@@ -1,4 +1,4 @@
-"""Finds the PCI paths of devices whose source does not report them: those of vendors' device plugins.
+"""Classifies the resources whose source reports no PCI paths: those of vendors' device plugins.
 
 It does not matter whether a plugin registers with us or with the kubelet: the ids lead to the PCI functions.
 """
@@ -11,15 +11,16 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from numaplace.adapters.host.functions_by_id import places_by_resource
-from numaplace.adapters.host.places import Place, topology_file_problems
+from numaplace.adapters.host.classify import classify
+from numaplace.adapters.host.places import topology_file_problems
 from numaplace.adapters.host.roots import HostRoots
-from numaplace.adapters.kubelet.plugin_sockets import served_for_kubevirt
+from numaplace.adapters.kubelet.plugin_sockets import socket_names
 from numaplace.api.topology import PciTopology
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import LocatedResources, locate
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.pci import DeviceKind
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks
 from numaplace.daemon.features.pairs.endpoint import containers_by_level, devices_without_path, pci_topology
@@ -31,8 +32,8 @@ LIMIT_SECONDS = 5.0
 
 _T = TypeVar("_T")
 
-Masks = Mapping[ResourceName, Mapping[DeviceId, int]]
-"""The masks of the devices' NUMA nodes, by resource."""
+Descriptions = Mapping[ResourceName, Mapping[DeviceId, tuple[int, DeviceKind]]]
+"""The mask of each device's NUMA nodes and its stated kind, by resource. Its health does not matter."""
 
 
 class PairsFeature(Feature):
@@ -45,7 +46,8 @@ class PairsFeature(Feature):
         self._log = services.log
         self._due = asyncio.Event()
         self._seen: tuple[object, object] = (None, None)
-        self._known: Masks = {}
+        self._known: Descriptions = {}
+        self._is_current = asyncio.Event()
 
     def tasks(self) -> Tasks:
         return {"places": self._run}
@@ -61,55 +63,70 @@ class PairsFeature(Feature):
             metrics.set_without_pci_path(name, count)
 
     def after_list(self, state: NodeState) -> None:
+        self._note_changes()
+
+    async def classified(self) -> None:
+        """Return when the host has been read for all known devices. The caller limits the time."""
+        self._note_changes()
+        await self._is_current.wait()
+
+    def _note_changes(self) -> None:
         now = self._node_state.now
         seen = (now.devices, now.observation and now.observation.allocatable)
         if any(one is not other for one, other in zip(seen, self._seen, strict=True)):
             self._seen = seen
+            self._is_current.clear()
             self._due.set()
 
     async def _run(self) -> None:
         if self._roots.topology_file is not None:
             for problem in await self._look_up(partial(topology_file_problems, self._roots)):
                 self._log.warning("host.topologyFile does not describe this host", reason=problem)
+        self._due.set()
         while True:
             await self._due.wait()
             self._due.clear()
-            masks = _without_place(self._node_state.now)
-            if masks == self._known:
-                continue
-            config = self.services.config()
-            directories = (config.kubelet.device_plugin_directory, config.relay.directory)
-            located = await self._look_up(partial(_locate, self._roots, masks, directories))
-            if masks != _without_place(self._node_state.now):
-                # The result would replace the positions of devices that were discovered meanwhile.
-                self._due.set()
-                continue
-            self._known = masks
-            self._node_state.with_places(located)
+            await self._classify()
+            if not self._due.is_set():
+                self._is_current.set()
+
+    async def _classify(self) -> None:
+        state, config = self._node_state.now, self.services.config()
+        described = _without_place(state)
+        is_final = all(state.located.get(name, NOT_LOCATED).is_final for name in described)
+        if is_final and described == self._known:
+            return
+        directories = (config.kubelet.device_plugin_directory, config.relay.directory)
+        located = await self._look_up(partial(_locate, self._roots, described, directories))
+        if described != _without_place(self._node_state.now):
+            # The result would replace the positions of devices that were discovered meanwhile.
+            self._due.set()
+            return
+        self._known = described
+        self._node_state.with_places(located)
 
     async def _look_up(self, read: Callable[[], _T]) -> _T:
         warn = partial(self._log.warning, "PCI paths cannot be read; devices are not paired", will_retry=True)
         return await in_thread_until_done(read, name="places", late_seconds=LIMIT_SECONDS, on_late=warn)
 
 
-def _without_place(state: NodeState) -> Masks:
-    found: dict[ResourceName, Mapping[DeviceId, int]] = {
-        name: {device.id: device.mask for device in devices.values()}
+def _without_place(state: NodeState) -> Descriptions:
+    """Leave out a resource without devices, which keeps its classification while its plugin restarts."""
+    found = {
+        name: {device.id: (device.mask, device.kind) for device in devices.values()}
         for name, devices in state.devices.items()
         if not any(device.pci_path for device in devices.values())
     }
     snapshot = state.snapshot()
     for name, resource in snapshot.device_states.items() if snapshot is not None else ():
         if name not in state.devices:
-            found[name] = resource.table.healthy
-    return found
+            found[name] = {id_: (mask, DeviceKind.OTHER) for id_, mask in resource.table.healthy.items()}
+    return {name: devices for name, devices in found.items() if devices}
 
 
-def _locate(roots: HostRoots, masks: Masks, plugin_directories: Collection[Path]) -> LocatedResources:
-    places = places_by_resource(roots, masks, kubevirt=served_for_kubevirt(masks, plugin_directories))
-
-    def device(name: ResourceName, id_: DeviceId) -> Device:
-        place = places[name].get(id_, Place())
-        return Device(id_, nodes_of(masks[name][id_]), pci_path=place.path, kind=place.kind)
-
-    return {name: locate(name, (device(name, id_) for id_ in ids)) for name, ids in masks.items()}
+def _locate(roots: HostRoots, described: Descriptions, directories: Collection[Path]) -> LocatedResources:
+    devices = {
+        name: [Device(id_, nodes_of(mask), kind=kind) for id_, (mask, kind) in ids.items()]
+        for name, ids in described.items()
+    }
+    return classify(roots, devices, sockets=socket_names(directories))

@@ -13,11 +13,11 @@ from numaplace.adapters.kubelet.checkpoint import WrittenDevices
 from numaplace.adapters.nri.values import Pod
 from numaplace.core.model import pod as requested
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import kinds_of
+from numaplace.core.model.located import kind_of, kinds_of
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import NO_IDS, DeviceId, PodKey, ResourceName
 from numaplace.core.model.observation import Observation
-from numaplace.core.model.pairs import leading_resources, usual_kind
+from numaplace.core.model.pairs import leading_resources
 from numaplace.core.model.podresources import DeviceBlock, ids_by_resource
 from numaplace.core.pinning.devices import Devices, HeldDevices, ResourceDevices
 from numaplace.core.state.attribution import Specs
@@ -153,9 +153,7 @@ class DeviceNodes:
         }
         devices |= {name: self._fixed(name, in_pod[name]) for name in in_pod.keys() - devices.keys()}
         kinds = kinds_of(state.located)
-        return {
-            name: replace(one, kind=kinds.get(name, usual_kind(name))) for name, one in devices.items()
-        }, held
+        return {name: replace(one, kind=kind_of(name, kinds)) for name, one in devices.items()}, held
 
     def _fixed(self, resource: ResourceName, held: Mapping[DeviceId, Device]) -> ResourceDevices:
         """Return a resource that we do not serve. Its other devices decide which masks are preferred."""

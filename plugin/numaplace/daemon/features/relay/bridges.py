@@ -18,7 +18,6 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.core.placement.bridges import Gpus, learn_bridges, unknown_gpus
 from numaplace.core.placement.reasons import VendorChoice
-from numaplace.core.state.bridges import NO_BRIDGES
 from numaplace.daemon.feature import NodeServices
 from numaplace.daemon.features.relay.report import MAX_ERROR
 from numaplace.util.errors import PeerError, cut
@@ -33,7 +32,7 @@ _TROUBLE = "has failed a call about NVLink bridges"
 
 
 class BridgeLearner:
-    """Fills in ``NodeState.bridges``. Until then, and after a failure, GPUs are packed without them."""
+    """Fills in ``Located.bridges``. Until then, and after a failure, GPUs are packed without them."""
 
     def __init__(self, services: NodeServices) -> None:
         self._services = services
@@ -72,7 +71,7 @@ class BridgeLearner:
             name: unknown_gpus(
                 resources[name].service.facts,
                 state.devices[name].values(),
-                known=state.bridges.get(name, NO_BRIDGES).known,
+                known=state.located[name].bridges.known,
             )
             for name, is_registered in resources.registered.items()
             if is_registered and name in state.devices and not resources[name].supply.away

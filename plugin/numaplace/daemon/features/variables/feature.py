@@ -15,17 +15,18 @@ import asyncio
 from collections.abc import Awaitable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
+from typing import Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.config.schema import NriMode
 from numaplace.core.managers.amounts import is_device
-from numaplace.core.model.located import kinds_of
+from numaplace.core.model.located import kind_of, kinds_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import DeviceBlock, ids_by_resource
+from numaplace.core.scheduling.keys import has_hardware
 from numaplace.core.state.claims import NO_API_SERVER
-from numaplace.core.state.gpu_nics import kind_of
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.variables.function import Function
 from numaplace.core.variables.networks import Network
@@ -50,12 +51,19 @@ Found = dict[str, str]
 """The variables that are certain so far. A search adds to them, so that they outlast its failure."""
 
 
+class Classifier(Protocol):
+    """The feature that classifies the resources of vendors' plugins."""
+
+    async def classified(self) -> None: ...
+
+
 class VariablesFeature(Feature):
     """``claims`` locates DRA's devices. No failure here reaches the kubelet or the container runtime."""
 
-    def __init__(self, services: NodeServices, *, claims: ClaimSource | None) -> None:
+    def __init__(self, services: NodeServices, *, claims: ClaimSource | None, classifier: Classifier) -> None:
         super().__init__(services)
         self._claims = claims
+        self._classifier = classifier
         self._recipients = Recipients(services)
         self._hardware = Hardware(services)
         self._set_by_plugins: set[str] = set()
@@ -67,10 +75,10 @@ class VariablesFeature(Feature):
         self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
     ) -> pb.AllocateResponse:
         """Return the plugin's reply to Allocate with the variables. The plugin's own variables stay."""
-        kind = kind_of(call.resource, kinds_of(self.services.state.now.located))
-        if kind is DeviceKind.OTHER or not call.ids:
+        there = self._hardware.located(call.resource)
+        if (there.is_final and there.kind is DeviceKind.OTHER) or not call.ids:
             return await allocation
-        if kind is DeviceKind.GPU:
+        if there.known_kind is DeviceKind.GPU:
             # GPUs are known by their ids, so the search can run while a vendor plugin works.
             search = asyncio.create_task(self._search(call))
             try:
@@ -145,6 +153,7 @@ class VariablesFeature(Feature):
         return found
 
     async def _for_call(self, found: Found, call: DeviceBlock) -> None:
+        await self._classifier.classified()
         kinds = kinds_of(self.services.state.now.located)
         gpu_resources = [name for name in kinds if kinds[name] is DeviceKind.GPU]
         if not gpu_resources:
@@ -194,6 +203,8 @@ class VariablesFeature(Feature):
             found.update(await in_thread(matching, name="variables"))
 
     async def _add_gpus(self, found: Found, held: Held) -> list[Function]:
+        if guessed := [name for name in held if not self._hardware.located(name).is_kind_known]:
+            raise OmittedError(Omission.DEVICE, f"only the name suggests that {guessed[0]} has GPUs")
         gpus = await self._hardware.gpus(held)
         variables = variables_of(self.services.state.now.topology, gpus)
         if not variables:
@@ -205,11 +216,12 @@ class VariablesFeature(Feature):
         """Return the container's allocated and claimed ids. A resource that is still to come has none."""
         held = ids_by_resource((*recipient.devices, *await self._claimed(recipient)))
         limits = recipient.container.limits
-        requested = [name for name in limits if limits[name] and is_device(name)]
-        paired = {*self._of_kind(DeviceKind.GPU, requested), *self._of_kind(DeviceKind.NIC, requested)}
-        if self._without_capacity(paired):
+        requested = {name for name in limits if limits[name] and is_device(name) and has_hardware(name)}
+        if self._without_capacity(requested):
             # Either its plugin has just registered, or it is an extended resource without devices.
             await self.services.poller.live_with_capacity(timeout_seconds=self._limit_seconds)
+        await self._classifier.classified()
+        paired = {*self._of_kind(DeviceKind.GPU, requested), *self._of_kind(DeviceKind.NIC, requested)}
         return {name: set[DeviceId]() for name in sorted(paired - self._without_capacity(paired))} | held
 
     def _without_capacity(self, resources: set[ResourceName]) -> set[ResourceName]:

@@ -11,17 +11,19 @@ from numaplace.adapters.host.described import HostFunctions
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.config.accept import accepted
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import NOT_LOCATED, Located
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import DeviceBlock
+from numaplace.core.model.vendors import SHARED_RDMA
 from numaplace.core.variables.function import Function, as_stated
 from numaplace.core.variables.networks import Network, networks_of
 from numaplace.core.variables.nics import one_per_port
 from numaplace.core.variables.values import MAX_DEVICES
 from numaplace.daemon.feature import NodeServices
 from numaplace.daemon.features.variables.omission import OmittedError
-from numaplace.daemon.features.variables.shared_rdma import is_shared, rdma_devices_in, request_rdma_devices
+from numaplace.daemon.features.variables.shared_rdma import rdma_devices_in, request_rdma_devices
 from numaplace.daemon.resources.sources import roots_of
 from numaplace.metrics.labels import Omission
 from numaplace.util.threads import in_thread
@@ -46,6 +48,9 @@ class Hardware:
         self.has_rdma = False
         """Whether the host had any RDMA device when GPUs were last read."""
 
+    def located(self, resource: ResourceName) -> Located:
+        return self._services.state.now.located.get(resource, NOT_LOCATED)
+
     def note_reply(self, call: DeviceBlock, reply: pb.AllocateResponse) -> None:
         """Remember the RDMA devices in a NIC resource's latest response, in case its ids name no NIC."""
         self._responses[call.resource] = frozenset(call.ids), rdma_devices_in(reply)
@@ -59,7 +64,8 @@ class Hardware:
             known = self._gpus.get(resource, {})
             if not all(id_ in known for id_ in ids):
                 known = self._gpus[resource] = await self._read_gpus(resource, ids)
-            found += [known[id_] for id_ in ids]
+            sharing = self.located(resource).sharing
+            found += [known[id_].shared_as(sharing) for id_ in ids]
         return found
 
     async def nics(self, held: Held) -> list[Network]:
@@ -79,7 +85,7 @@ class Hardware:
     def can_request(self, resource: ResourceName) -> bool:
         """Return whether the resource is the RDMA shared plugin's, and numaplace may call that plugin."""
         excluded = accepted(self._services.config().relay.exclude, resource)
-        return not excluded and is_shared(resource, self._services.state.now)
+        return self.has_rdma and not excluded and self.located(resource).plugin is SHARED_RDMA
 
     async def _read_gpus(self, resource: ResourceName, ids: Collection[DeviceId]) -> Mapping[str, Function]:
         others = self._services.state.now.devices.get(resource, {})

@@ -16,19 +16,11 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import DevicePluginStub
 from numaplace.adapters.kubelet.channel import answer_of, open_channel
 from numaplace.core.model.names import ResourceName
-from numaplace.core.state.node_state import NodeState
+from numaplace.core.model.vendors import shared_rdma_socket
 from numaplace.util.errors import InputError, PeerError
 
 _VERBS = re.compile(r"/dev/infiniband/(uverbs[0-9]{1,5})")
 _CDI_DEVICE = re.compile(r"nvidia\.com/net-rdma=([0-9a-f:.]{12,16})")
-
-
-def is_shared(resource: ResourceName, state: NodeState) -> bool:
-    """Return whether a NIC resource has the plugin's devices: the numbers from 0, without NUMA nodes."""
-    allocatable = state.observation.allocatable.devices if state.observation else ()
-    blocks = [block for block in allocatable if block.resource == resource]
-    ids = {str(id_) for block in blocks for id_ in block.ids}
-    return "0" in ids and ids == set(map(str, range(len(ids)))) and not any(block.nodes for block in blocks)
 
 
 def rdma_devices_in(reply: pb.AllocateResponse) -> list[str]:
@@ -44,7 +36,7 @@ async def request_rdma_devices(resource: ResourceName, plugin_directory: Path) -
     request = pb.AllocateRequest(container_requests=[pb.ContainerAllocateRequest()])
     for directory in (plugin_directory.parent / "plugins_registry", plugin_directory):
         with suppress(InputError, PeerError):
-            async with open_channel(directory / f"{resource.rpartition('/')[2]}.sock") as channel:
+            async with open_channel(directory / shared_rdma_socket(resource)) as channel:
                 reply = await answer_of(DevicePluginStub(channel).Allocate(request), what="Allocate")
             return rdma_devices_in(reply)
     return []

@@ -34,7 +34,6 @@ from numaplace.adapters.kubelet.connections import closed_connections
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.hand_back import HandBack, new_record
-from numaplace.adapters.kubelet.plugin_names import allows_several_streams
 from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
@@ -49,6 +48,7 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.text import listed
+from numaplace.core.model.vendors import allows_several_streams
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
 from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets

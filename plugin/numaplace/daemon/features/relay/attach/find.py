@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from numaplace.adapters.kubelet.plugin_names import socket_patterns
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable
+from numaplace.core.model.vendors import socket_patterns
 
 
 def match_sockets(

@@ -1,0 +1,96 @@
+"""The columns of the table of vendors (``core.model.vendors``)."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from numaplace.core.model.names import ResourceName, Unit
+from numaplace.core.model.pci import DeviceKind
+
+
+class Choice(StrEnum):
+    """How a plugin responds to GetPreferredAllocation."""
+
+    NONE = "none"
+    """It has no preference, so the kubelet chooses at random."""
+    LINKS = "links"
+    """It takes the best-linked GPUs, and the first of the offer among equal ones."""
+    ADDRESSES = "addresses"
+    """It takes the nearest GPUs, and the lowest PCI addresses among equal ones."""
+    OWN = "own"
+    """It follows its own settings or scheduler."""
+
+
+class IdFormat(NamedTuple):
+    """A form of device ids. ``pattern`` matches the whole id, and its group, if any, names the card.
+
+    ``sysfs_class`` is the directory of ``/sys/class`` in which that name leads to the card's PCI function.
+    Ids that contain a PCI address need none. ``may_have_bridges``: the plugin answers the calls of
+    ``core.placement.bridges`` about such devices.
+    """
+
+    pattern: str
+    unit: Unit
+    sysfs_class: str = ""
+    may_have_bridges: bool = False
+
+
+class Redirection(NamedTuple):
+    """How the chart makes a plugin register with the relay. ``name`` is its value in ``relay.vendors``.
+
+    ``accept`` are the patterns of its usual resources. Its pods have one of the ``pod_labels``, each a
+    ``key=value`` or a bare key. ``by_hand`` is the advice for clusters without admission policies;
+    ``doctor.vendors`` fills in its fields.
+    """
+
+    name: str
+    accept: tuple[str, ...]
+    pod_labels: tuple[str, ...]
+    by_hand: str
+
+
+class KnownPlugin(NamedTuple):
+    """One vendor's device plugin."""
+
+    title: str
+    """Its name within a sentence."""
+    maker: str
+    """Its name within a list of vendors."""
+    resources: str
+    """The pattern of the resources that it can serve. Other plugins are built on the same libraries."""
+    socket: str = ""
+    """The pattern of its socket for ``{prefix}/{name}``. A goal attaches to each plugin that has one."""
+    kind: DeviceKind = DeviceKind.OTHER
+    """The kind of all its devices; ``OTHER`` if only their PCI class tells."""
+    own_resources: tuple[str, ...] = ()
+    """Patterns of the names that the vendor has defined for these devices, the usual name first."""
+    gpu_names: str = ""
+    """A regular expression, also valid in CEL, for further names that probably stand for its GPUs."""
+    tickets: str = ""
+    """The pattern of its resources of which each device gives access to all cards."""
+    ids: tuple[IdFormat, ...] = ()
+    has_iommu_group_ids: bool = False
+    choice: Choice = Choice.NONE
+    pci_vendor: str = ""
+    """The PCI vendor of the cards that it usually serves, for machines that are read from a file."""
+    several_streams: bool = False
+    """Its source shows that several open ListAndWatch streams do no harm, which ``hand_back`` needs.
+
+    Each new stream starts with the current list, each change reaches at least one stream as a whole list,
+    and the plugin stops cleanly. Its socket also keeps its name across restarts.
+    """
+    redirection: Redirection | None = None
+
+    @property
+    def vendor(self) -> str:
+        """Its value in the chart's ``relay.vendors``; empty if the chart cannot redirect it."""
+        return self.redirection.name if self.redirection else ""
+
+    def may_serve(self, resource: ResourceName) -> bool:
+        return fnmatchcase(resource, self.resources)
+
+    def socket_for(self, resource: ResourceName) -> str:
+        prefix, _, name = resource.partition("/")
+        return self.socket.format(prefix=prefix, name=name)
