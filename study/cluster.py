@@ -1,56 +1,59 @@
-"""Plays one trace on a cluster: a model of the scheduler chooses among simulated nodes."""
+"""Plays one trace on a cluster: the scheduler's queues, the gate's denials and the lag of the fit labels.
+
+Times are in hours. A generated trace's mean job duration is taken as an hour.
+"""
 
 from __future__ import annotations
 
 import heapq
-import random
-from collections import defaultdict, deque
-from collections.abc import Mapping, Sequence
+import math
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
+from itertools import count
 
-from numaplace.core.model.names import CPU, ResourceName, Strategy
-from numaplace.core.scheduling.affinity import preferred_terms, score
-from numaplace.core.scheduling.request import request_of
+from numaplace.core.model.names import Strategy
+from numaplace.core.scheduling.choice import Choice
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.gate.denials import LIMIT_SECONDS
 from numaplace.simulate.scenario.records import Enforcement
 
 from study.arms import Arm
-from study.cluster_node import Node, State, node_of
+from study.cluster_node import Node, node_of
 from study.node import Held, nodes_of
-from study.play import pod_of
+from study.scheduler import Labels, Scheduler, Shape
+from study.scheduler import Scoring as Scoring
 from study.traces import Job
 from study.worlds import World
 
 NVIDIA = Arm(PolicyName.NONE, linked=True)
 PACK = Arm(PolicyName.NONE, Enforcement.PREFERRED, Strategy.MOST_ALLOCATED)
 
-DENIAL_LIMIT = LIMIT_SECONDS / 3600
-"""In mean job durations, taken as an hour. A job that is denied for so long fails."""
-AFFINITY_WEIGHT = 2
-"""Of the scheduler's plugin NodeAffinity. NodeResourcesFit has 1, and both score from 0 to 100."""
-
-Shape = tuple[tuple[ResourceName, int], ...]
-"""A job's request."""
-
-
-class Scoring(StrEnum):
-    """The strategy of the scheduler's plugin NodeResourcesFit."""
-
-    DEFAULT = "default"
-    MOST_ALLOCATED = "MostAllocated"
+SECOND = 1 / 3600
+LABEL_DELAY, LABEL_INTERVAL = 0.1 * SECOND, SECOND
+"""From a change on a node until the scheduler sees its labels, and the least time between two writes."""
+BACKOFF_SECONDS = (1, 2, 4, 8, 10)
+"""The scheduler's pause after each failed attempt of a pod. The last one repeats."""
+IDLE_SECONDS, MAX_WAITING_PODS = 30.0, 50
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """A cluster of the world's nodes. With ``labels``, they have fit labels and the jobs their affinity."""
+    """A cluster of the world's nodes.
+
+    With ``labels``, the nodes have fit labels, and the pods have the affinity of ``choice``. With
+    ``distinct_nodes``, the pods of a service never share a node. Until ``wait_hours`` after a pod's arrival,
+    the gate denies a binding that would split the pod.
+    """
 
     world: World
     nodes: int
     scoring: Scoring
     arm: Arm
     labels: bool = False
+    choice: Choice = Choice.PACK
+    distinct_nodes: bool = False
+    wait_hours: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,128 +65,149 @@ class Fates:
     waits: dict[int, float] = field(default_factory=dict)
 
 
-def play_cluster(setup: Setup, trace: Sequence[Job], *, seed: int) -> Fates:
-    cluster = _Cluster(setup, trace, seed)
+def play_cluster(setup: Setup, trace: Sequence[Job], *, seed: int, nodes: Sequence[Node] = ()) -> Fates:
+    """``nodes`` replace the world's own."""
+    nodes = nodes or [node_of(setup.world, setup.arm, f"{seed} {n}") for n in range(setup.nodes)]
+    cluster = _Cluster(setup, trace, nodes=nodes, seed=seed)
     cluster.run()
     return cluster.fates
 
 
-class _Scheduler:
-    """Filters and scores as the scheduler does. Nodes with the same free amounts are scored together."""
-
-    def __init__(self, setup: Setup, seed: int) -> None:
-        self._setup = setup
-        self._random = random.Random(seed)  # noqa: S311 - a repeatable run is wanted
-        self._nodes: dict[State, list[Node]] = {}
-        self._labels: dict[State, Mapping[str, str]] = {}
-        self._scores: dict[Shape, dict[State, tuple[int, int] | None]] = defaultdict(dict)
-
-    def add(self, node: Node) -> None:
-        self._nodes.setdefault(node.books.state, []).append(node)
-
-    def remove(self, node: Node) -> None:
-        """Call it before the node's state changes, and ``add`` afterwards."""
-        state = node.books.state
-        self._nodes[state].remove(node)
-        if not self._nodes[state]:
-            del self._nodes[state]
-
-    def choose(self, shape: Shape) -> Node | None:
-        known = self._scores[shape]
-        for state in self._nodes:
-            if state not in known:
-                known[state] = self._score(self._nodes[state][0], shape)
-        fitting = {state: scores for state in self._nodes if (scores := known[state])}
-        if not fitting:
-            return None
-        most = max(preference for _, preference in fitting.values()) or 1
-        totals = {
-            state: fit + AFFINITY_WEIGHT * (100 * preference // most)
-            for state, (fit, preference) in fitting.items()
-        }
-        best = max(totals.values())
-        return self._random.choice(
-            [n for state in totals if totals[state] == best for n in self._nodes[state]]
-        )
-
-    def _score(self, node: Node, shape: Shape) -> tuple[int, int] | None:
-        """Return the scores of NodeResourcesFit and NodeAffinity, or ``None`` if the job does not fit.
-
-        Jobs without CPUs request them in step with devices.
-        """
-        setup, world, amounts = self._setup, self._setup.world, dict(shape)
-        if not node.books.room_in_total(amounts):
-            return None
-        scored = CPU if CPU in amounts else world.device
-        free = 100 * (node.books.free(scored) - amounts[scored]) // (world.nodes * world.capacity[scored])
-        fit = free if setup.scoring is Scoring.DEFAULT else 100 - free
-        if not setup.labels:
-            return fit, 0
-        if (state := node.books.state) not in self._labels:
-            self._labels[state] = node.labels()
-        pack = setup.arm.strategy is Strategy.MOST_ALLOCATED
-        return fit, score(preferred_terms(request_of(pod_of(0, amounts)), pack=pack), self._labels[state])
-
-
 class _Cluster:
-    """Jobs wait in a queue for each request, and are tried again in their order whenever a job ends."""
+    """Pods and nodes are numbers. A pending pod is in one of two places, as in the scheduler.
 
-    def __init__(self, setup: Setup, trace: Sequence[Job], seed: int) -> None:
-        self._setup = setup
-        self._trace = trace
-        self._scheduler = _Scheduler(setup, seed)
-        for number in range(setup.nodes):
-            self._scheduler.add(node_of(setup.world, setup.arm, f"{seed} {number}"))
-        self._waiting: dict[Shape, deque[int]] = defaultdict(deque)
-        self._ends: list[tuple[float, int, Node, Held]] = []
-        self._denied_at: dict[int, float] = {}
+    If no node's sums fit, the pod is *unschedulable*, and is tried again whenever a pod ends. If the gate has
+    denied its binding, it is tried again after its backoff, so other pods can take new room first.
+    """
+
+    def __init__(self, setup: Setup, trace: Sequence[Job], *, nodes: Sequence[Node], seed: int) -> None:
+        self._setup, self._trace, self._nodes = setup, trace, nodes
+        choice = setup.choice if setup.labels else Choice.NONE
+        self._scheduler = Scheduler(setup.world, setup.scoring, choice=choice, seed=seed)
+        self._is_strict = setup.arm.policy is PolicyName.SINGLE_NUMA_NODE
+        self._device = setup.world.device
+        self._now = 0.0
+        self._events: list[tuple[float, int, Callable[[int], None], int]] = []
+        self._order = count()
+        self._unschedulable: dict[Shape, list[int]] = {}
+        self._failures = Counter[int]()
+        self._first_denial: dict[int, float] = {}
+        self._last_denial: dict[int, float] = {}
+        self._running: dict[int, tuple[int, Held]] = {}
+        self._nodes_of_service: dict[int | None, set[int]] = defaultdict(set)
+        self._labels: list[Labels] = [frozenset()] * len(nodes)
+        self._written_at = [-math.inf] * len(nodes)
         self.fates = Fates()
+        for node in range(len(nodes)):
+            self._write_labels(node)
 
     def run(self) -> None:
-        for number, job in enumerate(self._trace):
+        for pod, job in enumerate(self._trace):
             self._until(job.arrives)
-            shape = tuple(job.amounts.items())
-            node = self._scheduler.choose(shape)
-            if node is None or not self._bind(number, node, job.arrives):
-                self._waiting[shape].append(number)
-        while self._ends and any(self._waiting.values()):
-            self._until(self._ends[0][0])
+            self._schedule(pod)
+        self._until(math.inf)
+
+    def _at(self, time: float, action: Callable[[int], None], number: int) -> None:
+        heapq.heappush(self._events, (time, next(self._order), action, number))
 
     def _until(self, time: float) -> None:
-        while self._ends and self._ends[0][0] <= time:
-            now, number, node, held = heapq.heappop(self._ends)
-            self._scheduler.remove(node)
-            node.delete(number, held)
-            self._scheduler.add(node)
-            self._retry(now)
+        while self._events and self._events[0][0] <= time:
+            self._now, _, action, number = heapq.heappop(self._events)
+            action(number)
+        self._now = time
 
-    def _retry(self, now: float) -> None:
-        """Try the oldest job first. If no node has room for it, none has for the rest of its queue."""
-        queues = {shape: queue for shape, queue in self._waiting.items() if queue}
-        denied = []
-        while queues:
-            number, shape = min((queue[0], shape) for shape, queue in queues.items())
-            node = self._scheduler.choose(shape)
-            if node is not None and not self._bind(queues[shape].popleft(), node, now):
-                denied.append((shape, number))
-            if node is None or not queues[shape]:
+    def _schedule(self, pod: int) -> None:
+        job = self._trace[pod]
+        shape = tuple(job.amounts.items())
+        node = self._scheduler.choose(shape, self._nodes_of_service.get(job.service, ()))
+        if node is None:
+            self._failures[pod] += 1
+            heapq.heappush(self._unschedulable.setdefault(shape, []), pod)
+        elif self._is_denied(pod, node):
+            self._deny(pod)
+        else:
+            self._start(pod, node)
+
+    def _is_denied(self, pod: int, node: int) -> bool:
+        job = self._trace[pod]
+        wants_to_wait = self._now < job.arrives + self._setup.wait_hours and self._can_split(job)
+        if not (self._is_strict or wants_to_wait) or self._nodes[node].books.room_in_a_domain(job.amounts):
+            return False
+        return self._is_strict or self._has_place_to_wait(pod)
+
+    def _has_place_to_wait(self, pod: int) -> bool:
+        """Return whether the gate holds this pod already, or fewer pods than its limit."""
+        since = self._now - IDLE_SECONDS * SECOND
+        if self._last_denial.get(pod, -math.inf) >= since:
+            return True
+        return sum(time >= since for time in self._last_denial.values()) < MAX_WAITING_PODS
+
+    def _can_split(self, job: Job) -> bool:
+        return 1 < job.amounts[self._device] <= self._setup.world.capacity[self._device]
+
+    def _deny(self, pod: int) -> None:
+        """Under a strict policy, the gate gives up at its time limit, and the kubelet rejects the pod."""
+        self.fates.denied.add(pod)
+        if (
+            self._is_strict
+            and self._now - self._first_denial.setdefault(pod, self._now) >= LIMIT_SECONDS * SECOND
+        ):
+            return
+        self._last_denial[pod] = self._now
+        backoff_seconds = BACKOFF_SECONDS[min(self._failures[pod], len(BACKOFF_SECONDS) - 1)]
+        self._failures[pod] += 1
+        self._at(self._now + backoff_seconds * SECOND, self._schedule, pod)
+
+    def _start(self, pod: int, node: int) -> None:
+        job = self._trace[pod]
+        held = self._nodes[node].admit(pod, job.amounts)
+        self._last_denial.pop(pod, None)
+        self._running[pod] = node, held
+        if self._setup.distinct_nodes and job.service is not None:
+            self._nodes_of_service[job.service].add(node)
+        self._changed(node)
+        if self._can_split(job) and len(nodes_of(held, self._device)) > 1:
+            self.fates.split.add(pod)
+        self.fates.waits[pod] = self._now - job.arrives
+        self._at(self._now + job.leaves - job.arrives, self._end, pod)
+
+    def _end(self, pod: int) -> None:
+        node, held = self._running.pop(pod)
+        self._nodes[node].delete(pod, held)
+        if taken := self._nodes_of_service.get(self._trace[pod].service):
+            taken.remove(node)
+        self._changed(node)
+        if self._unschedulable:
+            self._retry(node)
+
+    def _retry(self, node: int) -> None:
+        """Try the unschedulable pods that fit this node's sums, oldest first. No other node has new room."""
+        books, queues, beside_sibling = self._nodes[node].books, self._unschedulable, []
+        while fitting := [
+            (queue[0], shape) for shape, queue in queues.items() if books.room_in_total(dict(shape))
+        ]:
+            pod, shape = min(fitting)
+            heapq.heappop(queues[shape])
+            if not queues[shape]:
                 del queues[shape]
-        for shape, number in reversed(denied):
-            self._waiting[shape].appendleft(number)
+            if node in self._nodes_of_service.get(self._trace[pod].service, ()):
+                beside_sibling.append((pod, shape))
+            else:
+                self._schedule(pod)
+        for pod, shape in beside_sibling:
+            heapq.heappush(queues.setdefault(shape, []), pod)
 
-    def _bind(self, number: int, node: Node, now: float) -> bool:
-        """Return whether the job has left the queue."""
-        job, world = self._trace[number], self._setup.world
-        is_strict = self._setup.arm.policy is PolicyName.SINGLE_NUMA_NODE
-        if is_strict and not node.books.room_in_a_domain(job.amounts):
-            self.fates.denied.add(number)
-            return now - self._denied_at.setdefault(number, now) >= DENIAL_LIMIT
-        self._scheduler.remove(node)
-        held = node.admit(number, job.amounts)
-        self._scheduler.add(node)
-        device = world.device
-        if job.amounts[device] <= world.capacity[device] and len(nodes_of(held, device)) > 1:
-            self.fates.split.add(number)
-        self.fates.waits[number] = now - job.arrives
-        heapq.heappush(self._ends, (now + job.leaves - job.arrives, number, node, held))
-        return True
+    def _changed(self, node: int) -> None:
+        """Show the scheduler the new sums at once, and the new labels after the daemon's next write."""
+        self._show(node)
+        if self._setup.labels and self._written_at[node] <= self._now:
+            self._written_at[node] = max(self._now + LABEL_DELAY, self._written_at[node] + LABEL_INTERVAL)
+            self._at(self._written_at[node], self._write_labels, node)
+
+    def _write_labels(self, node: int) -> None:
+        if self._setup.labels:
+            self._labels[node] = frozenset(self._nodes[node].labels().items())
+        self._show(node)
+
+    def _show(self, node: int) -> None:
+        self._scheduler.see(node, free=self._nodes[node].books.sums, labels=self._labels[node])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping
 from functools import cache
+from typing import Protocol
 
 from numaplace.core.model.names import Amounts, Strategy
 from numaplace.core.scheduling.labels import fit_labels
@@ -21,6 +22,19 @@ State = tuple[int, ...]
 
 SAMPLES = 200
 """Admissions that stand for the choices of NVIDIA's plugin, which depend on the kubelet's random order."""
+_WORLDS = {world.name: world for world in WORLDS}
+
+
+class Node(Protocol):
+    """``number`` identifies a pod. ``admit`` is called only if the node's sums fit."""
+
+    books: Books
+
+    def admit(self, number: int, amounts: Amounts, /) -> Held: ...
+
+    def delete(self, number: int, held: Held, /) -> None: ...
+
+    def labels(self) -> Mapping[str, str]: ...
 
 
 class SimulatedNode:
@@ -67,10 +81,7 @@ class RememberingNode:
         self.books.give_back(held)
 
     def labels(self) -> Mapping[str, str]:
-        return _node_in(self._world, self._arm, self.books.state).labels()
-
-
-Node = SimulatedNode | RememberingNode
+        return _labels(self._world.name, self._arm, self.books.state)
 
 
 def node_of(world: World, arm: Arm, seed: str) -> Node:
@@ -78,8 +89,13 @@ def node_of(world: World, arm: Arm, seed: str) -> Node:
 
 
 @cache
+def _labels(world_name: str, arm: Arm, state: State) -> Mapping[str, str]:
+    return _node_in(_WORLDS[world_name], arm, state).labels()
+
+
+@cache
 def _outcomes(world_name: str, arm: Arm, state: State, count: int) -> list[Held]:
-    world = next(one for one in WORLDS if one.name == world_name)
+    world = _WORLDS[world_name]
     node, outcomes = _node_in(world, arm, state), []
     first = world.nodes * world.capacity[world.device]
     for number in range(first, first + (SAMPLES if arm.linked else 1)):

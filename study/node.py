@@ -25,6 +25,7 @@ class Books:
         self._free = {
             (node, name): amount for node in range(world.nodes) for name, amount in world.capacity.items()
         }
+        self._sums = {name: world.nodes * amount for name, amount in world.capacity.items()}
         machine = machine_of(world)
         self._node_of_cpu = {cpu: node.id for node in machine.numa_nodes for cpu in node.cpus}
         self._node_of_device = {one.id: one.nodes[0] for found in machine.devices.values() for one in found}
@@ -33,6 +34,11 @@ class Books:
     @property
     def state(self) -> tuple[int, ...]:
         return tuple(self._free.values())
+
+    @property
+    def sums(self) -> tuple[int, ...]:
+        """The whole machine's free amount of each resource."""
+        return tuple(self._sums.values())
 
     def held(self, created: Created) -> Held:
         held: Counter[tuple[int, ResourceName]] = Counter()
@@ -57,20 +63,22 @@ class Books:
     def take(self, held: Held) -> None:
         for key, amount in held.items():
             self._free[key] -= amount
+            self._sums[key[1]] -= amount
 
     def give_back(self, held: Held) -> None:
         for key, amount in held.items():
             self._free[key] += amount
+            self._sums[key[1]] += amount
 
     def free(self, name: ResourceName) -> int:
-        return sum(self._free[node, name] for node in range(self._world.nodes))
+        return self._sums[name]
 
     def room(self, amounts: Amounts, nodes: Iterable[int]) -> bool:
         where = tuple(nodes)
         return all(sum(self._free[node, name] for node in where) >= n for name, n in amounts.items())
 
     def room_in_total(self, amounts: Amounts) -> bool:
-        return self.room(amounts, range(self._world.nodes))
+        return all(self._sums[name] >= amount for name, amount in amounts.items())
 
     def room_in_a_domain(self, amounts: Amounts) -> bool:
         return any(self.room(amounts, group) for group in self._world.groups)

@@ -16,11 +16,15 @@ SIGMA = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """A job. Times are in mean job durations; ``leaves`` counts if the job is admitted."""
+    """A job. Times are in mean job durations; ``leaves`` counts if the job is admitted.
+
+    Jobs with the same ``service`` are replicas of each other.
+    """
 
     arrives: float
     leaves: float
     amounts: Amounts
+    service: int | None = None
 
 
 def generate(world: World, load: float, *, seed: int, jobs: int) -> tuple[Job, ...]:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 
 import pytest
+from numaplace.core.scheduling.choice import Choice
 
-from study.cluster import Scoring, Setup, play_cluster
+from study.cluster import MAX_WAITING_PODS, SECOND, Scoring, Setup, play_cluster
 from study.cluster_node import RememberingNode, SimulatedNode
 from study.clusters import COLUMNS, ROWS, Row, main, measure
 from study.traces import Job
@@ -44,6 +45,50 @@ def test_a_job_that_no_numa_node_can_hold_is_not_split():
 def test_labels_keep_a_whole_node_free():
     waits = [play([4, 4, 8], PACKED, labels=on).waits[2] for on in (False, True)]
     assert waits == [pytest.approx(8.98), 0]
+
+
+def play_packed(trace, nodes, **options):
+    return play_cluster(
+        Setup(WORLDS[0], nodes, Scoring.DEFAULT, PACKED, labels=True, **options), trace, seed=0
+    )
+
+
+ONE_FREE_ON_EACH = [Job(0.0, 2.0, {GPU: 3}), Job(0.1, 9.0, {GPU: 3})]
+
+
+@pytest.mark.parametrize(("gap_seconds", "split"), [(0, {2}), (2, set())])
+def test_a_burst_outruns_the_labels(gap_seconds, split):
+    trace = [*ONE_FREE_ON_EACH, Job(0.1 + gap_seconds * SECOND, 9.0, {GPU: 2})]
+    assert play_packed(trace, 2).split == split
+    waiting = play_packed(trace, 2, wait_hours=1.0)
+    assert (waiting.split, waiting.waits[2] / SECOND) == (set(), pytest.approx(len(split)))
+
+
+@pytest.mark.parametrize(("wait_hours", "waited", "split"), [(0, 0, {2}), (0.5, 0.5, {2}), (5, 1, set())])
+def test_a_pod_waits_for_room_or_its_deadline(wait_hours, waited, split):
+    fates = play_packed([*ONE_FREE_ON_EACH, Job(1.0, 9.0, {GPU: 2})], 1, wait_hours=wait_hours)
+    assert fates.split == split
+    assert waited <= fates.waits[2] <= waited + 10 * SECOND
+
+
+def test_a_pod_beyond_the_gates_limit_does_not_wait():
+    trace = [*ONE_FREE_ON_EACH, *[Job(1.0, 9.0, {GPU: 2})] * (MAX_WAITING_PODS + 1)]
+    fates = play_packed(trace, 1, wait_hours=1.0)
+    assert (len(fates.denied), fates.waits[len(trace) - 1]) == (MAX_WAITING_PODS, 0)
+
+
+@pytest.mark.parametrize(
+    ("options", "empty"), [({}, 3), ({"choice": Choice.AVOID}, 0), ({"distinct_nodes": True}, 2)]
+)
+def test_the_nodes_that_two_services_leave_empty(options, empty):
+    replicas = [Job(number / 100, 9.0, {GPU: 1}, service=number // 2) for number in range(4)]
+    waits = play_packed([*replicas, *[Job(1.0, 9.0, {GPU: 8})] * 4], 4, **options).waits
+    assert sum(waits[number] == 0 for number in range(4, 8)) == empty
+
+
+def test_a_replica_waits_for_a_node_without_its_sibling():
+    trace = [Job(0.0, 1.0, {GPU: 1}), *[Job(0.0, 5.0, {GPU: 1}, service=1)] * 2]
+    assert play_packed(trace, 1, distinct_nodes=True).waits == {0: 0, 1: 0, 2: 5}
 
 
 def test_a_remembering_node_places_and_labels_as_the_simulator_does():
