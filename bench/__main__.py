@@ -19,7 +19,7 @@ from bench.clustered import measure_clustered
 from bench.exclusive import measure_exclusive
 from bench.fit_labels import measure_fit_labels
 from bench.fleet import measure_fleet
-from bench.gate import measure_gate
+from bench.gate import measure_gate, measure_waiting
 from bench.hand_back import measure_hand_back
 from bench.latency import SETTINGS, measure, measure_pods_api, measure_watchdog
 from bench.merge import measure_merge
@@ -55,6 +55,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "nri": lambda folder, calls: measure_nri(folder, calls=3 * calls),
     "exclusive": lambda folder, calls: measure_exclusive(folder, calls=calls // 4),
     "gate": lambda folder, calls: measure_gate(folder, calls=calls),
+    "waiting": lambda *_: measure_waiting(),
     "admission": lambda *_: measure_admission(),
     "busy": lambda *_: measure_busy(),
     "labels": lambda *_: measure_fit_labels(),

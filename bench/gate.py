@@ -21,9 +21,10 @@ import yaml
 from aiohttp import web
 from numaplace.gate.certificates import self_signed
 from numaplace.gate.server import serve
+from numaplace.gate.waiting import MAX_WAITING_PODS
 from numaplace.util.listener import listen_on
 
-from bench.parts import ROOT, Child, cpu_seconds, rss_mib
+from bench.parts import ROOT, Child, cpu_seconds, printed_figures, rss_mib
 from bench.stats import Row, middle_round, percentile
 from tests.doubles.apiserver import FakeApiServer
 
@@ -32,6 +33,7 @@ BINDINGS_PER_SECOND, LOAD_SECONDS, REFERENCE_SECONDS = 200, 15, 4
 MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
 MAX_CPU_RATIO = 5.8
+MAX_WAITING_RATIO = 1.5
 BURSTS = {
     "few_shapes": ("40 pods of three shapes", 1.5),
     "different_shapes": ("40 pods of different shapes", 1.7),
@@ -54,6 +56,20 @@ def measure_gate(directory: Path, *, calls: int) -> Iterator[Row]:
         print("bench: skipped the burst on a real kubelet, which needs root", file=sys.stderr)
     else:
         yield from _burst()
+
+
+def measure_waiting() -> Iterator[Row]:
+    """Yield the figures that e2e/cluster/test_gate_waiting_cost.py prints."""
+    if os.geteuid():
+        print("bench: skipped the waiting pods on a real scheduler, which need root", file=sys.stderr)
+        return
+    command = [str(ROOT / "e2e/cluster/run.sh"), "--gate_waiting_cost"]
+    figures = printed_figures(command, os.environ | {"NUMAPLACE_E2E_GATE_NODES": "1"})
+    for key, pods in (("all", "500 pods want to wait"), ("most", f"{MAX_WAITING_PODS} of 500 pods wait")):
+        name = f"a pod's binding while {pods}, beside 500 unschedulable pods: p50"
+        yield Row(name, "ms", *figures[f"waiting_{key}"], max_ratio=MAX_WAITING_RATIO)
+    name = "gate: peak resident memory with those pods"
+    yield Row(name, "MiB", *figures["waiting_memory"], max_value=MAX_RSS_MIB)
 
 
 def _burst() -> Iterator[Row]:

@@ -49,7 +49,11 @@ def permissions(chart: Rendered) -> set[tuple[str, ...]]:
     }
 
 
-READ_PODS = {("ClusterRole", "pods", "get", "list", "watch"), ("Role", "pods", "list", "watch")}
+READS = {
+    ("ClusterRole", "pods", "get", "list", "watch"),
+    ("Role", "pods", "list", "watch"),
+    ("ClusterRole", "namespaces", "list", "watch"),
+}
 
 
 def test_the_webhook_fails_open_and_leads_to_the_gates_port() -> None:
@@ -147,7 +151,7 @@ def test_the_gate_may_write_only_its_own_secret_and_webhook() -> None:
     assert not {"data", "stringData"} & secret.keys()
     assert (given.tls_secret, given.service) == (secret["metadata"]["name"], NAME)
     assert [given.webhook_configuration] == list(chart.of("ValidatingWebhookConfiguration"))
-    assert permissions(chart) == READ_PODS | {
+    assert permissions(chart) == READS | {
         ("Role", "secrets", given.tls_secret, "get", "update"),
         ("ClusterRole", "validatingwebhookconfigurations", given.webhook_configuration, "get", "update"),
     }
@@ -164,7 +168,7 @@ def test_a_certificate_from_cert_manager(issuer: dict[str, str], tmp_path: Path)
     assert annotations["cert-manager.io/inject-ca-from"] == f"numa/{NAME}"
     used = {one["spec"]["issuerRef"]["name"] for one in chart.of("Certificate").values()}
     assert used == ({"internal"} if issuer else chart.of("Issuer").keys())
-    assert (permissions(chart), chart.of("Secret")) == (READ_PODS, {})
+    assert (permissions(chart), chart.of("Secret")) == (READS, {})
 
 
 def test_a_certificate_from_an_existing_secret(tmp_path: Path) -> None:
@@ -173,7 +177,7 @@ def test_a_certificate_from_an_existing_secret(tmp_path: Path) -> None:
     assert spec["volumes"][0]["secret"] == {"secretName": "mine"}
     assert str(flags(chart).tls_dir) == spec["containers"][0]["volumeMounts"][0]["mountPath"]
     assert base64.b64decode(webhook(chart)["clientConfig"]["caBundle"]).decode() == PEM
-    assert (permissions(chart), chart.of("Secret")) == (READ_PODS, {})
+    assert (permissions(chart), chart.of("Secret")) == (READS, {})
 
 
 def test_nomination_comes_with_its_admission_policy() -> None:

@@ -74,7 +74,7 @@ case "$1 $2" in
     case $output in *allocatable*) said=$site/said/resources.out ;; *) said=$site/said/labels.out ;; esac
     [ ! -e "$said" ] || cat "$said"
     ;;
-"get mutatingwebhookconfigurations") ;;
+"get mutatingwebhookconfigurations" | "get namespaces,pods") ;;
 "get mutatingadmissionpolicies") [ ! -e "$site/said/redirections.out" ] || cat "$site/said/redirections.out" ;;
 "get daemonsets") forbid "list daemonsets" daemonsets && cat "$site/said/daemonsets.out" ;;
 "delete mutatingadmissionpolicy") ;;

@@ -376,6 +376,7 @@ def test_a_replay_is_called_an_estimate(assess):
         ({}, True),
         ({"strict": True}, False),
         ({"strict": None}, False),
+        ({"pods_wait": True}, False),
         ({"policy": "best-effort"}, False),
         ({"policy": None}, False),
         ({"minor": 36}, False),

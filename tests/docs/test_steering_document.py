@@ -64,7 +64,7 @@ def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
 
 
 def test_every_key_of_the_page_is_explained() -> None:
-    status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared", gate=GateUse())
-    written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status)))
+    status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared")
+    written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status, gate=GateUse())))
     documented = first_cells("`/steering`", (DOCS / "internals/http-api.md").read_text())
     assert {key.removesuffix("[]") for key in documented} == written.keys() - {"shapes", "shapesSource"}

@@ -62,6 +62,13 @@ async def facts_with(patient, lines, **config):
         (GATE, ["webhook np", "probe numaplace gate: problem: no Secret"], "problem gate-failing", "Secret"),
         (GATE, ["webhook np", "probe Error from server (NotFound)"], "problem gate-unreachable", "node n1"),
         (GATE, ["webhook np", "probe Error from server (Forbidden)"], "unknown gate-not-probed", "Forbidden"),
+        (
+            GATE,
+            ["webhook np", "probe numaplace gate: limited: 403"],
+            "warning gate-without-namespaces",
+            "403",
+        ),
+        ({}, ["waits namespace/team"], "warning wait-without-gate", "namespace/team"),
         (GATE, [], "warning gate-missing", "helm upgrade"),
         (GATE, ["unread webhooks"], "unknown objects-unreadable", "the binding gate"),
         ({}, ["webhook np", "probe numaplace gate: problem: 404"], "warning gate-unused", "GitOps"),

@@ -38,6 +38,7 @@ async def test_the_daemon_s_counts_are_judged(patient):
     assert "unannounced-pods" in said(unannounced=3)
     assert "turns-overdue" in said(requests=3, overdue=3)
     assert said(denied_pods=("team/wide",)) == {"pods-denied": "team/wide"}
+    assert said(ignored_waits=("team/a (why)",)) == {"wait-ignored": "team/a (why)"}
     assert said(unmarked=("team/a", "team/b")) == {"pods-without-marker": "team/a, team/b"}
     assert said(marked_init_containers=("team/early",)) == {"marker-in-init-container": "team/early"}
     steering = Steering("auto", gate=GateUse(contradiction="pod team/wide runs"))

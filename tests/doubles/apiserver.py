@@ -34,7 +34,7 @@ class FakeApiServer:
     """State and switches; any thread may call the methods. ``requests`` are (method, path, query) so far.
 
     ``kubelets`` are the configurations of the nodes' kubelets. ``refuse`` has a status per refused call:
-    ``list``, ``watch``, ``events``, ``configz``, ``objects``, or a DRA resource such as
+    ``list``, ``watch``, ``events``, ``configz``, ``objects``, ``namespaces``, or a DRA resource such as
     ``resourceslices``; ``refuse_once``: for the next one only. ``retry_after`` is the header of these
     responses. ``connections`` are the open ones.
     """
@@ -42,7 +42,7 @@ class FakeApiServer:
     def __init__(self) -> None:
         self.changed = threading.Condition()
         self.pods: dict[tuple[str, str], Object] = {}
-        self.by_kind = {"Pod": self.pods, **{kind: {} for kind in _DRA_KINDS.values()}}
+        self.by_kind = {"Pod": self.pods, "Namespace": {}, **{kind: {} for kind in _DRA_KINDS.values()}}
         self.events: dict[tuple[str, str], Object] = {}
         self.requests: list[tuple[str, str, dict[str, str]]] = []
         self.authorizations: list[str | None] = []
@@ -60,7 +60,7 @@ class FakeApiServer:
         self._closed = False
 
     def put(self, item: Object) -> None:
-        """Create or replace a DRA object or, if it has no ``kind``, a pod."""
+        """Create or replace a Namespace, a DRA object or, if it has no ``kind``, a pod."""
         with self.changed:
             key = (item["metadata"].get("namespace", ""), item["metadata"]["name"])
             items = self.by_kind[item.get("kind", "Pod")]
@@ -210,9 +210,12 @@ class _Handler(BaseHTTPRequestHandler):
         if node in self.api.kubelets:
             if not self._refused("configz"):
                 self._answer(200, {"kubeletconfig": self.api.kubelets[node]})
+        elif path == "/api/v1/namespaces":
+            if not self._refused("namespaces"):
+                self._get_kind("Namespace", ("", ""), query)
         elif dra := _DRA_PATH.fullmatch(path):
             if not self._refused(dra[2]):
-                self._get_dra(_DRA_KINDS[dra[2]], (dra[1] or "", dra[3]), query)
+                self._get_kind(_DRA_KINDS[dra[2]], (dra[1] or "", dra[3]), query)
         elif path in self.api.objects.by_path or not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
             if not self._refused("objects"):
                 self._answer(*self.api.objects.get(path))
@@ -229,7 +232,7 @@ class _Handler(BaseHTTPRequestHandler):
             200, self.api.listed(_selects(query, kind), limit=limit, start=query.get("continue", ""))
         )
 
-    def _get_dra(self, kind: str, key: tuple[str, str], query: Mapping[str, str]) -> None:
+    def _get_kind(self, kind: str, key: tuple[str, str], query: Mapping[str, str]) -> None:
         if key[1]:
             found = self.api.by_kind[kind].get(key)
             self._answer(200 if found else 404, found or {"kind": "Status", "message": "not found"})
@@ -318,12 +321,15 @@ def _configz_of(path: str) -> str:
 
 
 def _selects(query: Mapping[str, str], kind: str = "Pod") -> Selects:
-    labels = dict(term.split("=") for term in query.get("labelSelector", "").split(",") if term)
+    terms = set(filter(None, query.get("labelSelector", "").split(",")))
+    labels = dict(term.split("=") for term in terms if "=" in term)
+    keys = {term for term in terms if "=" not in term}
     fields = [
         re.split("[.=]", term, maxsplit=2) for term in query.get("fieldSelector", "").split(",") if term
     ]
     return lambda item: (
         item.get("kind", "Pod") == kind
         and labels.items() <= item["metadata"].get("labels", {}).items()
+        and keys <= item["metadata"].get("labels", {}).keys()
         and all((item.get(part, {}).get(key) or "") == value for part, key, value in fields)
     )

@@ -138,9 +138,10 @@ class Site:
 
 
 @asynccontextmanager
-async def gate_site(directory, *, nodes=("n1",), nominate=False, **flags):
+async def gate_site(directory, *, nodes=("n1",), nominate=False, refuse=(), **flags):
     site = Site(directory)
     site.write_certificate()
+    site.api.refuse.update(refuse)
     async with AsyncExitStack() as stack:
         client = stack.enter_context(client_of(stack.enter_context(site.api.serving())))
         for node in nodes:

@@ -165,7 +165,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
     description: Pods are still scheduled, but they are neither steered nor checked.
 {{- end }}
 - alert: NumaplaceGateProblem
-  expr: max by (kind) (numaplace_gate_problem) == 1
+  expr: max by (kind) (numaplace_gate_problem{kind!="namespaces"}) == 1
   for: 10m
   labels: {severity: warning}
   annotations:

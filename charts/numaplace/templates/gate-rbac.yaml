@@ -19,6 +19,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
+  # For their label numaplace.io/wait-for-alignment.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [list, watch]
   {{- if $gate.nomination }}
   - apiGroups: [""]
     resources: [pods/status]

@@ -176,6 +176,7 @@ class State(Endpoint, frozen=True):
     hides which GPUs and NICs share a switch. ``strict`` is true if ``placement.policy`` rejects pods.
     ``age_seconds`` is the time since the kubelet's List. ``follows_cpus`` is true if the daemon can put
     devices beside predicted CPUs. Older daemons omit these three, and ``plugins``.
+    ``pods_wait`` is true if the gate has seen a pod or namespace with the label to wait for alignment.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -206,6 +207,7 @@ class State(Endpoint, frozen=True):
     strict: bool | None = None
     age_seconds: float | None = None
     follows_cpus: bool | None = None
+    pods_wait: bool = False
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

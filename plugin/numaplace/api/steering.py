@@ -82,6 +82,7 @@ class GateUse(Record, frozen=True):
     ``denied_pods`` names those that the scheduler keeps sending although they do not fit.
     ``unmarked`` names the running pods that did not follow the strategy because they lack the marker.
     ``contradiction`` is the evidence that the model is wrong about the kubelet; no pod is denied meanwhile.
+    ``ignored_waits`` names the node's pods that could not wait for alignment, each with the cause.
     """
 
     requests: int = 0
@@ -92,6 +93,7 @@ class GateUse(Record, frozen=True):
     denied_pods: tuple[str, ...] = ()
     unmarked: tuple[str, ...] = ()
     contradiction: str = ""
+    ignored_waits: tuple[str, ...] = ()
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):

@@ -21,6 +21,9 @@ MAX_WAIT_SECONDS: Final = 8.0
 NO_WAIT_SECONDS: Final = 0.001
 """The ``wait_seconds`` of a pod that is announced although it cannot wait for a turn."""
 
+WAIT_LABEL: Final = "numaplace.io/wait-for-alignment"
+"""On a pod or a namespace: how long a pod would rather stay Pending than be split."""
+
 
 class Verdict(StrEnum):
     """The daemon's answer. Treat an unknown value as ``allow``."""
@@ -29,10 +32,32 @@ class Verdict(StrEnum):
     """The pod fits, or the daemon cannot tell."""
     REJECT = "reject"
     """The kubelet, or a strict ``placement.policy``, is certain to reject the pod."""
+    SPLIT = "split"
+    """Only with ``AlignmentWait.hold``: the node would split the pod now. No turn has begun."""
     BUSY = "busy"
     """No turn could start in time, or too many pods wait. The pod gets true topology, unchecked."""
     UNAVAILABLE = "unavailable"
-    """The daemon serves a resource of the pod, and that resource is not registered with the kubelet yet."""
+    """A resource of the pod is not registered with the kubelet yet, or a pod to hold cannot be judged."""
+
+
+class Alignment(StrEnum):
+    """When the node can align a pod."""
+
+    NOW = "now"
+    LATER = "later"
+    NEVER = "never"
+
+
+class AlignmentWait(Record, frozen=True):
+    """Says that ``WAIT_LABEL`` is in use. At most one field is set, and none after the pod's deadline.
+
+    With ``hold``, the gate denies a pod that would be split. ``exempt`` says why it binds such a pod all the
+    same, and ``invalid`` describes a wrong value; the daemon reports both. Daemons before 0.6.0 ignore it.
+    """
+
+    hold: bool = False
+    exempt: str = ""
+    invalid: str = ""
 
 
 class TurnRequest(Record, frozen=True):
@@ -48,6 +73,7 @@ class TurnRequest(Record, frozen=True):
     wait_seconds: float = 2.0
     check: bool = False
     may_deny: bool = False
+    alignment_wait: AlignmentWait | None = None
 
 
 class TurnResponse(Record, frozen=True):
@@ -56,6 +82,7 @@ class TurnResponse(Record, frozen=True):
     For ``reject``, the reason is the kubelet's, such as ``TopologyAffinityError``. For ``allow``, it says why
     the pod is not ``steered``. ``numa_nodes`` is where the pod is expected; it is empty if that is unknown.
     ``resources`` are all resources that the daemon serves: while it is away, the kubelet rejects their pods.
+    ``alignment`` is an ``Alignment``, or empty if the pod was not judged for an ``AlignmentWait``.
     """
 
     verdict: str = Verdict.ALLOW.value
@@ -64,3 +91,4 @@ class TurnResponse(Record, frozen=True):
     cause: str = ""
     numa_nodes: tuple[int, ...] = ()
     resources: tuple[str, ...] = ()
+    alignment: str = ""

@@ -81,8 +81,10 @@ MUTATING_POLICIES_FROM_MINOR = 36
 WITHOUT_GATE = {"gate": {"enabled": False}}
 GATE_OPTIONAL = (
     "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
-    "it neither steers nor rejects pods. Unless other nodes need it, or pods request " + MARKER + ", this "
-    "value saves a webhook call for each binding:\n{values}"
+    "it neither steers nor rejects pods. Unless other nodes need it, or pods request "
+    + MARKER
+    + " or are to "
+    "wait for alignment, this value saves a webhook call for each binding:\n{values}"
     "The fit labels then follow a burst of pods slightly later. Pods with devices of config.resources or of "
     "a redirected plugin are then rejected while a daemon restarts, instead of waiting."
 )
@@ -264,7 +266,9 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 def _may_need_gate(state: State | None) -> bool:
     """Return whether the gate can steer or deny a pod on this node, or that is unknown."""
-    return state is None or state.strict is not False or not (state.nri or state.policy is PolicyName.NONE)
+    if state is None or state.pods_wait or state.strict is not False:
+        return True
+    return not (state.nri or state.policy is PolicyName.NONE)
 
 
 def _has_choice(state: State, view: NodeView) -> bool:

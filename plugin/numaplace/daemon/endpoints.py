@@ -104,6 +104,8 @@ class NodeEndpoints:
             age_seconds=round(self._services.clock() - listed.taken_at_seconds, 1) if listed else None,
             follows_cpus=config.follow_cpus and self._services.pods.has_source,
         )
+        for feature in self._features:
+            state = feature.described(state)
 
         moment = self._services.explainer.capture()
         kubelet_version = self._services.probe.latest.version

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from numaplace.adapters.apiserver.events import Note
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
 from numaplace.adapters.kubelet.podresources.poller import Poller
-from numaplace.api.state import InactiveFeature
+from numaplace.api.state import InactiveFeature, State
 from numaplace.config.schema import Config
 from numaplace.core.model.names import ResourceName
 from numaplace.core.placement.reasons import Placement
@@ -88,6 +88,10 @@ class Feature:
     def inactive(self) -> Iterable[InactiveFeature]:
         """Return the reasons why the feature cannot act now, for ``/state``."""
         return ()
+
+    def described(self, state: State) -> State:
+        """Return ``/state`` with the fields that only this feature knows."""
+        return state
 
     def refresh_metrics(self) -> None:
         """Set the gauges that are computed only for a scrape."""

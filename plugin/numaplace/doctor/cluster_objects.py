@@ -74,6 +74,8 @@ class ClusterObjects:
     """The ValidatingWebhookConfigurations of binding gates."""
     affinity_webhooks: tuple[str, ...]
     """The MutatingWebhookConfigurations that add the affinity, and have a ``caBundle``."""
+    waits: tuple[str, ...]
+    """Some namespaces and pods with the label to wait for alignment, if there is no gate."""
     probe: str
     """The API server's response to a dry-run binding to ``node``."""
     rollouts: tuple[rollout.Rollout, ...]
@@ -116,6 +118,7 @@ def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:
         validating=Policies(named("validatingadmissionpolicy"), named("validatingadmissionpolicybinding")),
         webhooks=take("webhook"),
         affinity_webhooks=take("affinity-webhook"),
+        waits=take("waits"),
         probe=" ".join(take("probe")),
         rollouts=rollout.parse_rollouts(text.splitlines(), source=source),
         unread=frozenset(take("unread")),

@@ -22,9 +22,11 @@ from numaplace.gate.daemons import Daemons
 from numaplace.gate.decide import Decider
 from numaplace.gate.denials import Denials
 from numaplace.gate.mutate import mutations
+from numaplace.gate.namespaces import LABELLED_NAMESPACES, Namespaces
 from numaplace.gate.nomination import Nominator
 from numaplace.gate.server import MAX_CONNECTIONS, pages, serve, webhook
 from numaplace.gate.unbound import UnboundPods
+from numaplace.gate.waiting import Waiting
 from numaplace.metrics.gate import GateMetrics, Problem
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
@@ -33,7 +35,7 @@ from numaplace.util.trouble_log import TroubleLog
 
 T = TypeVar("T")
 
-_DENIAL_REASONS = (Verdict.REJECT, Verdict.UNAVAILABLE, Verdict.BUSY)
+_DENIAL_REASONS = (Verdict.REJECT, Verdict.SPLIT, Verdict.UNAVAILABLE, Verdict.BUSY)
 """The series of ``busy`` stays at 0, for existing queries."""
 
 _WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0, rests=False)
@@ -76,7 +78,9 @@ class Gate:
         self._daemons = Daemons(
             settings.daemon_port, token_file=settings.token_file, metrics=self._metrics, clock=clock
         )
-        self._unbound = UnboundPods()
+        self._namespaces = Namespaces()
+        self._waiting = Waiting(self._namespaces, settings.deny_schedulers, clock)
+        self._unbound = UnboundPods(self._waiting)
         self._problems: dict[Problem, str] = {}
         self._troubles = {
             kind: TroubleLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
@@ -94,8 +98,9 @@ class Gate:
             self._daemons,
             unbound=unbound,
             denials=Denials(settings.deny_schedulers, self._clock),
+            waiting=self._waiting,
             nominator=nominator if settings.nominate else None,
-            problems=lambda: list(self._problems.values()),
+            problems=self._problems,
             metrics=metrics,
             log=log,
         )
@@ -103,7 +108,10 @@ class Gate:
             "certificate": self._keep_certificate,
             "watch": self._watch(Problem.DAEMONS, "the daemons' pods", daemons, self._daemons).run,
             "pods": self._watch(Problem.PODS, "unbound pods", Selection.on_node(""), unbound).run,
-            "probe": self._daemons.probe,
+            "namespaces": self._watch(
+                Problem.NAMESPACES, "namespaces", LABELLED_NAMESPACES, self._namespaces
+            ).run,
+            "probe": lambda: self._daemons.probe(lambda: self._waiting.in_use),
         }
         async with AsyncExitStack() as stack:
             stack.push_async_callback(self._daemons.close)
@@ -136,7 +144,11 @@ class Gate:
             return "stopping"
         if pair is None or pair.expires <= datetime.now(UTC):
             return self._problems.get(Problem.CERTIFICATE, "no valid certificate yet")
-        return "" if self._daemons.listed else self._problems.get(Problem.DAEMONS, "daemons not listed yet")
+        if not self._daemons.listed:
+            return self._problems.get(Problem.DAEMONS, "daemons not listed yet")
+        # A new replica must not release waiting pods. But without that permission, it does its other work.
+        has_tried = self._namespaces.listed or Problem.NAMESPACES in self._problems
+        return "" if has_tried else "namespaces not listed yet"
 
     def _report(self, kind: Problem, problem: str) -> None:
         """Record a problem, or its end if ``problem`` is empty."""

@@ -17,7 +17,7 @@ from numaplace.adapters.apiserver.connection import Connector, failures, read_bo
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import POD, Change, KnownPod
 from numaplace.api.codec import decode as decode_response
-from numaplace.api.turn import NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
+from numaplace.api.turn import NO_WAIT_SECONDS, AlignmentWait, TurnRequest, TurnResponse, Verdict
 from numaplace.metrics.gate import GateMetrics
 from numaplace.util.errors import PeerError, cut
 
@@ -149,9 +149,11 @@ class Daemons:
         daemon.frozen, daemon.probe_at = False, self._clock() + REFRESH_SECONDS
         return response
 
-    async def check(self, daemon: Daemon, pod: bytes = _EMPTY_POD) -> TurnResponse:
+    async def check(
+        self, daemon: Daemon, pod: bytes = _EMPTY_POD, *, wait: AlignmentWait | None = None
+    ) -> TurnResponse:
         """Return the verdict without a turn; raises ``PeerError``."""
-        request = TurnRequest(msgspec.Raw(pod), wait_seconds=CHECK_SECONDS, check=True)
+        request = TurnRequest(msgspec.Raw(pod), wait_seconds=CHECK_SECONDS, check=True, alignment_wait=wait)
         return await self.ask(daemon, request, seconds=2 * CHECK_SECONDS)
 
     async def _ask_pods(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
@@ -207,13 +209,16 @@ class Daemons:
             )
         return found
 
-    async def probe(self) -> None:
-        """Learn each daemon's resources before it restarts, and notice when a failing daemon is back."""
+    async def probe(self, pods_wait: Callable[[], bool]) -> None:
+        """Learn each daemon's resources before it restarts, and notice when a failing daemon is back.
+
+        The probe also tells whether ``pods_wait`` for alignment, so that ``assess`` knows it on every node.
+        """
 
         async def work(due: Iterable[Daemon]) -> None:
             for daemon in due:
                 with suppress(PeerError):
-                    await self.check(daemon)
+                    await self.check(daemon, wait=AlignmentWait() if pods_wait() else None)
 
         while True:
             for daemon in list(self.by_node.values()):

@@ -1,10 +1,10 @@
-"""Decides one binding. Only a certain rejection and a daemon that is down deny it."""
+"""Decides one binding. Only a certain rejection, a daemon that is down and a wait for alignment deny it."""
 
 from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable
+from collections.abc import Mapping
 from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
@@ -13,13 +13,14 @@ import msgspec
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.api.turn import MAX_WAIT_SECONDS, NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
 from numaplace.gate.budget import Budget
-from numaplace.gate.daemons import AWAY, Daemon, Daemons
-from numaplace.gate.denials import Denials
+from numaplace.gate.daemons import AWAY, SILENT, Daemon, Daemons
+from numaplace.gate.denials import Denials, History
 from numaplace.gate.nomination import Nominator
 from numaplace.gate.pod import DENIAL_PREFIX, PendingPod, pending_pod, read_pod
 from numaplace.gate.review import Binding
 from numaplace.gate.unbound import UnboundPods
-from numaplace.metrics.gate import BindingResult, GateMetrics
+from numaplace.gate.waiting import WAITS, Wait, Waiting
+from numaplace.metrics.gate import BindingResult, GateMetrics, Problem
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.logs import EventLog
 from numaplace.util.trouble_log import TroubleLog
@@ -47,7 +48,7 @@ class Decision:
 
 
 class Decider:
-    """``problems`` returns the gate's problems, for the probe."""
+    """``problems`` has the gate's current problems, for the probe."""
 
     def __init__(
         self,
@@ -56,8 +57,9 @@ class Decider:
         *,
         unbound: UnboundPods,
         denials: Denials,
+        waiting: Waiting,
         nominator: Nominator | None,
-        problems: Callable[[], list[str]],
+        problems: Mapping[Problem, str],
         metrics: GateMetrics,
         log: EventLog,
     ) -> None:
@@ -65,6 +67,7 @@ class Decider:
         self._daemons = daemons
         self._unbound = unbound
         self._denials = denials
+        self._waiting = waiting
         self._nominator = nominator
         self._problems = problems
         self._metrics = metrics
@@ -76,9 +79,9 @@ class Decider:
         self._reviewed: set[tuple[str, str]] = set()
         self._reads = asyncio.Semaphore(MAX_READS)
         self._reads_of: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
-        self._waiting = Budget(MAX_WAITING, most_of_namespace=MAX_WAITING_OF_NAMESPACE)
+        self._turns = Budget(MAX_WAITING, most_of_namespace=MAX_WAITING_OF_NAMESPACE)
         self._large = Budget(MAX_LARGE_BYTES, most_of_namespace=MAX_LARGE_BYTES_OF_NAMESPACE)
-        metrics.waiting.set_function(lambda: self._waiting.taken.total())
+        metrics.waiting.set_function(lambda: self._turns.taken.total())
 
     async def decide(self, binding: Binding, *, deadline: float) -> Decision:
         """Return by ``deadline``, a time of the event loop."""
@@ -115,12 +118,19 @@ class Decider:
         pod, is_current = await self._find(binding)
         if pod is None or not pod.takes_numa_resources:
             return Decision(BindingResult.IGNORED)
-        size = len(pod.for_daemon)
+        wait, size = self._waiting.of(pod, binding.namespace), len(pod.for_daemon)
         with self._large.taking(binding.namespace, size if size > LARGE_POD_BYTES else 0) as fits:
             if not fits:
                 return Decision(BindingResult.BUSY)
-            with self._waiting.taking(binding.namespace) as may_wait:
-                response = await self._turn(daemon, pod, deadline=deadline, may_wait=may_wait)
+            with self._turns.taking(binding.namespace) as may_wait:
+                response = await self._turn(daemon, pod, deadline=deadline, may_wait=may_wait, wait=wait)
+        if (
+            wait.holds
+            and response.verdict == Verdict.SPLIT
+            and not self._waiting.of(pod, binding.namespace).holds
+        ):
+            # Other pods of a burst have taken the last places meanwhile. This one still needs its turn.
+            return await self._decide_pod(binding, daemon, deadline)
         if not is_current and response.verdict == Verdict.REJECT:
             # The copy may lack a preemption, or a change of the pod that would alter the verdict.
             judged, pod = pod, await self._read(binding)
@@ -128,8 +138,17 @@ class Decider:
                 return Decision(BindingResult.IGNORED)
             if pod.for_daemon != judged.for_daemon:
                 return await self._decide_pod(binding, daemon, deadline)
+        return self._conclude(binding, pod, response, wait=wait)
+
+    def _conclude(self, binding: Binding, pod: PendingPod, response: TurnResponse, *, wait: Wait) -> Decision:
+        if wait.holds and response.verdict == Verdict.SPLIT:
+            return Decision(
+                BindingResult.DENIED, self._hold(binding, pod, wait.denial(cut(response.cause, 600)))
+            )
         if self._denials.may_deny(pod, response.verdict):
             return Decision(BindingResult.DENIED, self._deny(binding, pod, response))
+        if reason := wait.ignored(response.alignment):
+            self._metrics.ignored_waits.at(reason).inc()
         if response.verdict == Verdict.BUSY:
             return Decision(BindingResult.BUSY)
         return Decision(BindingResult.STEERED if response.steered else BindingResult.UNSTEERED)
@@ -139,7 +158,10 @@ class Decider:
         copy = self._unbound.pop_copy(binding.uid)
         # A pod is also read if its copy cannot be bound: scheduling gates may have been removed since.
         if copy is not None and (pod := pending_pod(copy.text, binding)):
-            return pod, copy.is_new()
+            # The copy of a pod that may be held must not lack a preemption, or the label's removal.
+            is_new = copy.is_new()
+            if is_new or not self._waiting.of(pod, binding.namespace).holds:
+                return pod, is_new
         return await self._read(binding), True
 
     async def _read(self, binding: Binding) -> PendingPod | None:
@@ -149,23 +171,38 @@ class Decider:
             return None if self._unbound.is_ordinary(binding.uid) else await read_pod(self._client, binding)
 
     async def _turn(
-        self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool
+        self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool, wait: Wait
     ) -> TurnResponse:
         if daemon.frozen:
             # Until a probe succeeds: otherwise each binding would wait for a frozen daemon.
             raise PeerError(f"the daemon does not respond: {daemon.failure}")
         # A pod that cannot wait is still announced, so that the daemon publishes true topology.
         wait_seconds = MAX_WAIT_SECONDS if may_wait else NO_WAIT_SECONDS
-        request = TurnRequest(msgspec.Raw(pod.for_daemon), wait_seconds=wait_seconds)
+        request = TurnRequest(
+            msgspec.Raw(pod.for_daemon), wait_seconds=wait_seconds, alignment_wait=wait.request
+        )
         try:
             return await self._daemons.ask(daemon, request, seconds=deadline - self._clock() - 0.05)
         except PeerError as error:
             needed = ", ".join(sorted(pod.extended_resources & daemon.resources))
-            if error.code == AWAY and needed and self._daemons.is_restarting(daemon):
+            is_restarting = error.code == AWAY and self._daemons.is_restarting(daemon)
+            if needed and is_restarting:
                 return TurnResponse(
                     Verdict.UNAVAILABLE, cause=f"the daemon that serves {needed} is restarting"
                 )
+            if wait.holds and (is_restarting or error.code == SILENT):
+                # A wait of an hour has hundreds of reviews. One without a verdict must not end it.
+                return TurnResponse(
+                    Verdict.UNAVAILABLE, cause="its daemon has not said whether it aligns the pod"
+                )
             raise
+
+    def _hold(self, binding: Binding, pod: PendingPod, message: str) -> str:
+        self._metrics.denials.at(Verdict.SPLIT).inc()
+        self._denials.forget(pod)
+        if WAITS not in pod.scheduling_message:
+            self._log.info("pod waits for alignment", pod=binding.pod_key, node=binding.node)
+        return self._nominating(binding, pod, message, history=self._waiting.record(pod.uid))
 
     def _deny(self, binding: Binding, pod: PendingPod, response: TurnResponse) -> str:
         history = self._denials.record(pod)
@@ -179,6 +216,10 @@ class Decider:
             return f"{DENIAL_PREFIX}the pod has to wait for node {binding.node}: {cause}"
         message = f"{DENIAL_PREFIX}node {binding.node} would reject the pod: {cause.removesuffix('.')}."
         message += f" {self._denials.outlook(pod, history)}"
+        return self._nominating(binding, pod, message, history=history)
+
+    def _nominating(self, binding: Binding, pod: PendingPod, message: str, *, history: History) -> str:
+        """Start to look for another node, if nomination is on. Return the denial."""
         if self._nominator is None:
             return message
         # The scheduler does not update the status for a message that is already there.
@@ -187,7 +228,7 @@ class Decider:
         return f"{message} {token}"
 
     async def _report(self, binding: Binding, daemon: Daemon | None) -> str:
-        problems = self._problems()
+        problems = [text for kind, text in self._problems.items() if kind is not Problem.NAMESPACES]
         try:
             await self._read(binding)
         except PeerError as error:
@@ -200,4 +241,7 @@ class Decider:
                 await self._daemons.check(daemon)
             except PeerError as error:
                 problems.append(f"{unusable}: {error}")
-        return DENIAL_PREFIX + (f"problem: {'; '.join(problems)}" if problems else "ok")
+        if problems:
+            return f"{DENIAL_PREFIX}problem: {'; '.join(problems)}"
+        limit = self._problems.get(Problem.NAMESPACES)
+        return DENIAL_PREFIX + (f"limited: {limit}" if limit else "ok")

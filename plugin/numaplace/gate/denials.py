@@ -63,6 +63,10 @@ class Denials:
             "If another node has room, recreate it with a node affinity that excludes this node."
         )
 
+    def forget(self, pod: PendingPod) -> None:
+        """Start the pod's time limit anew: a node would admit it, and it waits by its owner's choice."""
+        self._pods.pop(pod.uid, None)
+
     def record(self, pod: PendingPod) -> History:
         now = self._clock()
         history = self._pods.pop(pod.uid, None) or History(now, now)

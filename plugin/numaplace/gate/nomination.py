@@ -8,11 +8,12 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from numaplace.adapters.apiserver.client import CONFLICT, MERGE_PATCH, ApiClient
-from numaplace.api.turn import Verdict
+from numaplace.api.turn import Alignment, AlignmentWait, Verdict
 from numaplace.gate.daemons import Daemons
 from numaplace.gate.denials import History
 from numaplace.gate.pod import PendingPod, read_pod
 from numaplace.gate.review import Binding
+from numaplace.gate.waiting import WAITS
 from numaplace.metrics.gate import GateMetrics, NominationResult
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
@@ -112,10 +113,11 @@ class Nominator:
             if one.urls and not one.failure and needed <= one.resources
             if node != denied and node not in history.nominated
         ]
+        wait = AlignmentWait(hold=True) if WAITS in pod.scheduling_message else None
         for daemon in random.sample(candidates, min(MAX_NODES, len(candidates))):
             with suppress(PeerError):
-                response = await daemons.check(daemon, pod.for_daemon)
-                if response.verdict == Verdict.ALLOW:
+                response = await daemons.check(daemon, pod.for_daemon, wait=wait)
+                if response.verdict == Verdict.ALLOW and (not wait or response.alignment == Alignment.NOW):
                     if response.numa_nodes:
                         return daemon.node
                     fallback = fallback or daemon.node

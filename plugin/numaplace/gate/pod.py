@@ -13,6 +13,7 @@ from msgspec import field
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import POD, KnownPod
+from numaplace.api.turn import WAIT_LABEL
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
@@ -29,17 +30,18 @@ class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
     """On its own, an object of which only the presence matters."""
 
 
-class _GroupLabels(_Record):
-    """Those of scheduler-plugins' coscheduling."""
+class _Labels(_Record):
+    """The pod groups are those of scheduler-plugins' coscheduling."""
 
-    current: str = field(default="", name="scheduling.x-k8s.io/pod-group")
-    older: str = field(default="", name="pod-group.scheduling.sigs.k8s.io/name")
+    wait: str | None = field(default=None, name=WAIT_LABEL)
+    group: str = field(default="", name="scheduling.x-k8s.io/pod-group")
+    older_group: str = field(default="", name="pod-group.scheduling.sigs.k8s.io/name")
 
 
 class _Metadata(_Record):
     resource_version: str = ""
     deletion_timestamp: str | None = None
-    labels: _GroupLabels = field(default_factory=_GroupLabels)
+    labels: _Labels = field(default_factory=_Labels)
 
 
 class _Container(_Record):
@@ -111,6 +113,8 @@ class PendingPod:
     never_preempts: bool
     nominated_node: str
     scheduling_message: str
+    created_seconds: int
+    wait_label: str | None
 
 
 async def read_pod(client: ApiClient, binding: Binding) -> PendingPod | None:
@@ -164,6 +168,8 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         never_preempts=spec.preemption_policy == "Never",
         nominated_node=status.nominated_node_name,
         scheduling_message=cut(message, 2048),
+        created_seconds=read.created_seconds,
+        wait_label=pod.metadata.labels.wait,
     )
 
 
@@ -175,7 +181,7 @@ def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
     # Any other scheduler is covered only by the operator's choice, which includes its groups.
     grouped = spec.scheduler_name == DEFAULT_SCHEDULER and (
-        spec.scheduling_group or spec.workload_ref or labels.current or labels.older
+        spec.scheduling_group or spec.workload_ref or labels.group or labels.older_group
     )
     # These claims end with the pod, so its replacement may go elsewhere. A volume claim would tie that too.
     claims = spec.resource_claims or status.extended_resource_claim_status

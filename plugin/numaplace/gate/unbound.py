@@ -25,6 +25,7 @@ import msgspec
 
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.gate.waiting import WAITS, Waiting
 from numaplace.util.recent import Recent
 
 MAX_ORDINARY_PODS = 20_000
@@ -38,6 +39,10 @@ class _Container(msgspec.Struct):
     resources: msgspec.Raw = msgspec.Raw()
 
 
+class _Condition(msgspec.Struct):
+    message: str = ""
+
+
 class _Part(msgspec.Struct, rename="camel"):
     """The fields in use of a pod's metadata, spec and status."""
 
@@ -46,6 +51,7 @@ class _Part(msgspec.Struct, rename="camel"):
     containers: tuple[_Container, ...] = ()
     init_containers: tuple[_Container, ...] = ()
     qos_class: str = ""
+    conditions: tuple[_Condition, ...] = ()
 
 
 class _Pod(msgspec.Struct):
@@ -62,6 +68,7 @@ class WatchedPod:
     is_ordinary: bool
     created: datetime | None
     text: bytes
+    is_waiting: bool
 
     def is_new(self) -> bool:
         """Return false also for a time in the future: the API server's clock then differs from ours."""
@@ -75,15 +82,19 @@ def _watched(text: msgspec.Raw) -> WatchedPod:
     is_ordinary = pod.status.qos_class in ("BestEffort", "Burstable") and not extended
     created = pod.metadata.creation_timestamp
     is_kept = not is_ordinary and len(text) <= MAX_COPY_BYTES
-    return WatchedPod(pod.metadata.uid[:128], is_ordinary, created, bytes(text) if is_kept else b"")
+    is_waiting = any(WAITS in one.message for one in pod.status.conditions)
+    return WatchedPod(
+        pod.metadata.uid[:128], is_ordinary, created, bytes(text) if is_kept else b"", is_waiting
+    )
 
 
 class UnboundPods:
-    """The store of a ``Watch``, and its own listing."""
+    """The store of a ``Watch``, and its own listing. It tells ``waiting`` which pods wait for alignment."""
 
     kind = Kind("pods", _watched)
 
-    def __init__(self) -> None:
+    def __init__(self, waiting: Waiting) -> None:
+        self._waiting = waiting
         self._ordinary = Recent[str, None](limit=MAX_ORDINARY_PODS)
         self._copies = Recent[str, WatchedPod](limit=MAX_COPIES)
 
@@ -102,10 +113,13 @@ class UnboundPods:
         if change.item and change.deleted:
             self._ordinary.pop(change.item.uid, None)
             self._copies.pop(change.item.uid, None)
+            self._waiting.forget(change.item.uid)
         elif change.item:
             self._put(change.item)
 
     def _put(self, pod: WatchedPod) -> None:
+        if pod.is_waiting:
+            self._waiting.record(pod.uid)
         if pod.is_ordinary:
             self._ordinary.put(pod.uid, None)
         elif pod.text:

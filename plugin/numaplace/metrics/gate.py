@@ -33,12 +33,22 @@ class NominationResult(StrEnum):
     ERROR = "error"
 
 
+class IgnoredWait(StrEnum):
+    """Why a pod's label to wait for alignment could not act."""
+
+    INVALID = "invalid"
+    EXCLUDED = "excluded"
+    TOO_MANY = "too_many"
+    NODE = "node"
+
+
 class Problem(StrEnum):
     """The state that the gate cannot keep up to date."""
 
     CERTIFICATE = "certificate"
     DAEMONS = "daemons"
     PODS = "pods"
+    NAMESPACES = "namespaces"
 
 
 class GateMetrics:
@@ -52,11 +62,13 @@ class GateMetrics:
         self.bindings = families.counter("gate_bindings", "Bindings by outcome.", "result")
         self.denials = families.counter("gate_denials", "Denied bindings by the daemon's verdict.", "reason")
         self.nominations = families.counter("gate_nominations", "Nomination attempts by outcome.", "result")
+        self.ignored_waits = families.counter("gate_ignored_waits", "Pods that could not wait.", "reason")
         self.problem = families.gauge("gate_problem", "1 while this state cannot be kept current.", "kind")
         for family, values in (
             (self.bindings, BindingResult),
             (self.denials, denial_reasons),
             (self.nominations, NominationResult),
+            (self.ignored_waits, IgnoredWait),
             (self.problem, Problem),
         ):
             for value in values:

@@ -149,6 +149,7 @@ class TurnOutcome(StrEnum):
     STEERED = "steered"
     ALLOW = "allow"
     REJECT = "reject"
+    SPLIT = "split"
     BUSY = "busy"
     UNAVAILABLE = "unavailable"
     CHECKED = "checked"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.api.turn import WAIT_LABEL
 from numaplace.core.model.text import listed
 from numaplace.doctor.cluster_objects import ClusterObjects, Listing
 from numaplace.doctor.facts import Facts
@@ -124,6 +125,13 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
     it continues, and fails to find the pod.
     """
     if not objects.webhooks:
+        if objects.waits:
+            yield Finding.warning(
+                "wait-without-gate",
+                f"the label {WAIT_LABEL} has no effect without the binding gate",
+                listed(objects.waits),
+                "set the chart's gate.enabled: true, or remove the label",
+            )
         if expected and Listing.WEBHOOKS not in objects.unread:
             yield Finding.warning(
                 "gate-missing",
@@ -143,6 +151,13 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
         )
     elif state == "ok":
         yield Finding.ok("gate-reached", "the API server reaches the binding gate", webhook)
+    elif state.startswith("limited: "):
+        yield Finding.warning(
+            "gate-without-namespaces",
+            f"the binding gate works, but does not see the label {WAIT_LABEL} on namespaces",
+            state.removeprefix("limited: "),
+            "allow its service account to list and watch namespaces, as the chart does, or label the pods",
+        )
     elif state:
         yield Finding.problem(
             "gate-failing",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.api.steering import GateUse
+from numaplace.api.turn import WAIT_LABEL
 from numaplace.config.schema import ClusterMode
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.text import counted
@@ -74,6 +75,13 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
             "pods stay Pending: the scheduler keeps choosing this node, which would reject them",
             _some(use.denied_pods),
             "if another node fits them, give them the affinity of the fit labels: docs/scheduler.md",
+        )
+    if use.ignored_waits:
+        yield Finding.warning(
+            "wait-ignored",
+            f"the label {WAIT_LABEL} could not act on {counted(len(use.ignored_waits), 'pod')}",
+            _some(use.ignored_waits),
+            "remove the cause or the label: docs/waiting.md",
         )
     if use.contradiction:
         yield Finding.problem(

@@ -14,8 +14,8 @@ from doubles.runtime import FakeRuntime
 from dra_objects import NUMA, claim, device_class, entry, resource_slice
 from gated_site import gated, spec
 from nri_site import PATIENT_RUNTIME, Node
+from numaplace.daemon.arrivals import BINDING_SECONDS
 from numaplace.daemon.features.fit_labels import feature
-from numaplace.daemon.features.fit_labels.arrivals import BINDING_SECONDS
 from turn_requests import turn
 
 PATH = f"/api/v1/nodes/{NODE}"

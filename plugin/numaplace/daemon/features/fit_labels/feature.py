@@ -24,8 +24,8 @@ from numaplace.core.scheduling.keys import is_fit_label
 from numaplace.core.scheduling.labels import fit_labels, unlabelled_resources
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.apiserver.cluster import Cluster
+from numaplace.daemon.arrivals import Arrivals
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
-from numaplace.daemon.features.fit_labels.arrivals import Arrivals
 from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff

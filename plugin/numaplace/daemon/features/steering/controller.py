@@ -195,7 +195,6 @@ class SteeringController:
             self.suspension.trips,
             self.mode.requests_source,
             self.quiescence.quiet,
-            self.mode.gate_use,
         )
 
     async def run(self) -> None:

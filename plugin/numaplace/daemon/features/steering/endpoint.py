@@ -79,7 +79,7 @@ def steering_response(view: SteeringView) -> api.Steering:
         requests_source=status.requests_source,
         requests=tuple(map(_outcomes, decision.requests)),
         breaker=api.Breaker(seconds_left is not None, seconds_left and round(seconds_left, 1), status.trips),
-        gate=status.gate,
+        gate=view.gate,
     )
 
 

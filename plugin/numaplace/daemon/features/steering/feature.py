@@ -8,10 +8,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from msgspec import structs
+
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.adapters.kubelet.sockets import socket_identity
-from numaplace.api.state import InactiveFeature
+from numaplace.api.state import InactiveFeature, State
 from numaplace.api.steering import Steering
 from numaplace.api.turn import TurnRequest
 from numaplace.config.schema import Config, SteeringMode
@@ -38,6 +40,7 @@ from numaplace.util.subscribers import Subscribers
 
 if TYPE_CHECKING:
     from numaplace.adapters.apiserver.pods import Refused
+    from numaplace.daemon.features.steering.turns.waits import Waits
 
 STILL_ACTIVE = NOTHING_TO_DO | {Reason.UNDER_ADMISSION, Reason.KUBELET_STARTED}
 """Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
@@ -60,6 +63,7 @@ class SteeringFeature(Feature):
         self._pinning = pinning
         self.on_allowed: Subscribers[[Pod, tuple[int, ...]]] = Subscribers()
         """Called with each pod that the gate may bind, and its planned NUMA nodes."""
+        self._waits: Waits | None = None
         config = services.config()
         self.controller = SteeringController(
             SteeringContext(
@@ -109,7 +113,20 @@ class SteeringFeature(Feature):
         return {Steering.PATH: lambda: partial(steering_response, self._view())}
 
     def posts(self) -> Mapping[str, Post]:
-        return {TurnRequest.PATH: TurnEndpoint(self.services, lambda: self.controller.turns, self.on_allowed)}
+        endpoint = TurnEndpoint(
+            self.services, lambda: self.controller.turns, self._get_waits, self.on_allowed
+        )
+        return {TurnRequest.PATH: endpoint}
+
+    def _get_waits(self) -> Waits:
+        # A daemon without a gate does not need this module in memory.
+        from numaplace.daemon.features.steering.turns.waits import Waits
+
+        self._waits = self._waits or Waits(self.services)
+        return self._waits
+
+    def described(self, state: State) -> State:
+        return structs.replace(state, pods_wait=self._waits is not None and self._waits.in_use)
 
     def inactive(self) -> Iterator[InactiveFeature]:
         status = self.status
@@ -141,7 +158,10 @@ class SteeringFeature(Feature):
 
     def _view(self) -> SteeringView:
         view = steering_view(self.services.config().steering.mode, self.status, self.steerable())
-        return view if view.status else replace(view, gate=self.controller.mode.gate_use)
+        use = self.controller.mode.gate_use
+        if use and self._waits:
+            use = structs.replace(use, ignored_waits=self._waits.ignored)
+        return replace(view, gate=use)
 
     def _pods_changed(self) -> None:
         if self.controller.mode.awaited_pods_bound:

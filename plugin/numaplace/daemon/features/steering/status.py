@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.config.model import KnownKubelet
-from numaplace.api.steering import GateUse
 from numaplace.core.steering.decision import SteeringDecision
 
 
@@ -23,4 +22,3 @@ class SteeringStatus:
     trips: int = 0
     requests_source: str = "none"
     quiet: bool = False
-    gate: GateUse | None = None

@@ -10,7 +10,14 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from numaplace.api.codec import decode
-from numaplace.api.turn import MAX_WAIT_SECONDS, NO_WAIT_SECONDS, TurnRequest, TurnResponse, Verdict
+from numaplace.api.turn import (
+    MAX_WAIT_SECONDS,
+    NO_WAIT_SECONDS,
+    AlignmentWait,
+    TurnRequest,
+    TurnResponse,
+    Verdict,
+)
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.daemon.feature import NodeServices
@@ -19,6 +26,7 @@ from numaplace.util.errors import InputError
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.steering.turns.turns import Turns
+    from numaplace.daemon.features.steering.turns.waits import Waits
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +35,7 @@ class TurnEndpoint:
 
     services: NodeServices
     turns: Callable[[], Turns | None]
+    waits: Callable[[], Waits]
     on_allowed: Callable[[Pod, tuple[int, ...]], None]
 
     @property
@@ -54,9 +63,11 @@ class TurnEndpoint:
             raise InputError("expected JSON with a v1 Pod as pod, and waitSeconds above 0")
         # The gate has been waiting while the request was in transit, and while its token was reviewed.
         wait_seconds = max(min(request.wait_seconds, MAX_WAIT_SECONDS) - waited_seconds, NO_WAIT_SECONDS)
-        return self._respond(turns, pod, wait_seconds, check=request.check)
+        return self._respond(turns, pod, wait_seconds, check=request.check, wait=request.alignment_wait)
 
-    async def _respond(self, turns: Turns, pod: Pod, wait_seconds: float, *, check: bool) -> TurnResponse:
+    async def _respond(
+        self, turns: Turns, pod: Pod, wait_seconds: float, *, check: bool, wait: AlignmentWait | None
+    ) -> TurnResponse:
         registered, clock = self._registered(), asyncio.get_running_loop().time
         deadline = clock() + wait_seconds
         standby = not self.services.acts()
@@ -75,7 +86,7 @@ class TurnEndpoint:
             response = TurnResponse(reason=Verdict.UNAVAILABLE, cause="another daemon serves the node")
         else:
             try:
-                response = await turns.take(pod, wait_seconds=wait_seconds, check=check)
+                response = await self._take(turns, pod, deadline, check=check, wait=wait)
             except asyncio.CancelledError:
                 turns.report.count(TurnOutcome.DROPPED)
                 raise
@@ -83,12 +94,28 @@ class TurnEndpoint:
             # The pod's turn is over, so no other pod waits for this.
             cause = await self.services.explainer.denial(pod, deadline - clock())
             response = replace(response, cause=cause or response.cause)
-        elif not check and response.verdict != Verdict.UNAVAILABLE:
+        elif not check and response.verdict not in (Verdict.UNAVAILABLE, Verdict.SPLIT):
+            self.waits().arrivals.allowed(pod, response.numa_nodes)
             self.on_allowed(pod, response.numa_nodes)
         turns.report.answered(pod, response, check=check)
         # The plugins of attached resources also serve their pods while the daemon is away.
         needed = registered.keys() - self.services.resources.attached
         return replace(response, resources=tuple(sorted(needed)))
+
+    async def _take(
+        self, turns: Turns, pod: Pod, deadline: float, *, check: bool, wait: AlignmentWait | None
+    ) -> TurnResponse:
+        """Take a turn, unless the pod has to wait for alignment."""
+        waits, clock, judged = self.waits(), asyncio.get_running_loop().time, TurnResponse()
+        if wait is not None:
+            judged = await waits.judge(pod, wait, seconds=deadline - clock(), check=check)
+            if judged.verdict != Verdict.ALLOW:
+                return judged
+        if not check:
+            # Before the next await, so that no other pod is judged to fit the same room.
+            waits.arrivals.allowed(pod, ())
+        response = await turns.take(pod, wait_seconds=max(deadline - clock(), NO_WAIT_SECONDS), check=check)
+        return replace(response, alignment=judged.alignment)
 
     def _registered(self) -> Mapping[ResourceName, bool]:
         """Return whether the kubelet knows each resource that this daemon is to serve."""

@@ -1,4 +1,4 @@
-"""The pods that the labels count before the kubelet lists them."""
+"""The pods that are on their way to the node, before the kubelet lists them."""
 
 from __future__ import annotations
 

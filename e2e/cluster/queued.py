@@ -1,0 +1,78 @@
+"""Pods with GPUs on emulated nodes, for the suites about waiting for alignment."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Iterator, Sequence
+
+from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, emulated_nodes
+from cluster.fit_chart import policies
+from cluster.gated import PODS, GatedCluster
+from harness.hardware import NVIDIA
+from harness.pods import Pod, unique
+from harness.waiters import until
+from numaplace.core.topology_manager.options import PolicyName
+
+LABEL = "numaplace.io/wait-for-alignment"
+
+
+class GpuPool:
+    """Nodes with 4 + 4 GPUs and the goal ``pack``. ``fillers`` have one GPU each, by node and NUMA node."""
+
+    def __init__(self, cluster: GatedCluster, nodes: EmulatedNodes) -> None:
+        self.cluster, self.nodes = cluster, nodes
+        self.fillers: dict[tuple[str, int], list[str]] = {}
+
+    def create(self, gpus: int, wait: str = "", **spec: object) -> str:
+        pod = Pod.of(name := unique(f"gpus{gpus}"), {NVIDIA: gpus}).manifest()
+        pod["metadata"]["labels"] = {LABEL: wait} if wait else {}
+        pod["spec"] |= {"nodeSelector": POOL, **spec}
+        self.cluster.api.create(PODS, pod)
+        return name
+
+    def leave_free(self, layout: Sequence[tuple[int, int]]) -> None:
+        """Replace all other pods by fillers, but for these GPUs. Nodes beyond the layout are full."""
+        nodes = self.nodes
+        self.clear(but={pod for pods in self.fillers.values() for pod in pods})
+        added = []
+        for node in nodes.kubelets:
+            held = sum(len(self.fillers.setdefault((node, numa), [])) for numa in (0, 1))
+            added += [self.create(1, nodeName=node) for _ in range(2 * EACH[NVIDIA] - held)]
+        self.wait_placed(added)
+        for pod in added:
+            ((numa, _),) = nodes.placed[pod].held
+            self.fillers[nodes.placed[pod].node, numa].append(pod)
+        for node, free in zip(nodes.kubelets, layout, strict=False):
+            for numa, count in enumerate(free):
+                self.free(node, numa, count)
+        nodes.wait_for_labels()
+
+    def clear(self, *, but: Collection[str] = ()) -> None:
+        """Delete the pending pods first, which would take the room of the others."""
+        self.nodes.delete(sorted(self.cluster.pods().keys() - but, key=lambda pod: pod in self.nodes.bound))
+
+    def free(self, node: str, numa: int, count: int = 1) -> None:
+        self.nodes.delete([self.fillers[node, numa].pop() for _ in range(count)])
+
+    def wait_placed(self, pods: Collection[str]) -> None:
+        def pending() -> list[object]:
+            return [one["status"] for one in self.cluster.pods().values() if "nodeName" not in one["spec"]]
+
+        placed = self.nodes.placed
+        until(lambda: all(pod in placed for pod in pods), "the pods", limit_seconds=120, detail=pending)
+
+    def split(self, pods: Collection[str]) -> int:
+        return sum(self.nodes.placed[pod].split for pod in pods)
+
+
+@contextlib.contextmanager
+def gpu_pool(cluster: GatedCluster, count: int, policy: PolicyName = PolicyName.NONE) -> Iterator[GpuPool]:
+    if not cluster.replicas:
+        cluster.start_gate()
+    with (
+        emulated_nodes(cluster, count, resource=NVIDIA, policy=policy, goal="pack") as nodes,
+        policies(cluster, "pack"),
+    ):
+        nodes.set_labels(on=True)
+        yield (pool := GpuPool(cluster, nodes))
+        pool.clear()

@@ -1,0 +1,197 @@
+"""Whether a pod gains by waiting: the node would split it now, and would align it when empty.
+
+``core.state.misaligned`` defines a split container by the devices that it has. Here the same rule is applied
+beforehand, to counts. The containers take their room in the kubelet's order, and each needs a *layout* that
+is free: for each of its resources, the NUMA nodes from which it may come without a split.
+
+For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
+1 + 1 are free. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
+
+Only the resources count that the node would really take from a free layout. Under ``best-effort`` the
+Topology Manager does that for all of them. Under ``none``, only numaplace does, for those that it assigns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.known_plugin import Choice
+from numaplace.core.model.located import NOT_LOCATED, kind_of, kinds_of
+from numaplace.core.model.mask import mask_of
+from numaplace.core.model.names import Amounts, ResourceName, is_memory
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pod import ContainerKind, Pod
+from numaplace.core.model.text import listed
+from numaplace.core.scheduling.room import Arrival, Room
+from numaplace.core.state.claims import NO_CLAIMS
+from numaplace.core.state.misaligned import least_width
+from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
+
+MAX_CONTAINERS = 8
+"""With devices, exclusive CPUs or pinned memory. It bounds the work for one pod."""
+
+_Nodes = tuple[int, ...]
+_Layout = Mapping[ResourceName, _Nodes]
+
+
+@dataclass(frozen=True, slots=True)
+class Outlook:
+    """``split`` names a container for which waiting helps. ``obstacle`` says why it cannot help one."""
+
+    split: str = ""
+    obstacle: str = ""
+
+
+def kept_together(
+    served: Collection[ResourceName], view: NodeView, *, vendor_chooses: Collection[ResourceName]
+) -> set[ResourceName]:
+    """Return the resources of which a container gets one NUMA node's devices if enough are free there.
+
+    Plugins that choose by links or distance do that too. Shares go to the least busy cards instead.
+    """
+
+    def is_scattered(name: ResourceName) -> bool:
+        located = view.located.get(name, NOT_LOCATED)
+        return located.sharing.shared or (located.plugin is not None and located.plugin.choice is Choice.OWN)
+
+    return {name for name in served if not (name in vendor_chooses and is_scattered(name))}
+
+
+def outlook_of(
+    pod: Pod, view: NodeView, *, arrivals: Sequence[Arrival], assigned: Collection[ResourceName], pack: bool
+) -> Outlook:
+    """Judge the pod after the ``arrivals``. ``assigned`` are the resources that are ``kept_together``."""
+    if view.policy and view.policy.name in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE):
+        return Outlook()  # These policies reject a pod instead of splitting it.
+    empty = _Space(NodeView.of(view.topology, view.allocatable, devices=view.devices))
+    rule = _Rule(view, {*assigned, *(empty.room.compute if view.nri else ())})
+    requests = dict(_requests(pod, empty.room.stocks))
+    if len(requests) > MAX_CONTAINERS:
+        return Outlook(obstacle=f"more than {MAX_CONTAINERS} of its containers have resources to align")
+    needs = [rule.need_of(name, amounts) for name, amounts in requests.items()]
+    if container := empty.first_split(needs, pack=pack):
+        return Outlook(obstacle=f"the node would split container {container} even without other pods")
+    # The NUMA node of an arrival may be unknown, so both extremes are tried. The next attempt knows it.
+    for arrivals_pack in (True, False) if arrivals else (pack,):
+        if container := _Space(view, arrivals, pack=arrivals_pack).first_split(needs, pack=pack):
+            return Outlook(split=container)
+    return Outlook(obstacle=next((need.obstacle for need in needs if need.obstacle), ""))
+
+
+def _requests(pod: Pod, located: Collection[ResourceName]) -> Iterator[tuple[str, Amounts]]:
+    """Skip ordinary init containers: they end, and PodResources does not report them."""
+    for container in pod.in_order:
+        amounts = {name: n for name, n in amounts_of(pod, container).items() if name in located}
+        if amounts and container.kind is not ContainerKind.INIT:
+            yield container.name, amounts
+
+
+@dataclass(frozen=True, slots=True)
+class _Need:
+    """A container's request. Without ``layouts``, it is no reason to wait."""
+
+    container: str
+    amounts: Amounts
+    layouts: tuple[_Layout, ...] = ()
+    obstacle: str = ""
+
+
+class _Rule:
+    """The layouts that the node's hardware and policy offer, whatever is in use."""
+
+    def __init__(self, view: NodeView, assigned: Collection[ResourceName]) -> None:
+        self._snapshot, self._nodes = view.snapshot, view.topology.nodes
+        self._kinds = kinds_of(view.located)
+        self._assigned = assigned
+        self._kubelet_aligns = not view.nri and bool(view.policy and view.policy.name is not PolicyName.NONE)
+
+    def need_of(self, container: str, amounts: Amounts) -> _Need:
+        if not (size := self._width(amounts)):
+            return _Need(container, amounts)
+        if self._kubelet_aligns:
+            # Hints of different widths merge to one that is not preferred, and that may hold too little.
+            if any(least_width(self._snapshot, {name: n}, below=size) for name, n in amounts.items()):
+                obstacle = f"the policy best-effort prefers no NUMA nodes for all of container {container}"
+                return _Need(container, amounts, obstacle=obstacle)
+            return _Need(container, amounts, tuple(self._narrowest(amounts)))
+        ours = {name: n for name, n in amounts.items() if name in self._assigned}
+        if not self._width(ours):
+            others = listed(sorted(amounts.keys() - ours.keys()))
+            obstacle = f"neither numaplace nor the Topology Manager aligns {others} on the node"
+            return _Need(container, amounts, obstacle=obstacle)
+        return _Need(container, amounts, (*self._narrowest(ours), *self._with_following_nics(ours)))
+
+    def _width(self, amounts: Amounts) -> int:
+        """Return the number of NUMA nodes that suffices; 0 if the request cannot take more than that."""
+        can_be_divided = sum(amounts.values()) > 1
+        return least_width(self._snapshot, amounts, below=len(self._nodes)) if can_be_divided else 0
+
+    def _narrowest(self, amounts: Amounts) -> Iterator[_Layout]:
+        size = least_width(self._snapshot, amounts, below=len(self._nodes))
+        return (dict.fromkeys(amounts, nodes) for nodes in combinations(self._nodes, size))
+
+    def _with_following_nics(self, amounts: Amounts) -> Iterator[_Layout]:
+        """Yield the layouts whose NICs are as near to the GPUs as their resource allows."""
+        gpus, nics = (
+            [name for name in amounts if kind_of(name, self._kinds) is kind]
+            for kind in (DeviceKind.GPU, DeviceKind.NIC)
+        )
+        if gpus and nics:
+            for layout in self._narrowest({name: n for name, n in amounts.items() if name not in nics}):
+                yield {**layout, **{nic: self._nearest(nic, layout[gpus[0]]) for nic in nics}}
+
+    def _nearest(self, resource: ResourceName, origins: _Nodes) -> _Nodes:
+        homes = [node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable]
+        distance, found = self._snapshot.topology.distance, set[int]()
+        for origin in origins:
+            least = min(distance(origin, home) for home in homes)
+            found.update(home for home in homes if distance(origin, home) == least)
+        return tuple(sorted(found))
+
+
+class _Space:
+    """The free amounts in one state of the node. ``first_split`` uses them up."""
+
+    def __init__(self, view: NodeView, arrivals: Sequence[Arrival] = (), *, pack: bool = True) -> None:
+        self.room = Room(view, NO_CLAIMS, arrivals=arrivals, pack=pack)
+        self._memory_groups = view.snapshot.memory_groups
+
+    def first_split(self, needs: Sequence[_Need], *, pack: bool) -> str:
+        """Return the first container that finds no free layout, or an empty string."""
+        for need in needs:
+            # A container without layouts still takes room from the later ones.
+            layouts = need.layouts or [dict.fromkeys(need.amounts, (node,)) for node in self.room.nodes]
+            free = [layout for layout in layouts if self._holds(layout, need.amounts)]
+            if need.layouts and not free:
+                return need.container
+            free.sort(key=self._spare, reverse=not pack)
+            self._take(free[0] if free else {}, need.amounts)
+        return ""
+
+    def _holds(self, layout: _Layout, amounts: Amounts) -> bool:
+        return all(self._free(name, nodes) >= amounts[name] for name, nodes in layout.items())
+
+    def _free(self, resource: ResourceName, nodes: _Nodes) -> int:
+        stock = self.room.stocks.get(resource)
+        if stock is None or (is_memory(resource) and not self._may_span(nodes)):
+            return 0
+        return stock.anywhere + sum(stock.free[node] for node in nodes)
+
+    def _may_span(self, nodes: _Nodes) -> bool:
+        """Return whether all pinned memory on these NUMA nodes spans exactly them (``calculateHints``)."""
+        mask = mask_of(nodes)
+        if any(group & mask for group in self._memory_groups):
+            return mask in self._memory_groups
+        return len(nodes) == 1 or self.room.with_pinned_memory.isdisjoint(nodes)
+
+    def _spare(self, layout: _Layout) -> float:
+        stocks = ((self.room.stocks[name], node) for name, nodes in layout.items() for node in nodes)
+        return sum(stock.free[node] / (stock.capacity[node] or 1) for stock, node in stocks)
+
+    def _take(self, layout: _Layout, amounts: Amounts) -> None:
+        for name in amounts.keys() & self.room.stocks.keys():
+            self.room.stocks[name].take(amounts[name], layout.get(name, self.room.nodes))

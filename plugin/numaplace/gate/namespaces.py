@@ -1,0 +1,61 @@
+"""A watch of the namespaces that have the label ``WAIT_LABEL``."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterable
+
+import msgspec
+
+from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.adapters.apiserver.watch import Selection
+from numaplace.api.turn import WAIT_LABEL
+
+LABELLED_NAMESPACES = Selection("/api/v1/namespaces", {"labelSelector": WAIT_LABEL})
+"""The API server reports a namespace that loses the label as deleted."""
+
+
+class _Labels(msgspec.Struct):
+    wait: str = msgspec.field(name=WAIT_LABEL)
+
+
+class _Metadata(msgspec.Struct):
+    name: str
+    labels: _Labels
+
+
+class _Namespace(msgspec.Struct):
+    metadata: _Metadata
+
+
+class Namespaces:
+    """The store of a ``Watch``. ``waits`` has the label's value by namespace."""
+
+    kind = Kind("namespaces", lambda text: decode(text, _Namespace).metadata)
+
+    def __init__(self) -> None:
+        self.waits: dict[str, str] = {}
+        self.listed = False
+
+    def apply(self, change: Change[_Metadata]) -> None:
+        if change.item and change.deleted:
+            self.waits.pop(change.item.name, None)
+        elif change.item:
+            self.waits[change.item.name] = change.item.labels.wait
+
+    def listing(self) -> _Listing:
+        return _Listing(self)
+
+
+class _Listing:
+    def __init__(self, store: Namespaces) -> None:
+        self._store = store
+        self._waits: dict[str, str] = {}
+
+    def take(self, namespaces: Iterable[_Metadata]) -> Generator[None, None, None]:
+        for one in namespaces:
+            self._waits[one.name] = one.labels.wait
+            yield
+
+    def complete(self) -> None:
+        self._store.waits, self._store.listed = self._waits, True

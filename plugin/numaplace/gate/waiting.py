@@ -1,0 +1,138 @@
+"""Which pods may wait for alignment, and until when. The node's daemon says whether a pod would be split.
+
+A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The deadline
+follows from the pod's creation and its label alone, so all replicas agree on it, also after a restart.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from numaplace.api.turn import WAIT_LABEL, Alignment, AlignmentWait
+from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
+from numaplace.gate.denials import History
+from numaplace.gate.namespaces import Namespaces
+from numaplace.gate.pod import DENIAL_PREFIX, PendingPod
+from numaplace.metrics.gate import IgnoredWait
+from numaplace.util.errors import cut
+from numaplace.util.recent import Recent
+
+MAX_SECONDS = 24 * 3600
+"""A longer wait counts as this."""
+
+MAX_WAITING_PODS = 16
+"""The scheduler sends at most 50 requests a second, and a waiting pod can take three of them.
+
+While one pod's binding is reviewed, its room counts as taken, so its rivals are marked as unschedulable. That
+resets their backoff for errors to one second (``getBackoffTime``). Each round then costs each rival that
+status update, a binding, and the status update for its denial.
+"""
+
+IDLE_SECONDS = 30.0
+"""A pod that was not denied for this long has no node whose sum fits, and costs the scheduler no requests."""
+
+WAITS = f"{DENIAL_PREFIX}the pod waits for alignment"
+
+_DURATION = re.compile(r"0|(?=.)(?:([0-9]{1,9})h)?(?:([0-9]{1,9})m)?(?:([0-9]{1,9})s)?")
+
+
+def seconds_of(value: str) -> int | None:
+    """Return the wait for a value such as ``1h30m``, or ``None`` if it is invalid."""
+    if not (found := _DURATION.fullmatch(value)):
+        return None
+    hours, minutes, seconds = map(int, found.groups("0"))
+    return min(3600 * hours + 60 * minutes + seconds, MAX_SECONDS)
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """The effect of the label on one binding. ``request`` is ``None`` without a label."""
+
+    request: AlignmentWait | None = None
+    until_seconds: int = 0
+    exemption: IgnoredWait | None = None
+
+    @property
+    def holds(self) -> bool:
+        return self.request is not None and self.request.hold
+
+    def denial(self, cause: str) -> str:
+        """Name neither the node nor its free amounts: each new message costs a status update and an Event."""
+        until = f"{datetime.fromtimestamp(self.until_seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        return (
+            f"{WAITS} until {until}: on the node that the scheduler chose, {cause}. "
+            f"To start it now, label it {WAIT_LABEL}=0."
+        )
+
+    def ignored(self, alignment: str) -> IgnoredWait | None:
+        """Return why the label could not act on a pod that is allowed with this ``alignment``."""
+        if self.holds:
+            return None if alignment == Alignment.NOW else IgnoredWait.NODE
+        return None if alignment == Alignment.NOW else self.exemption
+
+
+class Waiting:
+    """The pods that wait. A replica learns of the others' denials from the pods' status."""
+
+    def __init__(
+        self, namespaces: Namespaces, schedulers: Collection[str], clock: Callable[[], float]
+    ) -> None:
+        self._namespaces = namespaces
+        self._schedulers = {DEFAULT_SCHEDULER}.intersection(schedulers)
+        self._clock = clock
+        self._pods = Recent[str, History]()
+        self._has_seen_label = False
+
+    @property
+    def in_use(self) -> bool:
+        return self._has_seen_label or bool(self._namespaces.waits)
+
+    def of(self, pod: PendingPod, namespace: str) -> Wait:
+        value, owner = pod.wait_label, "the pod"
+        # A namespace also has Guaranteed pods whose owners never think of NUMA nodes.
+        if value is None and pod.extended_resources:
+            value, owner = self._namespaces.waits.get(namespace), f"namespace {namespace}"
+        if value is None:
+            return Wait()
+        self._has_seen_label = True
+        if (seconds := seconds_of(value)) is None:
+            problem = f'{owner} has the value "{cut(value, 63)}": must be 0, or such as 90s, 10m or 1h30m'
+            return Wait(AlignmentWait(invalid=problem), exemption=IgnoredWait.INVALID)
+        until_seconds = pod.created_seconds + seconds
+        if not seconds or time.time() >= until_seconds:
+            return Wait(AlignmentWait())
+        if cause := self._exclusion(pod):
+            return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.EXCLUDED)
+        if not self._has_place(pod):
+            cause = f"{MAX_WAITING_PODS} other pods are waiting, and more would slow the scheduler"
+            return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.TOO_MANY)
+        return Wait(AlignmentWait(hold=True), until_seconds)
+
+    def _exclusion(self, pod: PendingPod) -> str:
+        if pod.scheduler not in self._schedulers:
+            return f"the gate does not hold pods of the scheduler {pod.scheduler}"
+        if pod.holds_reservation:
+            return "the pod has preempted others, or has a pod group, a resource claim or an ephemeral volume"
+        return ""
+
+    def _has_place(self, pod: PendingPod) -> bool:
+        now, pods = self._clock(), self._pods
+        while pods and now - pods[oldest := next(iter(pods))].last_at > IDLE_SECONDS:
+            del pods[oldest]
+        return pod.uid in pods or WAITS in pod.scheduling_message or len(pods) < MAX_WAITING_PODS
+
+    def record(self, uid: str) -> History:
+        """Note a denial by any replica."""
+        now = self._clock()
+        history = self._pods.get(uid) or History(now, now)
+        history.last_at = now
+        self._pods.put(uid, history)
+        return history
+
+    def forget(self, uid: str) -> None:
+        """Free the place of a pod that is bound or deleted."""
+        self._pods.pop(uid, None)

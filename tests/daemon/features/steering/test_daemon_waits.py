@@ -1,0 +1,77 @@
+"""``POST /turn`` for pods that would rather wait than be split, judged by the emulated kubelet's result."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import random
+
+import pytest
+from cluster_site import env_of, known
+from daemon_site import GPU, VF, pod, until
+from gated_site import bound, box, gated, spec
+from numaplace.core.state.misaligned import misaligned_containers
+from numaplace.core.topology_manager.options import PolicyName
+from steering_site import gpu_site, steering_site
+from turn_requests import manifest, turn
+
+HOLD = {"alignmentWait": {"hold": True}}
+LENIENT = [PolicyName.NONE, PolicyName.BEST_EFFORT]
+
+
+@pytest.mark.parametrize("policy", LENIENT)
+async def test_exactly_the_pods_are_held_that_the_kubelet_would_split(root, policy):
+    site = steering_site(root, policy=policy, managers=policy is PolicyName.BEST_EFFORT)
+    chance, running, seen = random.Random(1), {}, set()
+    async with gated(site, steering={"mode": "off"}) as served:
+        for number in range(40):
+            gpus = chance.choice([1, 1, 2, 3, 3, 4])
+            while sum(running.values()) + gpus > 8:
+                del running[gone := chance.choice(sorted(running))]
+                await site.kubelet.remove(("default", gone))
+            one = spec(f"p{number}", box(devices={GPU: gpus, VF: chance.randint(1, 2 * gpus)}))
+            verdict = (await turn(served, one, check=True, **HOLD))["verdict"]
+            if (await site.kubelet.admit(one)).admitted:
+                running[one.name] = gpus
+                await served.poller.live(timeout_seconds=20)
+                found = misaligned_containers(served.node.services.view().snapshot, {})
+                assert (verdict == "split") == any(split.pod.name == one.name for split in found), one
+                seen.add(verdict)
+    assert seen == {"allow", "split"}
+
+
+@pytest.mark.parametrize("policy", LENIENT)
+async def test_pods_of_a_burst_are_not_promised_the_same_room(root, policy, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.arrivals.BINDING_SECONDS", 1000)
+    site = gpu_site(root, policy=policy, managers=False)
+    async with gated(site) as served:
+        for name in "ab":
+            await site.kubelet.admit(pod(name, {GPU: 3}))
+        await site.kubelet.remove(("default", "a"))
+        await site.kubelet.admit(pod("c", {GPU: 2}))
+        responses = await asyncio.gather(*(turn(served, pod(name, {GPU: 2}), **HOLD) for name in "xy"))
+        assert sorted(one["verdict"] for one in responses) == ["allow", "split"]
+
+
+async def test_a_label_that_cannot_act_gives_an_event_and_reaches_doctor(root, api):
+    site = gpu_site(root, policy=PolicyName.NONE, managers=False)
+    async with gated(site, env=env_of(site, api)) as served:
+
+        async def page(path):
+            return json.loads((await served.page(path))[1])
+
+        for name in "ab":
+            await site.kubelet.admit(pod(name, {GPU: 3}))
+        assert (await turn(served, pod("of-an-older-gate", {GPU: 2}), check=True))["verdict"] == "allow"
+        assert not (await page("/state"))["podsWait"]
+        pods = {"aligned": (1, "exempt"), "gang": (2, "exempt"), "typo": (1, "invalid")}
+        for name, (gpus, field) in pods.items():
+            one = pod(name, {GPU: gpus})
+            assert (await turn(served, one, alignmentWait={field: f"it is {field}"}))["verdict"] == "allow"
+        api.put(manifest(one) | bound(manifest(one)))
+        await known(served, "typo")
+        await until(lambda: len(api.events) >= 2)
+        told = [(event["involvedObject"]["name"], event["reason"]) for event in api.events.values()]
+        assert told == [("gang", "NUMAWaitIgnored"), ("typo", "NUMAWaitIgnored")]
+        assert (await page("/steering"))["gate"]["ignoredWaits"] == ["default/typo (it is invalid)"]
+        assert (await page("/state"))["podsWait"]
