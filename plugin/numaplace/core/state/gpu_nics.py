@@ -1,6 +1,21 @@
-"""Counts GPUs without a near NIC, GPUs that share a port, and far NICs. docs/gpudirect.md defines the terms.
+"""Judges the NICs of running pods, for ``report``, ``assess``, the metrics and the study.
 
-The counts are relative to the machine and the request, so that every machine can reach 0.
+Kubernetes gives a container GPUs and NICs, but does not pair them: NCCL lets each GPU use the nearest ones.
+This module estimates those pairs, and counts only faults that another placement could have avoided. Absolute
+PCI levels would instead blame every pod on a machine whose NICs are all far away, or fewer than its GPUs.
+
+- A *team* is the containers whose GPUs and NICs work together, usually one.
+- A *port* is a NIC's link, which all VFs of a PF share. A GPU is one ``Port`` too, with all its shares.
+- A NIC is *near* a GPU if the machine has no nearer one among the resources that the team requested.
+- A *rail* is a resource with a single card, such as ``rail0``. Within its own resource it would always be
+  the nearest, so it is compared with all rails.
+
+For example, one switch has the GPUs ``a b`` and the ports ``p q``, and another has ``c`` and ``r``:
+
+    pod   GPU   VF of   counts as
+    1     a     p       sharing: b uses p too, although no GPU uses q
+    2     b     p       sharing
+    3     c     q       far, because only r is near c. Its VF is a far NIC
 """
 
 from __future__ import annotations
@@ -62,33 +77,52 @@ def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
 def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
     """Return the counts of each team. Devices without a PCI path are left out."""
     machine, kinds = _Machine(snapshot.topology, located), kinds_of(located)
+    teams = [_Holding(pod, team, machine) for pod in snapshot.pods for team in teams_of(pod, kinds)]
+    judged = [team for team in teams if team.gpus]
+    # A port's users can belong to several pods, so all teams are paired before any is counted.
     users: dict[Port, set[Port]] = defaultdict(set)
-    used, found = set[Port](), []
-    for pod, team in ((one, team) for one in snapshot.pods for team in teams_of(one, kinds)):
-        held = ids_by_resource(block for one in team for block in one.devices)
-        own = {
-            port for name in held.keys() & located for port in located[name].by_port(frozenset(held[name]))
-        }
-        nics = frozenset(held.keys() & machine.nics)
-        near = {gpu: machine.near(gpu, nics) for gpu in own & machine.gpus}
-        rails = sum(len(held[name]) for name in nics & machine.rails)
-        if count := min(len(near), max([rails, *(len(held[name]) for name in nics)])):
-            choices = {gpu: ports & own for gpu, ports in near.items() if ports & own}
-            used.update(*choices.values())
-            links = [(port, near[gpu]) for gpu, port in _spread(choices, count, users)]
-            far_nics = sum(machine.far_nics(name, held[name], gpus=near.keys()) for name in nics)
-            found.append((pod, team, count, links, far_nics))
+    pairs = [list(_spread(dict(team.usable), team.gpus, users)) for team in judged]
+    busy = {port for team in judged for ports in team.usable.values() for port in ports}
     return [
-        GpuNics(pod, team, count, far=count - len(links), sharing=sharing, far_nics=far_nics)
-        for pod, team, count, links, far_nics in found
-        for sharing in [sum(len(users[port]) > 1 and not others <= used for port, others in links)]
+        GpuNics(
+            held.pod,
+            held.team,
+            held.gpus,
+            far=held.gpus - len(paired),
+            sharing=sum(len(users[port]) > 1 and bool(held.near[gpu] - busy) for gpu, port in paired),
+            far_nics=held.far_nics,
+        )
+        for held, paired in zip(judged, pairs, strict=True)
     ]
+
+
+class _Holding:
+    """A team's devices. By GPU, ``near`` has the machine's near ports, and ``usable`` the team's among them.
+
+    ``gpus`` is the number of GPUs that can have a NIC of their own, so a pod with 8 GPUs and 2 VFs has 2.
+    """
+
+    def __init__(self, pod: PodUse, team: Team, machine: _Machine) -> None:
+        self.pod, self.team = pod, team
+        held = ids_by_resource(block for container in team for block in container.devices)
+        own = {port for name, ids in held.items() for port in machine.ports_of(name, ids)}
+        nics = frozenset(held.keys() & machine.nics)
+        self.near = {gpu: machine.near(gpu, nics) for gpu in own & machine.gpus}
+        self.usable = {gpu: ports & own for gpu, ports in self.near.items() if ports & own}
+        # All rails form one network. Any other resource is a network by itself, such as one for storage.
+        on_rails = sum(len(held[name]) for name in nics & machine.rails)
+        on_largest_network = max([on_rails, *(len(held[name]) for name in nics)])
+        self.gpus = min(len(self.near), on_largest_network)
+        self.far_nics = sum(machine.far_nics(name, held[name], gpus=self.near.keys()) for name in nics)
 
 
 def _spread(
     left: dict[Port, set[Port]], count: int, users: dict[Port, set[Port]]
 ) -> Iterator[tuple[Port, Port]]:
-    """Move at most ``count`` GPUs from ``left`` to the ``users`` of their least used port, and yield both."""
+    """Move at most ``count`` GPUs from ``left`` to the ``users`` of their least used port, and yield both.
+
+    Of equally used ports, the GPU with the fewest choices goes first, so that no other takes its only port.
+    """
     for _ in range(min(count, len(left))):
         *_, gpu, port = min((len(users[p] - {g}), len(left[g]), g, p) for g in left for p in left[g])
         users[port].add(gpu)
@@ -107,6 +141,9 @@ class _Machine:
         self.nics = {name: at for name, at in ports.items() if at and located[name].kind is DeviceKind.NIC}
         cards = frozenset(name for name, at in self.nics.items() if len({port.site for port in at}) == 1)
         self.rails = {name for name in cards if any(self._nearest(g, cards) & ports[name] for g in self.gpus)}
+
+    def ports_of(self, resource: ResourceName, ids: Collection[DeviceId]) -> Collection[Port]:
+        return self._located[resource].by_port(frozenset(ids)) if resource in self._located else ()
 
     def near(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:
         """Return the near ports of the resources. A rail is compared with all rails."""
