@@ -127,6 +127,7 @@ study: $(STAMP)
 	$(BIN)/python -m study
 	$(BIN)/python -m study.servers
 	$(BIN)/python -m study.links
+	$(BIN)/python -m study.layouts
 
 proto: $(STAMP)
 	proto/generate.sh

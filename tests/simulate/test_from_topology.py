@@ -212,8 +212,8 @@ def test_pods_take_all_gpus_and_their_share_of_the_near_nics(layout, expected, r
     [
         (RAILS, r"Gain with goal: pack.*near NIC: 0 instead of [456].*Split containers: 0 instead of [23]"),
         (["GG", "GG"], r"Gain with goal: pack \(most-allocated\)\. Split containers: 0 instead of 0\."),
-        # Packing fills the larger NUMA node first, the only one that could hold the last pod.
-        (["GGG", "G"], r"Loss with goal: pack.*Split containers: 1 instead of 0\."),
+        # Packing spares the larger NUMA node, the only one that can hold the last pod.
+        (["GGG", "G"], r"Gain with goal: pack.*Split containers: 0 instead of 0\."),
         (["GGGGNNNN"], "No gain"),
         (["N", "N"], r"Gain with goal: spread.*example.com/vf: 0 % instead of"),
         (["", ""], "No gain"),

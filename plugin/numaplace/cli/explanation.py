@@ -34,6 +34,7 @@ RULES = {
     Rule.NARROWEST: "fewer NUMA nodes",
     Rule.CLOSEST: "closer NUMA nodes",
     Rule.SCORE: "score",
+    Rule.BEST_FIT: "the best fit",
     Rule.LOWEST_ID: "the lowest ids",
 }
 

@@ -31,6 +31,7 @@ class NodeStateHolder:
         self.on_granted: Subscribers[[]] = Subscribers()
         """Called while the kubelet waits for Allocate's response, so a subscriber may only take note."""
         self.on_claims: Subscribers[[]] = Subscribers()
+        self.on_bridges: Subscribers[[]] = Subscribers()
 
     def without_ended(self, observation: Observation, phases: Phases | None) -> Observation:
         """Return the next List without ended pods. ``phases`` is ``None`` without an API server."""
@@ -55,6 +56,7 @@ class NodeStateHolder:
         self, resource: ResourceName, gpus: Collection[DeviceId], sets: Collection[Ids]
     ) -> None:
         self.now = self.now.with_bridges(resource, gpus, sets)
+        self.on_bridges()
 
     def set_claims(self, claims: Claims) -> None:
         self.now = self.now.with_claims(claims)

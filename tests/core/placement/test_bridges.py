@@ -8,9 +8,14 @@ from numaplace.core.placement.bridges import learn_bridges
 from study.best_linked import best_linked
 
 
+def masks_of(gpus):
+    """Each word has the GPUs of a NUMA node."""
+    return {gpu: 1 << node for node, word in enumerate(gpus.split()) for gpu in word}
+
+
 def learned(gpus, plugin):
     """Return the bridges as words, and the number of calls."""
-    questions, response, calls = learn_bridges("nvidia.com/gpu", tuple(gpus)), None, 0
+    questions, response, calls = learn_bridges("nvidia.com/gpu", masks_of(gpus)), None, 0
     try:
         while True:
             response = plugin(questions.send(response))
@@ -24,18 +29,28 @@ def learned(gpus, plugin):
     [
         ("abc", "bc", 2),
         ("abcd", "", 2),
-        ("abcd", "ab cd", 2),
-        ("abcd", "ad bc", 2),
+        ("abcd", "ab cd", 3),
+        ("abcd", "ad bc", 3),
+        ("abcd", "ab", 3),
         ("abcdefg", "bg ce", 6),
         ("abcdefgh", "", 4),
-        ("abcdefgh", "ab ch de fg", 8),
-        ("abcdefgh", "aceg bdfh", 4),
-        ("abcdefgh", "ab cd ef gh abgh cdef", 8),
+        ("abcdefgh", "ab ch de fg", 9),
+        ("abcdefgh", "aceg bdfh", 5),
+        ("abcdefgh", "aceg", 5),
+        ("abcdefgh", "ab cd ef gh abgh cdef", 10),
+        ("a b c d", "", 2),
+        ("a b c d", "ac bd", 3),
+        ("abc def", "ab cd ef", 5),
+        ("abcd efg", "ab", 4),
+        ("abcde fghij", "ab cd ef gh ij", 9),
     ],
 )
 def test_the_links_are_learned(gpus, links, calls):
+    masks = masks_of(gpus)
+
     def score(one, other):
-        return 20 + 100 * sum(one in link and other in link for link in links.split())
+        by_pci = 20 if masks[one] == masks[other] else 10
+        return by_pci + 100 * sum(one in link and other in link for link in links.split())
 
     def plugin(call):
         return best_linked(call.available, call.must_include, call.size, link=score)

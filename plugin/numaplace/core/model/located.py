@@ -21,8 +21,9 @@ from numaplace.core.model.bridges import NO_BRIDGES, Bridges
 from numaplace.core.model.device import Device, natural_key
 from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.known_plugin import KnownPlugin
+from numaplace.core.model.links import NO_LINKS, Links, links_of
 from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import DeviceId, Ids, ResourceName, Unit
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName, Unit
 from numaplace.core.model.pci import NOWHERE, DeviceKind, Level, PciPath, Site, site_of
 from numaplace.core.model.sharing import Sharing, sharing_of, stated_sharing
 from numaplace.core.model.vendors import (
@@ -91,6 +92,29 @@ class Located:
         if self.stated_unit is None:
             return sharing_of(self.masks, gpu_of=gpu_of)
         return stated_sharing(self.stated_unit, self.masks, gpu_of=gpu_of, plugin=self.plugin)
+
+    @cached_property
+    def by_mask(self) -> Mapping[int, Ids]:
+        """The devices by their NUMA nodes."""
+        found: dict[int, Ids] = {}
+        for port, ids in self.ports.items():
+            found[port.mask] = found.get(port.mask, NO_IDS) | ids
+        return found
+
+    @cached_property
+    def links(self) -> Links:
+        """The linked groups of whole GPUs: those that the plugin has revealed, else those of the PCI tree."""
+        if self.kind is not DeviceKind.GPU or self.sharing.unit is not Unit.WHOLE:
+            return NO_LINKS
+        learned = links_of(self.bridges.sets, numa_nodes=self.by_mask.values())
+        if learned.tiers:
+            return learned
+        # By NUMA node, because a virtual machine may show one host bridge for all of them.
+        below: dict[tuple[Level, str, int], set[DeviceId]] = defaultdict(set)
+        for gpu, site in self.sites.items():
+            for level in (Level.PIX, Level.PXB, Level.PHB):
+                below[level, site[level], self.masks[gpu]].add(gpu)
+        return links_of(map(frozenset, below.values()), numa_nodes=self.by_mask.values())
 
     @property
     def at(self) -> Mapping[Site, Ids]:

@@ -1,4 +1,4 @@
-"""Learns from NVIDIA's plugin which GPUs share an NVLink bridge, and packs single GPUs by that.
+"""Learns from NVIDIA's plugin which GPUs share an NVLink bridge.
 
 Only the plugin knows the bridges, and it ignores them in a request for one GPU. For a larger request it
 returns the best-linked set, and the first in the order of the call among equal ones
@@ -6,33 +6,38 @@ returns the best-linked set, and the first in the order of the call among equal 
 all its GPUs but one come last. These calls allocate nothing.
 
 For example, the plugin takes ``a b`` from ``a b c d``. It then gets ``a c d b``, and must include ``a``.
-If it takes ``a b`` again, the bridges are ``a b`` and ``c d``. If it takes ``a c``, there are none.
+If it takes ``a b`` again, that is a bridge. If it takes ``a c``, there are none.
+
+The responses do not say why a set is better, so a PCIe switch or a NUMA node can pass for a bridge.
+``core.model.links`` leaves out the latter.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, Ids, ResourceName, Strategy
 from numaplace.core.model.pod import PodOverride
 from numaplace.core.placement.call import Resource
-from numaplace.core.placement.index import DeviceIndex
-from numaplace.core.placement.reasons import Placement
 
-MIN_GPUS, MAX_GPUS = 3, 8
-"""For each NUMA node. Fewer GPUs leave no choice, and the plugin's time grows steeply with more."""
-PAIR, QUAD = SIZES = 2, 4
+MIN_GPUS, MAX_GPUS = 3, 10
+"""For one call. Fewer GPUs leave no choice, and the plugin's time grows steeply with more."""
+PAIR, QUAD = 2, 4
 """The numbers of GPUs that a bridge can join."""
 
-Gpus = tuple[DeviceId, ...]
+Gpus = Mapping[DeviceId, int]
+"""The GPUs to compare, with their NUMA masks."""
 Questions = Generator[PreferredCall, Sequence[DeviceId], list[Ids]]
 """Yields each call to the plugin, receives its unchecked response, and returns the bridges."""
 
 
 def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids) -> list[Gpus]:
-    """Return the healthy GPUs of each NUMA node whose bridges matter, unless all of them are ``known``."""
+    """Return the healthy GPUs whose bridges matter, unless all of them are ``known``.
+
+    A bridge can join NUMA nodes, so the whole machine is one set unless it is too large for the plugin.
+    """
     settings, index = resource.settings, resource.index
     may_pack = settings.strategy is Strategy.MOST_ALLOCATED or PodOverride.STRATEGY in settings.pod_overrides
     if not (may_pack and resource.leads and resource.sharing.may_have_bridges):
@@ -40,54 +45,54 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
     by_mask: dict[int, list[DeviceId]] = {}
     for gpu in index.ordered(device.id for device in devices if device.healthy):
         by_mask.setdefault(index.mask.get(gpu, 0), []).append(gpu)
+    machine = [gpu for gpus in by_mask.values() for gpu in gpus]
     return [
-        tuple(gpus)
-        for gpus in by_mask.values()
+        {gpu: index.mask.get(gpu, 0) for gpu in gpus}
+        for gpus in ([machine] if len(machine) <= MAX_GPUS else by_mask.values())
         if MIN_GPUS <= len(gpus) <= MAX_GPUS and not known.issuperset(gpus)
     ]
 
 
 def learn_bridges(resource: ResourceName, gpus: Gpus) -> Questions:
-    """Find the bridges among the GPUs of one NUMA node: with 2 calls for 4 GPUs, and at most 8 for 8."""
-    bridges = yield from _of_size(resource, gpus, PAIR)
+    """Find the bridges among the GPUs, with at most 10 calls."""
+    bridges = yield from _pairs(resource, gpus)
     # The plugin pads any other number of GPUs, and its best set could then contain the padding.
     if len(gpus) == 2 * QUAD:
-        bridges += yield from _of_size(resource, gpus, QUAD)
+        bridges += yield from _quads(resource, tuple(gpus))
     return bridges
 
 
-def _of_size(resource: ResourceName, gpus: Gpus, size: int) -> Questions:
+def _pairs(resource: ResourceName, gpus: Gpus) -> Questions:
     bridges: list[Ids] = []
-    while len(gpus) > size:
-        best = frozenset((yield PreferredCall(resource, gpus, (), size))).intersection(gpus)
-        if len(best) != size:
-            return bridges
-        first, *partners = (gpu for gpu in gpus if gpu in best)
-        gpus = tuple(gpu for gpu in gpus if gpu not in best)
-        if best != frozenset((yield PreferredCall(resource, (first, *gpus, *partners), (first,), size))):
-            return bridges
-        bridges.append(best)
-    # No call can compare the last GPUs with others.
-    return [*bridges, frozenset(gpus)] if len(gpus) == size else bridges
+    rest = tuple(gpus)
+    while len(rest) >= PAIR:
+        response = rest if len(rest) == PAIR else (yield PreferredCall(resource, rest, (), PAIR))
+        best = tuple(gpu for gpu in rest if gpu in response)
+        if len(best) != PAIR:
+            break
+        # The last two GPUs of a NUMA node beat all others that are left, even without a bridge. So a GPU of
+        # an earlier bridge competes too, if possible from that NUMA node.
+        earlier = sorted((gpu for gpu in gpus if gpu not in rest), key=lambda gpu: gpus[gpu] != gpus[best[0]])
+        rest = tuple(gpu for gpu in rest if gpu not in best)
+        if set(best) != set((yield _with_rivals_first(resource, best, (*earlier[:1], *rest)))):
+            break
+        bridges.append(frozenset(best))
+    return bridges
 
 
-def least_linked(
-    placement: Placement, call: PreferredCall, index: DeviceIndex, *, bridges: Collection[Ids]
-) -> DeviceId | None:
-    """For a packed request of one GPU, return one of the same NUMA node with fewer free partners, if any."""
-    if (
-        not bridges
-        or placement.strategy is not Strategy.MOST_ALLOCATED
-        or call.size != 1
-        or call.must_include
-    ):
-        return None
-    (own,) = placement.ids
-    free = {gpu for gpu in call.available if index.mask.get(gpu) == index.mask.get(own)}
+def _quads(resource: ResourceName, gpus: tuple[DeviceId, ...]) -> Questions:
+    response = yield PreferredCall(resource, gpus, (), QUAD)
+    best = tuple(gpu for gpu in gpus if gpu in response)
+    rest = tuple(gpu for gpu in gpus if gpu not in best)
+    if len(best) != QUAD or set(best) != set((yield _with_rivals_first(resource, best, rest))):
+        return []
+    is_rest_as_good = set(rest) == set((yield PreferredCall(resource, (*rest, *best), (), QUAD)))
+    return [frozenset(best), frozenset(rest)] if is_rest_as_good else [frozenset(best)]
 
-    def free_partners(gpu: DeviceId) -> list[int]:
-        partners = {len(bridge): len(bridge & free) - 1 for bridge in bridges if gpu in bridge}
-        return [partners.get(size, 0) for size in SIZES]
 
-    best = min((own, *index.ordered(free)), key=free_partners)
-    return None if best == own else best
+def _with_rivals_first(
+    resource: ResourceName, best: Sequence[DeviceId], rivals: Sequence[DeviceId]
+) -> PreferredCall:
+    """Return a call to which the plugin responds with ``best`` only if no rival is as good a partner."""
+    first, *partners = best
+    return PreferredCall(resource, (first, *rivals, *partners), (first,), len(best))

@@ -26,10 +26,15 @@ MaskCounts = Mapping[int, int]
 
 @dataclass(frozen=True, slots=True)
 class Fitting:
-    """The ``masks`` that can hold a request, and the mask of all NUMA nodes with ``offered`` devices."""
+    """The ``masks`` that can hold a request, and the ``counts`` of the offered devices."""
 
     masks: tuple[int, ...]
-    offered: int
+    counts: MaskCounts
+
+    @property
+    def offered(self) -> int:
+        """The mask of all NUMA nodes with offered devices."""
+        return union_of(self.counts)
 
 
 def fitting_masks(
@@ -47,7 +52,7 @@ def fitting_masks(
         pool = pool.difference(must_include).union(musts)
     counts = {mask: count for mask, count in Counter(map(index.mask.get, pool)).items() if mask}
     required = [index.mask.get(device_id, 0) for device_id in musts]
-    return Fitting(candidate_masks(counts, size, required=required, topology=topology), union_of(counts))
+    return Fitting(candidate_masks(counts, size, required=required, topology=topology), counts)
 
 
 def count_in(counts: MaskCounts, mask: int) -> int:

@@ -13,9 +13,8 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, DeviceId, IdsByResource, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
-from numaplace.core.placement.bridges import least_linked
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.leading import LocalCpus
@@ -103,9 +102,6 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
     if not resource.leads:
         return (yield from numaplace_first(placement, call, index))
-    bridges = node.located.get(request.resource, NOT_LOCATED).bridges.sets
-    if gpu := least_linked(placement, call, index, bridges=bridges):
-        placement = _place(request, node, resource, held=held, least_linked=gpu)
     return (yield from vendor_first(placement, call, index, resource.sharing))
 
 
@@ -118,14 +114,7 @@ def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> 
     return Resource(served.index, follower.settings) if leading.asker.requested is None else served
 
 
-def _place(
-    request: DeviceRequest,
-    node: NodeFacts,
-    served: Resource,
-    *,
-    held: IdsByResource,
-    least_linked: DeviceId | None = None,
-) -> Placement:
+def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: IdsByResource) -> Placement:
     asker, settings, index = request.asker, served.settings, served.index
     options, own = settings.options_for(request.pod), node.located.get(request.resource, NOT_LOCATED)
     role = role_of(
@@ -154,7 +143,6 @@ def _place(
             cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
             within=request.within,
             fitting=request.fitting,
-            least_linked=least_linked,
         ),
         index=index,
         topology=node.topology,

@@ -5,21 +5,23 @@ narrowest area that holds its request, and of those the one with the fewest free
 switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets ``d``, and a
 request for two gets ``a b``. The slices of a card are packed in the same way.
 
-sysfs does not show NVLink bridges. ``bridges`` learns of them from NVIDIA's plugin.
+sysfs does not show NVLink bridges. If ``bridges`` has learned of some, they are the narrowest areas.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from numaplace.core.model.located import Located, Port
 from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.model.pci import Level
 
-_Area = tuple[int, str | Port]
-"""A depth, from 0 for the group, and a name. A port is an area by itself where the name is not known."""
+_Area = tuple[int, str | Port | Ids]
+"""A depth, from 0 for the narrowest, and a name. A port is an area by itself where the name is not known."""
+_Position = tuple[_Area, ...]
+"""All areas of a device. The devices of one position are interchangeable."""
 
 
 class _Rank(NamedTuple):
@@ -34,56 +36,69 @@ class _Rank(NamedTuple):
 
 
 def has_links(own: Located) -> bool:
-    """Return whether any two devices share a host bridge, without which all of them rank alike."""
-    return len({port.site[Level.PHB] for port in own.ports} - {""}) < len(own.sites)
+    """Return whether any two devices share a link or a host bridge, without which all of them rank alike."""
+    return bool(own.links.tiers) or len({port.site[Level.PHB] for port in own.ports} - {""}) < len(own.sites)
 
 
 class LinkedGpus:
     """Follows the ``free`` devices of a resource while one container, which ``holds`` some, takes more."""
 
     def __init__(self, own: Located, free: Ids, *, holds: Ids, grouped: bool) -> None:
-        self._own = own
-        ports = {**own.by_port(free | holds), **own.ports}
-        self._areas: dict[Port, list[_Area]] = {}
-        for port in ports:
-            names = (port.name if grouped else "", *port.site[: Level.NODE])
-            self._areas[port] = [(depth, name or port) for depth, name in enumerate(names)]
-        self._capacity = self._by_area(ports)
-        self._free = self._by_area(own.by_port(free))
-        self._held = set(self._by_area(own.by_port(holds)))
+        self._positions = list(_positions(own, free | holds, grouped=grouped))
+        self._capacity, self._free = Counter[_Area](), Counter[_Area]()
+        self._held: set[_Area] = set()
+        for areas, ids in self._positions:
+            count = len(ids & free)
+            for area in areas:
+                self._capacity[area] += len(ids)
+                self._free[area] += count
+            if ids & holds:
+                self._held.update(areas)
 
     def ranks(self, pool: Iterable[DeviceId], need: int) -> dict[DeviceId, _Rank]:
         """Rank each device as the first of ``need`` more."""
+        wanted = frozenset(pool)
         ranks: dict[DeviceId, _Rank] = {}
-        for port, ids in self._own.by_port(frozenset(pool)).items():
-            ranks.update(dict.fromkeys(ids, self._rank(port, need)))
+        for areas, ids in self._positions:
+            if here := ids & wanted:
+                ranks.update(dict.fromkeys(here, self._rank(areas, need)))
         return ranks
 
     def take(self, pool: Sequence[DeviceId], need: int) -> list[DeviceId]:
         """Take ``need`` devices of the pool, whose order breaks ties."""
-        port_of = {one: port for port, ids in self._own.by_port(frozenset(pool)).items() for one in ids}
-        waiting: dict[Port, list[DeviceId]] = {}
+        position_of = {one: areas for areas, ids in self._positions for one in ids}
+        waiting: dict[_Position, list[DeviceId]] = {}
         for device in pool:
-            waiting.setdefault(port_of[device], []).append(device)
+            waiting.setdefault(position_of[device], []).append(device)
         chosen: list[DeviceId] = []
         while waiting and len(chosen) < need:
-            best = min(waiting, key=lambda port: self._rank(port, need - len(chosen)))
+            best = min(waiting, key=lambda areas: self._rank(areas, need - len(chosen)))
             taken = waiting.pop(best)[: need - len(chosen)]
             chosen += taken
-            self._held.update(self._areas[best])
-            self._free.subtract(dict.fromkeys(self._areas[best], len(taken)))
+            self._held.update(best)
+            self._free.subtract(dict.fromkeys(best, len(taken)))
         return chosen
 
-    def _rank(self, port: Port, need: int) -> _Rank:
-        areas, free = self._areas[port], self._free
+    def _rank(self, areas: _Position, need: int) -> _Rank:
+        free = self._free
         shared = next((area[0] for area in areas if area in self._held), len(areas))
         fits = next((area[0] for area in areas if free[area] >= need), len(areas))
         best_fit = [(need < free[area] == self._capacity[area], free[area]) for area in areas[fits:]]
         return _Rank(shared, fits, best_fit, [-free[area] for area in reversed(areas[:fits])])
 
-    def _by_area(self, pools: Mapping[Port, Ids]) -> Counter[_Area]:
-        counts: Counter[_Area] = Counter()
-        for port, ids in pools.items():
-            for area in self._areas[port]:
-                counts[area] += len(ids)
-        return counts
+
+def _positions(own: Located, offered: Ids, *, grouped: bool) -> Iterator[tuple[_Position, Ids]]:
+    """Yield each position with its devices, including offered ones that are not located yet."""
+    tiers = own.links.tiers if own.bridges.sets else ()
+    bridge_of = [{gpu: group for group in tier for gpu in group} for tier in tiers]
+    ports = {**own.ports}
+    for port, ids in own.by_port(offered).items():
+        ports[port] = ports.get(port, ids) | ids
+    for port, located in ports.items():
+        on_bus = [name or port for name in (port.name if grouped else "", *port.site[: Level.NODE])]
+        if not tiers:
+            yield tuple(enumerate(on_bus)), located
+            continue
+        for gpu in located:
+            names: list[str | Port | Ids] = [*(tier.get(gpu, gpu) for tier in bridge_of), *on_bus]
+            yield tuple(enumerate(names)), frozenset({gpu})

@@ -42,15 +42,13 @@ def pick_devices(
     freed_at: Mapping[DeviceId, float],
     own: Located = NOT_LOCATED,
     spare: Sites | None = None,
-    least_linked: DeviceId | None = None,
 ) -> Picked:
     """Pick ``count`` of the offered ids (or all of them).
 
     ``offered`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
     order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
     has already. ``freed_at`` holds seconds; an id that was never freed counts as freed longest ago. Pairs
-    with the free partners at ``spare`` are left to other containers. ``least_linked`` is the GPU that the
-    vendor's plugin would miss least.
+    with the free partners at ``spare`` are left to other containers.
     """
     linked = _linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
     ranks = linked.ranks(offered, 1) if linked and count == 1 else {}
@@ -68,8 +66,6 @@ def pick_devices(
             picked = Picked(groups.take(pool, need), pool if need < len(pool) else frozenset())
         else:
             picked = _pick_sparing(own.by_port(pool), need, spare=spare, groups=groups)
-        if count == 1 and least_linked is not None and least_linked in picked.equals:
-            return Picked([least_linked], near=Near.LINKED_GPUS)
         if ranks and (worse := {one for one in picked.equals if ranks[one] > ranks[picked.ids[0]]}):
             # A vendor's plugin may choose among the equals. With several GPUs, its own links count instead.
             return Picked(picked.ids, picked.equals - worse, Near.LINKED_GPUS)

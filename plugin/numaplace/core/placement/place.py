@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
 from numaplace.core.model.mask import is_subset, nodes_of, union_of, width
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName, Strategy
-from numaplace.core.model.pci import GPUDIRECT, Level
+from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.placement.candidates import Fitting, fitting_masks
+from numaplace.core.placement.candidates import Fitting, count_in, fitting_masks
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import Leading, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
@@ -22,13 +22,15 @@ from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spot
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order, rank_devices
 from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
-from numaplace.core.placement.together import Measure, Merits, keep_together
+from numaplace.core.placement.together import Measure, Merits, highest, keep_together
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
+from numaplace.core.topology_manager.numa import average_distance
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.score import weighted_mean
 from numaplace.core.topology_manager.select import select
+from numaplace.core.topology_manager.weights import Weights
 from numaplace.util.deadline import Interrupt, never
 
 
@@ -39,7 +41,7 @@ class PlacementRequest:
     ``freed_at`` holds the time in seconds at which a device was freed; absent = never seen in use.
     ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
     devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
-    ``fitting_masks``, if the caller has it, and ``least_linked`` that of ``bridges.least_linked``.
+    ``fitting_masks``, if the caller has it.
     """
 
     available: Collection[DeviceId]
@@ -52,7 +54,6 @@ class PlacementRequest:
     cpus: LocalCpus | None = None
     within: int = 0
     fitting: Fitting | None = None
-    least_linked: DeviceId | None = None
 
 
 def place(
@@ -107,6 +108,7 @@ class _Placer:
         self._request, self._offered, self._musts = request, offered, musts
         self._index, self._topology, self._snapshot = index, topology, snapshot
         self._scorer = _Scorer(snapshot, options, request.asker.requested)
+        self._packs = options.strategy is Strategy.MOST_ALLOCATED
         self._fitting = request.fitting or fitting_masks(
             request.available, request.must_include, request.size, index=index, topology=topology
         )
@@ -192,7 +194,11 @@ class _Placer:
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
             return MaskChoice(), replace(asker, rest={}, cpus=0)
-        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits or {})
+        merits = dict(merits or {})
+        if self._packs and self._request.own.links.cross_numa_nodes:
+            # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
+            merits[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
+        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)
@@ -206,10 +212,50 @@ class _Placer:
         )
         assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
         chosen, structural = selection.chosen.mask, selection.structural.mask
-        return (
-            MaskChoice(chosen, structural, selection.rule, tuple(candidates), self._fitting.offered),
-            Asker(asker.held, together.rest, asker.requested, together.cpus, together.near),
-        )
+        choice = MaskChoice(chosen, structural, selection.rule, tuple(candidates), self._fitting.offered)
+        if self._packs and selection.rule in (Rule.SCORE, Rule.LOWEST_ID) and selection.chosen.score:
+            choice = self._best_fit(choice)
+        return choice, Asker(asker.held, together.rest, asker.requested, together.cpus, together.near)
+
+    def _best_fit(self, choice: MaskChoice) -> MaskChoice:
+        """Revise KEP-6007's choice: take the fewest free devices that suffice, and then spare the links.
+
+        Scores are percentages, so idle NUMA nodes with 4 and 2 devices score alike. A pod with one takes the
+        smaller, because only the other can hold a pod with four. That breaks ties for any resource. For
+        unequal numbers of GPUs it also beats the score, by which a lone GPU would be taken last.
+        """
+        counts, has_links = self._fitting.counts, bool(self._request.own.links.tiers)
+        beats_score = self._has_unequal_gpus()
+        may_differ = has_links or len(set(counts.values())) > 1
+        if not (may_differ and (beats_score or choice.rule is Rule.LOWEST_ID)):
+            return choice
+        scores = {one.mask: one.score for one in choice.candidates if one.preferred}
+        best: Sequence[int] = list(scores)
+        if self._scorer.options.prefer_closest:
+            least = average_distance(self._topology, choice.mask or 0)
+            best = [mask for mask in best if average_distance(self._topology, mask) == least]
+        if not beats_score:
+            best = highest(best, lambda mask: (scores[mask],))
+        best = highest(best, lambda mask: (-count_in(counts, mask), scores[mask]))
+        if has_links:
+            best = highest(best, self._whole_links)
+        if choice.mask in best:
+            return choice
+        return replace(choice, mask=best[0], structural=best[0], rule=Rule.BEST_FIT)
+
+    def _has_unequal_gpus(self) -> bool:
+        """Return whether NUMA nodes differ in their whole GPUs, and no weights say what else to pack."""
+        own = self._request.own
+        are_whole_gpus = own.kind is DeviceKind.GPU and not own.sharing.shared
+        is_unequal = are_whole_gpus and len(set(map(len, self._index.on_node.values()))) > 1
+        return is_unequal and self._scorer.options.weights == Weights()
+
+    def _whole_links(self, mask: int) -> tuple[int, ...]:
+        """Measure the links that the container gets on these NUMA nodes, and those that it leaves."""
+        links, offered = self._request.own.links, self._offered
+        pool = offered & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
+        chosen = links.best_fit(pool, self._request.size - len(self._musts), free=offered)
+        return links.merit(chosen.union(self._musts), free=offered)
 
     def pick(self, choice: MaskChoice) -> Picked:
         request = self._request
@@ -223,7 +269,6 @@ class _Placer:
             freed_at=request.freed_at,
             own=request.own,
             spare=request.role.free if isinstance(request.role, Spares) else None,
-            least_linked=request.least_linked,
         )
 
     def placement(self, choice: MaskChoice, asker: Asker, picked: Picked) -> Placement:

@@ -43,8 +43,15 @@ class Criterion(IntEnum):
     """The NUMA nodes are those of the container's predicted or planned exclusive CPUs (``together``)."""
     ROOM_FOR_CPUS_AND_MEMORY = auto()
     """The container's exclusive CPUs and pinned memory are free there (``together``)."""
+    BRIDGES_BETWEEN_NUMA_NODES = auto()
+    """Under ``most-allocated``, bridges that join NUMA nodes stay whole rather than those (``place``)."""
+    UNEQUAL_NUMA_NODES = auto()
+    """Under ``most-allocated``, the fewest free GPUs that suffice, if the NUMA nodes differ (``place``)."""
     STRATEGY = auto()
-    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``place``)."""
+    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``place``).
+
+    Under ``most-allocated``, the fewest free devices and then the links come before the lowest ids.
+    """
 
     GPUS_WITHOUT_A_NIC = auto()
     """A NIC goes to a GPU that has none of the container's other NIC resources yet (``matching``)."""

@@ -28,6 +28,7 @@ NEAR = {
 BEST_MASK = {
     Near.PARTNERS: "nearest to the container's other devices: {}",
     Near.FREE_PARTNERS: "{} has the best match with free devices that the container also needs",
+    Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
 }
 
@@ -124,6 +125,8 @@ def _structural(choice: MaskChoice) -> str:
     rivals = [c for c in choice.candidates if c.preferred == mine.preferred]
     if choice.rule is Rule.CLOSEST:
         return f"least distance between its nodes: {chosen}"
+    if choice.rule is Rule.BEST_FIT:
+        return f"best fit: {chosen} leaves the most room for larger requests"
     if mine.score and len(rivals) > 1 and all(c.score == mine.score for c in rivals):
         return f"lowest id: {chosen}, all candidates score {mine.score}"
     return f"lowest id: {chosen}"

@@ -74,7 +74,7 @@ def keep_together(
 
     decisive = []
     for criterion in sorted(measures):
-        best = _highest(masks, measures[criterion])
+        best = highest(masks, measures[criterion])
         if len(best) < len(masks):
             decisive.append(criterion)
         masks = best
@@ -85,7 +85,8 @@ def keep_together(
     return Together(masks, lacking, cpus if Criterion.EXPECTED_CPUS in decisive else 0, near)
 
 
-def _highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:
+def highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:
+    """Return the masks with the best measure, in their order."""
     if len(masks) == 1:
         return masks
     values = [measure(mask) for mask in masks]

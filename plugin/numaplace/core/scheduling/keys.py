@@ -11,7 +11,7 @@ import re
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_resource
 
 ALIGNED = "free.aligned"
-"""The largest request for this resource alone that the node does not split or reject."""
+"""The largest request for this resource alone that the node does not split, unlink or reject."""
 FIRST = "free.first"
 """The same on the NUMA node with the most room. A request within all these labels is known to fit."""
 OTHER = "free.other"

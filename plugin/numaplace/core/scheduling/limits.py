@@ -50,7 +50,8 @@ class Limits:
         if stock is None:
             return UNLIMITED
         order = stock.best_order()
-        return max(self._limit(resource, _beginning_with(node, order)) for node in order)
+        aligned = max(self._limit(resource, _beginning_with(node, order)) for node in order)
+        return self._linked(resource, aligned)
 
     def together(self) -> tuple[Amounts, Amounts]:
         """Return the limits of the first NUMA node, and those of the others if they add anything."""
@@ -59,9 +60,15 @@ class Limits:
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
         ranked = sorted(with_devices or room.nodes, key=self._roominess, reverse=True)
         possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
-        first = self._certain(ranked[0], possible[0])
+        # Links do not limit the others, so unlinked GPUs beside their NICs still rank above a split pod.
+        first = {name: self._linked(name, n) for name, n in self._certain(ranked[0], possible[0]).items()}
         others = [one for one in possible if any(one[name] > first[name] for name in first)]
         return first, {name: max(one[name] for one in others) for name in first} if others else {}
+
+    def _linked(self, resource: ResourceName, limit: int) -> int:
+        """Reduce a limit to the largest request whose GPUs are as well linked as on an empty node."""
+        links = self._room.links.get(resource)
+        return min(limit, links.limit or limit) if links else limit
 
     def _certain(self, node: int, possible: Amounts) -> Amounts:
         """Reduce what a NUMA node could hold to what the kubelet is certain to align.

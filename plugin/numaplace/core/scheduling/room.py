@@ -8,13 +8,15 @@ from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, MARKER, Amounts, ResourceName, is_memory
+from numaplace.core.model.names import CPU, MARKER, Amounts, Ids, ResourceName, is_memory
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import COMPUTE
+from numaplace.core.scheduling.links import FreeLinks
 from numaplace.core.scheduling.stock import FirstFitStock, Stock
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.snapshot import NO_STATE, Snapshot
 from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +52,12 @@ class Room:
             pinned.add(CPU)
         self.compute = {name: _stock(snapshot, name) for name in COMPUTE if name in pinned}
         self.stocks = self.devices | self.compute
+        self._aligns = _aligns(view)
+        self.links = {
+            name: FreeLinks(own, _free_ids(snapshot, name), aligns=self._aligns)
+            for name, own in view.located.items()
+            if name in snapshot.device_states and own.links.tiers
+        }
         for arrival in arrivals:
             known = claims.pods.get(arrival.pod.key)
             if known is None or not known.containers:
@@ -85,14 +93,34 @@ class Room:
             self.nodes, key=lambda node: (node not in planned, *self._rank(missing, node, pack=pack))
         )
         for name, amount in missing.items():
-            self.stocks[name].take(amount, order)
+            taken = self.stocks[name].take(amount, order)
+            if name in self.links:
+                self.links[name].take(taken)
 
-    def _rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, float]:
+    def _rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, int, float]:
         """Order the NUMA nodes that fit by the strategy, and then the others from the emptiest."""
         stocks = [self.stocks[name] for name in request]
         fits = all(self.stocks[name].on(node) >= amount for name, amount in request.items())
         spare = sum(stock.free[node] / (stock.capacity[node] or 1) for stock in stocks)
-        return not fits, spare if fits and pack else -spare
+        if not (fits and pack):
+            return not fits, 0, -spare
+        # As ``Criterion.UNEQUAL_NUMA_NODES``.
+        unequal = [
+            stock.free[node]
+            for name, stock in self.devices.items()
+            if name in request and not self._aligns and len(set(stock.capacity.values()) - {0}) > 1
+        ]
+        return False, sum(unequal), spare
+
+
+def _aligns(view: NodeView) -> bool:
+    """Return whether a policy narrows the devices that a plugin may choose from. NRI's default does not."""
+    unconfined = PolicyName.BEST_EFFORT if view.nri else PolicyName.NONE
+    return view.policy is not None and view.policy.name is not unconfined and len(view.topology.nodes) > 1
+
+
+def _free_ids(snapshot: Snapshot, resource: ResourceName) -> Ids:
+    return frozenset(snapshot.device_states[resource].table.healthy).difference(snapshot.in_use(resource))
 
 
 def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:

@@ -61,13 +61,19 @@ class Stock:
                 break
         return found
 
-    def take(self, amount: int, order: Sequence[int]) -> None:
+    def take(self, amount: int, order: Sequence[int]) -> Counter[int]:
+        """Return the amounts taken by NUMA node. Devices without one count for the first."""
+        by_node = Counter[int]()
         for node in order:
             if taken := min(amount, self.free[node]):
+                by_node[node] = taken
                 self.free[node] -= taken
                 self.in_use.add(node)
                 amount -= taken
-        self.anywhere = max(0, self.anywhere - amount)
+        if taken := min(amount, self.anywhere):
+            by_node[order[0]] += taken
+            self.anywhere -= taken
+        return by_node
 
     def _sizes(self) -> list[int]:
         return sorted((size + self.unhealthy[node] for node, size in self.capacity.items()), reverse=True)

@@ -44,6 +44,8 @@ class Rule(StrEnum):
     NARROWEST = "narrowest"
     CLOSEST = "closest"
     SCORE = "score"
+    BEST_FIT = "best-fit"
+    """Not the kubelet's: only ``core.placement`` chooses in this way."""
     LOWEST_ID = "lowest-id"
 
 

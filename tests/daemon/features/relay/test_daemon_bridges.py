@@ -39,7 +39,7 @@ def nvidia(questions, fault=None):
 
 
 async def learned(served):
-    await until(lambda: len(served.log.events("linked GPUs")) == 2, "the bridges of both NUMA nodes")
+    await until(lambda: served.log.events("linked GPUs"), "the bridges")
 
 
 @pytest.mark.parametrize(("way", "fault"), [("attached", CRASH), ("redirected", CRASH), ("attached", ERROR)])

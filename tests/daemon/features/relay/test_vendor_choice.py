@@ -194,15 +194,19 @@ async def test_whole_devices_follow_the_strategy(relay, vendor, devices, size, s
     assert landed == [{numa} for numa in expected]
 
 
-@pytest.mark.parametrize(("bridges", "partner"), [("ac bd", "GPU-c"), ("ad bc", "GPU-d"), ("", "GPU-b")])
-async def test_packing_fills_the_bridge_that_is_in_use_as_in_the_simulator(relay, bridges, partner):
+@pytest.mark.parametrize(
+    ("bridges", "partner", "calls"),
+    [("ac bd ef gh", "GPU-c", 10), ("ae bf cg dh", "GPU-e", 9), ("", "GPU-b", 5)],
+)
+async def test_packing_fills_the_bridge_that_is_in_use_as_in_the_simulator(relay, bridges, partner, calls):
     async with relay.serving(NVIDIA, strategy="most-allocated") as served:
         plugin = await start(relay, nvidia_with(bridges))
-        await until(lambda: len(served.log.events("linked GPUs")) == 2)
+        await until(lambda: served.log.events("linked GPUs"))
         given = [await admit(relay, f"p{number}", {GPU: 1}) for number in range(4)]
     assert given[:2] == [["GPU-a"], [partner]]
-    # Two calls for each NUMA node, and then one for each pod.
-    assert [len(call[0]) for call in plugin.asked("GetPreferredAllocation")] == [4, 4, 4, 4, 8, 7, 6, 5]
+    # The calls about bridges, and then one for each pod.
+    offers = [len(call[0]) for call in plugin.asked("GetPreferredAllocation")]
+    assert offers[calls:] == [8, 7, 6, 5]
 
     def model(call):
         return best_linked(call.available, call.must_include, call.size, link=link_score(bridges))

@@ -83,6 +83,7 @@ class FitLabelsFeature(Feature):
         gate.on_allowed.add(self._allowed)
         cluster.on_pods_paced.add(self._pods_changed)
         services.state.on_claims.add(self._changed.set)
+        services.state.on_bridges.add(self._changed.set)
 
     def acting_tasks(self) -> Tasks:
         return {"fit-labels": self._run}

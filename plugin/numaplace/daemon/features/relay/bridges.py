@@ -79,7 +79,7 @@ class BridgeLearner:
         return {name: gpus for name, gpus in found.items() if gpus}
 
     async def _learn(self, name: ResourceName, gpus: Gpus) -> None:
-        """Learn the bridges of one NUMA node, unless the plugin or one of the GPUs goes meanwhile."""
+        """Learn the bridges among the GPUs, unless the plugin or one of them goes meanwhile."""
         questions = learn_bridges(name, gpus)
         call = next(questions)
         try:
@@ -88,7 +88,9 @@ class BridgeLearner:
         except StopIteration as done:
             bridges: list[Ids] = done.value
             self._services.state.learned_bridges(name, gpus, bridges)
-            self._services.log.info("linked GPUs", resource=name, among=gpus, sets=list(map(sorted, bridges)))
+            self._services.log.info(
+                "linked GPUs", resource=name, among=list(gpus), sets=list(map(sorted, bridges))
+            )
 
     async def _call_when_idle(self, call: PreferredCall, gpus: Gpus) -> Sequence[DeviceId] | None:
         name = call.resource

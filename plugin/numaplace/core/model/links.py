@@ -1,0 +1,96 @@
+"""The groups of GPUs that communicate faster among themselves than their NUMA nodes explain.
+
+A *group* shares an NVLink bridge, a PCIe switch, a root port or a host bridge. Groups nest, so they form
+*tiers*, from the narrowest to the widest. Each tier has every GPU once, if need be in a group of its own.
+For example, these eight GPUs are bridged in pairs, and four of them share a switch:
+
+    tier 0    a b | c d | e f | g h
+    tier 1    a b   c d | e f | g h
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from math import comb
+
+from numaplace.core.model.names import NO_IDS, Ids
+
+Tier = tuple[Ids, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Links:
+    """The linked groups of one resource. Without ``tiers``, its NUMA nodes say all that is known.
+
+    ``cross_numa_nodes``: one of the narrowest groups has GPUs of several NUMA nodes.
+    """
+
+    tiers: tuple[Tier, ...] = ()
+    cross_numa_nodes: bool = False
+
+    def limit(self, free: Ids) -> int:
+        """Return the size up to which ``free`` holds every request as well linked as the idle machine does.
+
+        With pairs, that is 1 for ``a c e``, and 3 for ``a b c e``: four GPUs would not be two pairs.
+        """
+        return min((_limit(tier, free) for tier in self.tiers), default=len(free))
+
+    def best_fit(self, pool: Ids, count: int, *, free: Ids) -> Ids:
+        """Return ``count`` GPUs of the pool: from few groups, and those with the fewest ``free`` GPUs."""
+        parts = [group for group in self.tiers[0] if group & pool]
+        chosen = NO_IDS
+        while parts and (need := count - len(chosen)):
+            best = min(parts, key=lambda group: (-min(len(group & pool), need), len(group & free)))
+            parts.remove(best)
+            chosen = chosen.union(sorted(best & pool)[:need])
+        return chosen
+
+    def merit(self, chosen: Ids, *, free: Ids) -> tuple[int, ...]:
+        """Count, tier by tier, the links among the chosen GPUs, and then among those that stay free."""
+        return tuple(
+            sum(comb(len(group & gpus), 2) for group in tier)
+            for gpus in (chosen, free - chosen)
+            for tier in self.tiers
+        )
+
+
+NO_LINKS = Links()
+
+
+def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:
+    """Arrange the groups. ``numa_nodes`` has the GPUs of each; a tier that only repeats those is left out."""
+    gpus = NO_IDS.union(*numa_nodes)
+    present = {known for group in groups if len(known := group & gpus) > 1}
+    tiers = [
+        (*tier, *(frozenset({gpu}) for gpu in sorted(gpus.difference(*tier))))
+        for tier in _tiers(sorted(present, key=lambda group: (len(group), sorted(group))))
+        if not all(group in numa_nodes for group in tier)
+    ]
+    if not tiers:
+        return NO_LINKS
+    is_within = (any(group <= there for there in numa_nodes) for group in tiers[0])
+    return Links(tuple(tiers), cross_numa_nodes=not all(is_within))
+
+
+def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
+    """Yield the narrowest groups, and repeat without those that lie within a wider one."""
+    tier: list[Ids] = []
+    for group in smallest_first:
+        if all(map(group.isdisjoint, tier)):
+            tier.append(group)
+    yield tier
+    if inner := {group for group in tier if any(group < wider for wider in smallest_first)}:
+        yield from _tiers([group for group in smallest_first if group not in inner])
+
+
+def _limit(tier: Tier, free: Ids) -> int:
+    """Fill the groups from the largest, up to the first that holds less than on the idle machine."""
+    now = sorted((len(group & free) for group in tier), reverse=True)
+    idle = sorted(map(len, tier), reverse=True)
+    found = 0
+    for amount, size in zip(now, idle, strict=True):
+        found += amount
+        if amount < size:
+            break
+    return found

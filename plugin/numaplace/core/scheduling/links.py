@@ -1,0 +1,68 @@
+"""Keeps a node that would give a pod unlinked GPUs from outranking an empty node.
+
+Two NUMA nodes have the pairs ``a b``, ``c d`` and ``e f``, ``g h``, and ``b`` and ``d`` are in use. Whether a
+pod with two GPUs gets a pair depends on the order of the choices:
+
+- *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. Only when no pair is
+  left does the node break a link. Its labels then say that it splits such a pod.
+- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, and with it ``a c``.
+  A limit of one GPU would hide the room for four, and rank the node with those that reject the pod. So its
+  limits stay, and it only stops drawing pods.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from numaplace.core.model.located import Located
+from numaplace.core.model.names import Ids
+
+
+class FreeLinks:
+    """The free GPUs of a resource with links. ``aligns``: a policy confines pods to NUMA nodes."""
+
+    def __init__(self, own: Located, free: Ids, *, aligns: bool) -> None:
+        self._links, self._by_mask, self._free = own.links, own.by_mask, free
+        # Bridges are learned only from a plugin that chooses by links.
+        self._links_first = bool(own.bridges.known) and not aligns
+
+    @property
+    def limit(self) -> int | None:
+        """The largest request that stays linked, if links come first and a larger request would fit."""
+        doubtful = (size - 1 for size in (3, 4) if self._may_pass_over_a_pair(size))
+        limit = min([self._links.limit(self._free), *doubtful])
+        return limit if self._links_first and limit < len(self._free) else None
+
+    @property
+    def may_draw_pods(self) -> bool:
+        """False if a NUMA node would break a link that it keeps when idle, and ``limit`` does not say so."""
+        if self._links_first:
+            return True
+        limit = self._links.limit
+        return all(
+            limit(gpus & self._free) >= min(len(gpus & self._free), limit(gpus))
+            for gpus in self._by_mask.values()
+        )
+
+    def take(self, by_node: Mapping[int, int]) -> None:
+        """Subtract an arriving pod, which is expected to take so many GPUs of each NUMA node."""
+        pools = [(self._by_mask.get(1 << node, self._free), count) for node, count in by_node.items()]
+        total = sum(by_node.values())
+        # For one GPU the plugin follows numaplace, which keeps to the strategy's NUMA node if the links do.
+        if self._links_first and (total > 1 or self._links.cross_numa_nodes):
+            pools = [(self._free, total)]
+        for pool, count in pools:
+            self._free -= self._links.best_fit(pool & self._free, count, free=self._free)
+
+    def _may_pass_over_a_pair(self, size: int) -> bool:
+        """Return whether NVIDIA's plugin may give the pod unpaired GPUs, although enough pairs are free.
+
+        It divides all free GPUs into sets of that size, and a pair scores as much in the remainder as in the
+        pod's set. So the NUMA nodes decide: with ``a b c d | e`` and the pair ``a e``, three are ``b c d``.
+        """
+        free, groups = self._free, self._links.tiers[0]
+        if len(free) % size < 2 or all(group <= free for group in groups):
+            return False
+        unpaired = sum(len(group & free) == 1 for group in groups)
+        fits_a_numa_node = any(self._links.limit(gpus & free) >= size for gpus in self._by_mask.values())
+        return unpaired > 1 and not fits_a_numa_node

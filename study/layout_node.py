@@ -1,0 +1,64 @@
+"""A simulated node with NVIDIA's plugin, whose GPUs may be bridged, or unevenly spread over NUMA nodes."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from itertools import combinations
+
+from numaplace.core.managers.devices import PreferredCall
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import DeviceId, Strategy
+from numaplace.core.model.pod import Container, Pod
+from numaplace.core.placement.settings import PlacementSettings
+from numaplace.simulate.scenario.records import Enforcement, Machine, NumaNode, Scenario
+from numaplace.simulate.simulator.run import Simulator
+
+from study.best_linked import best_linked, by_numa_node
+from study.worlds import GPU
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """Each letter is a GPU, and each word a NUMA node or an NVLink bridge: ``Layout("abcd ef", "ab cd")``."""
+
+    numa_nodes: str
+    bridges: str = ""
+
+    @property
+    def sizes(self) -> list[int]:
+        return list(map(len, self.numa_nodes.split()))
+
+    @property
+    def node_of(self) -> dict[DeviceId, int]:
+        words = enumerate(self.numa_nodes.split())
+        return {DeviceId(f"GPU-{letter}"): node for node, word in words for letter in word}
+
+    def linked_pairs(self, gpus: Collection[DeviceId]) -> int:
+        pairs = combinations((gpu[-1] for gpu in gpus), 2)
+        return sum(one in word and other in word for one, other in pairs for word in self.bridges.split())
+
+    def simulator(self, strategy: Strategy | None, *, seed: int = 0) -> Simulator:
+        """Return an empty node. Without a ``strategy``, the plugin is alone."""
+        by_node, chance = by_numa_node(self.node_of), random.Random(seed)  # noqa: S311 - repeatable
+
+        def link(one: DeviceId, other: DeviceId) -> int:
+            return by_node(one, other) + 1200 * self.linked_pairs((one, other))
+
+        def plugin(call: PreferredCall) -> Sequence[DeviceId]:
+            return best_linked(call.available, call.must_include, call.size, link=link)
+
+        def plugin_alone(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:
+            shuffled = chance.sample(sorted(call.available), len(call.available))
+            return plugin(replace(call, available=tuple(shuffled)))
+
+        scenario = Scenario(
+            machine=Machine(
+                numa_nodes=tuple(NumaNode(node, frozenset({node}), {}) for node in range(len(self.sizes))),
+                devices={GPU: tuple(Device(gpu, (node,)) for gpu, node in self.node_of.items())},
+            ),
+            enforcement=Enforcement.OFF if strategy is None else Enforcement.PREFERRED,
+            placement=PlacementSettings(strategy=strategy or Strategy.NONE),
+        )
+        return Simulator(scenario, answer=plugin_alone, vendors={GPU: plugin})
