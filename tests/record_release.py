@@ -3,6 +3,7 @@
 import asyncio
 import json
 import shutil
+import sys
 from pathlib import Path
 
 import interface
@@ -28,4 +29,11 @@ def record(directory):
 
 
 if __name__ == "__main__":
-    record(ROOT / "tests/cases/released" / __version__)
+    target = ROOT / "tests/cases/released" / __version__
+    if target.exists():
+        sys.stderr.write(
+            f"{target} exists. Set the new version in pyproject.toml and run make schema, or delete the "
+            "directory if that version is not released yet.\n"
+        )
+        sys.exit(2)
+    record(target)

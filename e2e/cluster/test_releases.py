@@ -237,24 +237,35 @@ def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> No
     assert affinity() == pasted
 
 
-def test_a_rollback_to_0_5_0_leaves_the_older_kubelet_its_devices(fresh: Fresh) -> None:
-    """That release neither attaches on the second node, nor hands a resource back."""
-    commit, old, operators = "2682a6b4", fresh.site.other, (GPU_OPERATOR, SRIOV_OPERATOR)
+@pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
+def test_0_5_0_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, flags: str) -> None:
+    """That release attaches only on the first node, and hands no resource back."""
+    commit, nodes, operators = "2682a6b4", fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
     for operator in operators:
         fresh.deploy(operator)
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     # The checkout may report the same version, so the release's image gets another tag.
     install(fresh, commit, {}, tag=commit, goal="pack")
-    running = fresh.run(old, {NVIDIA: 1})
+    wait_until_attached(fresh, *operators)
+    running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1})]
+    until(
+        lambda: fresh.fit_labels()[0].get("leftover.nvidia.com.numaplace.io/gpu") == "3", "the pod to count"
+    )
+    released = fresh.fit_labels()[0]
 
-    upgrade(fresh, f"{REUSED} --set image.tag={__version__}", running)
-    wait_until_attached(fresh, *operators, node=old)
-    (paired,) = fresh.run(old, {NVIDIA: 3, VF: 3})
-    assert fresh.numa_nodes(paired) == fresh.numa_nodes(running[0])
+    upgrade(fresh, f"{flags} --set image.tag={__version__}", running)
+
+    until(lambda: fresh.fit_labels()[0].keys() >= released.keys(), "those labels", detail=fresh.fit_labels)
+    for node, pod in zip(nodes, running, strict=True):
+        wait_until_attached(fresh, *operators, node=node)
+        (paired,) = fresh.run(node, {NVIDIA: 3, VF: 3})
+        assert fresh.numa_nodes(paired) == fresh.numa_nodes(pod)
 
     fresh.shell("helm rollback numaplace -n numaplace")
     wait_for_daemons(fresh, "0.5.0")
     fresh.wait_for_devices(NVIDIA, VF)
-    fresh.run(old, {NVIDIA: 1, VF: 1})
+    wait_until_attached(fresh, *operators)
+    for node in nodes:
+        fresh.run(node, {NVIDIA: 1, VF: 1})
     assert fresh.plugin_containers(*operators) == plugins
