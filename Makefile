@@ -76,12 +76,17 @@ e2e-guest: $(STAMP)
 # The chart and the image on a real cluster (e2e/cluster/README.md). Each suite has its own cluster and logs.
 # JOBS=2 runs two suites at a time. Two suites must not build the same program, so use it only once all are cached.
 JOBS ?= 1
-SUITES := default guide attached releases upgrades daemon_pod attached_gate gate_faults gate_kep gate_mutating gate_waiting cause cleanup oldest twin dra fit_workloads fit_waves
+SUITES := default guide guide_34 attached releases upgrades daemon_pod attached_gate gate_faults gate_kep gate_mutating gate_waiting cause cleanup oldest twin dra fit_workloads fit_waves
 e2e-cluster: $(STAMP)
 	$(MAKE) --no-print-directory --keep-going --jobs $(JOBS) --output-sync $(SUITES:%=e2e-cluster-%)
 
 e2e-cluster-%: $(STAMP)
 	NUMAPLACE_E2E_SUITE=$* e2e/cluster/run.sh $(filter-out --default,--$*)
+
+# The same values must serve an API server without MutatingAdmissionPolicy, and a kubelet before 1.37.
+e2e-cluster-guide_34: $(STAMP)
+	kubelet=$$(e2e/kubelet/get.sh 1.34) && NUMAPLACE_KUBELET=$$kubelet NUMAPLACE_E2E_SERVERS=1.34 \
+	NUMAPLACE_E2E_SUITE=guide_34 e2e/cluster/run.sh --guide -k 'readme or installation_guide'
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)

@@ -17,6 +17,7 @@ from charts.generated import write_or_check
 
 CHART = Path(__file__).parent / "numaplace"
 FILE = CHART / "README.md"
+_NEW_INSTALLATION = CHART.parents[1] / "docs/examples/values.yaml"
 
 _HEAD = """\
 # numaplace
@@ -30,13 +31,10 @@ kubectl label node NODE numaplace.io/enabled=true
 helm install numaplace {package} --namespace numaplace --values values.yaml
 ```
 
-An example of `values.yaml`:
+A `values.yaml` for a new installation:
 
 ```yaml
-image:
-  repository: registry.example.com/numaplace
-goal: pack
-```
+{example}```
 
 The vendors' device plugins stay as they are.
 Helm prints the remaining steps for your values after the installation.
@@ -98,6 +96,7 @@ def text(directory: Path = CHART, *, package: str = "") -> str:
     chart = yaml.safe_load((directory / "Chart.yaml").read_text())
     head = _HEAD.format(
         description=chart["description"],
+        example=yaml.safe_dump(yaml.safe_load(_NEW_INSTALLATION.read_text()), sort_keys=False),
         package=package or f"{chart['name']}-{chart['version']}.tgz",
         kubernetes=chart["kubeVersion"].removeprefix(">=").removesuffix(".0-0") + " or newer",
     )

@@ -1,5 +1,5 @@
 name: Bug report
-description: A pod was refused or is on the wrong NUMA node, a command fails, a document is wrong
+description: A pod was rejected or is on the wrong NUMA node, a command fails, a document is wrong
 labels: [bug]
 body:
   - type: markdown
@@ -38,7 +38,7 @@ body:
   - type: textarea
     id: output
     attributes:
-      label: Output
+      label: Support file
       description: >-
-        Of `doctor`, `inspect` and `config check` with `-o json`, and the daemon's log: docs/troubleshooting.md, "What to
-        put into a bug report". These contain names of pods, resources and devices; remove what you do not want to publish.
+        Attach the output of `kubectl numaplace support NODE` (docs/troubleshooting.md, "Report a bug"). It has names of
+        nodes, pods and devices; remove those that you do not want to publish.

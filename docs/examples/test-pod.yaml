@@ -5,7 +5,14 @@ metadata:
   name: numaplace-try
 spec:
   restartPolicy: Never
-  nodeSelector: {numaplace.io/enabled: "true"} # the chart's nodeLabel
+  terminationGracePeriodSeconds: 1
+  # Selects a node with a daemon. Your own pods do not need this.
+  affinity:
+    podAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - labelSelector: {matchLabels: {app.kubernetes.io/name: numaplace}}
+          namespaceSelector: {}
+          topologyKey: kubernetes.io/hostname
   containers:
     - name: main
       image: busybox:1.37

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 import yaml
 from cluster.fresh import Fresh, Operator
 from cluster.shell import REPOSITORY
-from cluster.testsite import NodeSite
+from cluster.testsite import NodeSite, merged
 from docs.doc_commands import blocks, excerpts, shows
 from harness.waiters import until
 
@@ -34,6 +34,10 @@ class Section:
         self._shell = fresh.shell
         self._last = ""
 
+    def __len__(self) -> int:
+        """Return the number of commands that have not run."""
+        return len(self._left)
+
     def run(self, through: str = "") -> str:
         """Run the next commands through the one that contains this text, or all; return the last output."""
         while True:
@@ -52,6 +56,10 @@ class Section:
 
 def write_values(fresh: Fresh, values: object) -> None:
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
+
+
+def add_values(fresh: Fresh, values: Mapping[str, object]) -> None:
+    write_values(fresh, merged(yaml.safe_load((fresh.checkout / "values.yaml").read_text()), values))
 
 
 def wait_until_attached(fresh: Fresh, *operators: Operator, node: NodeSite | None = None) -> None:

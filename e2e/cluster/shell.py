@@ -43,7 +43,7 @@ class Shell:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=90,
+            timeout=330,  # longer than Helm's --wait
             check=False,
         )
         assert done.returncode == fails, f"{line}: {done.returncode}: {done.stdout}{done.stderr}"

@@ -24,8 +24,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 def install(fresh: Fresh, values: str) -> None:
-    Section(fresh, "README.md", "Install").run("kubectl label namespace")
-    fresh.shell(f"kubectl label node {fresh.site.node.name} numaplace.io/enabled=true")
+    Section(fresh, "README.md", "Install").run("namespace.yaml")
     fresh.shell(f"helm install {RELEASE} --set image.repository={IMAGE_REPOSITORY},{values}")
     fresh.shell(ROLLED_OUT)
 

@@ -32,8 +32,7 @@ def shell(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Shell:
     for name in ("charts", "docs/examples"):
         shutil.copytree(REPOSITORY / name, folder / name)
     pod = folder / "docs/examples/test-pod.yaml"
-    text = pod.read_text().replace("busybox:1.37", IMAGE)
-    pod.write_text(text.replace("spec:\n", "spec:\n  terminationGracePeriodSeconds: 0\n", 1))
+    pod.write_text(pod.read_text().replace("busybox:1.37", IMAGE))
     (folder / "values.yaml").write_text(yaml.safe_dump(site.values("most-allocated")))
     return Shell(site, folder)
 

@@ -4,31 +4,38 @@ from __future__ import annotations
 
 import json
 import re
-import textwrap
 from collections.abc import Iterator, Mapping
 
 import pytest
 import yaml
+from cluster.anycluster import IMAGE
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
-from cluster.manual import Section, wait_until_attached, write_values
+from cluster.manual import Section, add_values, wait_until_attached
 from cluster.testsite import merged
+from harness.flows import run_one_by_one
 from harness.hardware import NVIDIA, VF
 from harness.pods import Container, Pod
 from harness.waiters import until
 from numaplace.core.model.names import MARKER
+from numaplace.core.model.pod import parse_amounts
 
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
 FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
-VALUES = r"chart values:\n((?:  .*\n)+)"
+POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"
+LEGACY_LABEL = "free.nvidia.com.numaplace.io/gpu"
 CONNECTED = "connected to a vendor's device plugin"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(900)
 
 
-def printed_values(assessment: str) -> str:
-    (values,) = re.findall(VALUES, assessment)
-    return textwrap.dedent(values)
+def run_printed_command(fresh: Fresh, assessment: str) -> None:
+    (command,) = re.findall(r"^  helm upgrade (?:.*\\\n)*.*", assessment, re.MULTILINE)
+    fresh.shell(command)
+
+
+def values_in_effect(fresh: Fresh) -> object:
+    return yaml.safe_load(fresh.shell("helm get values numaplace -n numaplace -o yaml").out)
 
 
 def assert_gpus_are_packed(fresh: Fresh, running: str) -> None:
@@ -41,30 +48,64 @@ def assert_gpus_are_packed(fresh: Fresh, running: str) -> None:
     assert "most-allocated" in event["message"]
 
 
-def test_the_readme_shows_the_gain_and_the_printed_values_bring_it(fresh: Fresh) -> None:
+def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
     node = fresh.site.node
     fresh.deploy(GPU_OPERATOR)
-    small, large = fresh.run(node, {NVIDIA: 1}, {NVIDIA: 4})
-    before = node.held()[small], sorted(node.sockets())
+    plugins = fresh.plugin_containers(GPU_OPERATOR)
     readme = Section(fresh, "README.md", "Install")
+    assert len(readme) <= 5
+    assert "WARNING" not in readme.run("helm install")
+    # A reader waits for nothing but Helm.
+    readme.run()
+    until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
+    assert "nodeAffinity" in fresh.site.api.get(f"{PODS}/numaplace-try")["spec"]["affinity"]
+    usage = Section(fresh, "README.md", "Use it")
+    assert re.search(HEALTHY, usage.run("doctor"))
+    assert "default/numaplace-try" in usage.run("inspect")
+    usage.run()
+    assert LEGACY_LABEL not in until(lambda: fresh.fit_labels()[0], "the fit labels")
+    held, daemon = node.held()["numaplace-try"], node.daemon_pod()
 
-    assessment = readme.run("assess")
-    assert sorted(node.sockets()) == before[1]
-    assert f"Split over NUMA nodes: {len(fresh.numa_nodes(large)) - 1} of 2 containers" in assessment
-    assert assessment.startswith(f'Node {node.name}: use "pack".')
-    ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", assessment, re.MULTILINE)
-    assert float(alone) >= float(packed) == 0
-
-    (fresh.checkout / "values.yaml").write_text(printed_values(assessment))
-    assert yaml.safe_load(printed_values(assessment)) == {"goal": "pack"}
-    readme.run("rollout status")
+    # The same image under another tag stands in for the next version.
+    for one in fresh.large.values():
+        one.runtime.tag_image(IMAGE, f"{IMAGE_REPOSITORY}:next")
+    add_values(fresh, {"image": {"tag": "next"}})
+    page = Section(fresh, "docs/upgrade.md", "Upgrade")
+    page.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
-    assert node.held()[small] == before[0]
-    fresh.shell(f"kubectl delete pod {large}")
-    assert_gpus_are_packed(fresh, small)
-    again = fresh.shell("kubectl numaplace assess").out
-    assert '"pack" is already active.' in again
-    assert "chart values" not in again
+    page.run("doctor")
+    assert node.daemon_pod() != daemon
+    assert_gpus_are_packed(fresh, "numaplace-try")
+    page.run()
+    assert node.held()["numaplace-try"] == held
+
+    remove(fresh, "README.md")
+    fresh.run(node, {NVIDIA: 1})
+    assert fresh.plugin_containers(GPU_OPERATOR) == plugins
+
+
+def test_doctor_names_the_node_on_which_a_rollout_evicts_a_pod(fresh: Fresh) -> None:
+    """The first node lacks 1m of CPU for a second daemon, and the second has exactly enough."""
+    api, nodes = fresh.site.api, fresh.site.nodes
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    install(fresh, {"gate": {"enabled": False}})
+    for node, excess_millis in zip(nodes, (1, 0), strict=True):
+        allocatable = api.get(f"/api/v1/nodes/{node.name}")["status"]["allocatable"]
+        millis = parse_amounts(allocatable.items())["cpu"] - 2 * 250 + excess_millis
+        sidecar = Container("sidecar", {"cpu": "100m"}, sidecar=True)
+        job = Pod(f"job-{node.name}", (Container("main", {"cpu": f"{millis - 100}m"}),), (sidecar,))
+        run_one_by_one(node, [job])
+    assert [name for name, codes in findings(fresh).items() if "upgrade-evicts" in codes] == [nodes[0].name]
+
+    strategy = "helm upgrade numaplace charts/numaplace -n numaplace -f values.yaml --set updateStrategy"
+    fresh.shell(f"{strategy}.rollingUpdate.maxUnavailable=1")
+    assert not any("upgrade-evicts" in codes for codes in findings(fresh).values())
+
+    fresh.shell(f"{strategy}.rollingUpdate.maxSurge=2,podAnnotations.rollout=second")
+    fresh.shell("kubectl -n numaplace rollout status ds/numaplace")
+    left = [pod["metadata"] for pod in api.items(PODS)]
+    assert [one["name"] for one in left if "deletionTimestamp" not in one] == [f"job-{nodes[1].name}"]
+    remove(fresh, "docs/upgrade.md")
 
 
 def findings(fresh: Fresh) -> dict[str, dict[str, dict[str, str]]]:
@@ -101,7 +142,7 @@ def assessed(fresh: Fresh, *, containers: int) -> list[dict]:
     return until(groups, "the daemons to list the pods", limit_seconds=120, every_seconds=2)
 
 
-def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> None:
+def test_the_command_of_assess_delivers_the_estimate_on_mixed_kubelets(fresh: Fresh) -> None:
     (new, old), operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
     # Packing aligns the first two pods of a node, and has to split the third.
     sizes = ({NVIDIA: 3, VF: 3}, {NVIDIA: 3, VF: 3}, {NVIDIA: 2, VF: 2})
@@ -111,15 +152,14 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
         fresh.run(node, *sizes)
     plugins = fresh.plugin_containers(*operators)
     fresh.shell(f"kubectl label node {old.name} numaplace.io/enabled=true")
-    readme = Section(fresh, "README.md", "Install")
-    readme.run("install -m")
+    prepare(fresh)
+    Section(fresh, "docs/install.md", "Observe first").run("helm install")
 
     groups = assessed(fresh, containers=len(sizes))
-    assessment = readme.run("assess")
+    assessment = fresh.shell("kubectl numaplace assess").out
     assert [(one["nodes"], one["oldKubelet"]) for one in groups] == [([new.name, old.name], False)]
     assert "so a new pod can be split" in " ".join(fresh.shell("kubectl numaplace report").out.split())
-    write_values(fresh, yaml.safe_load(printed_values(assessment)))
-    readme.run("rollout status")
+    run_printed_command(fresh, assessment)
     wait_for_rollout(fresh)
     wait_until_serving(fresh)
     for codes in findings(fresh).values():
@@ -129,9 +169,10 @@ def test_the_readme_with_mixed_kubelets_delivers_the_estimate(fresh: Fresh) -> N
     assessed(fresh, containers=0)
     pods = [pod for node in (new, old) for pod in fresh.run(node, *sizes)]
     assessed(fresh, containers=len(sizes))
-    assert len(re.findall("no problem found", readme.run("doctor"))) == 2
-    assert f"Split over NUMA nodes: default/{pods[2]}\n" in readme.run("inspect")
-    assert "2 containers on more NUMA nodes than needed" in readme.run("report")
+    assert fresh.shell("kubectl numaplace doctor --all-nodes").out.count("no problem found") == 2
+    inspected = fresh.shell(f"kubectl numaplace inspect {new.name}").out
+    assert f"Split over NUMA nodes: default/{pods[2]}\n" in inspected
+    assert "2 containers on more NUMA nodes than needed" in fresh.shell("kubectl numaplace report").out
     report = json.loads(fresh.shell("kubectl numaplace report -o json").out)
     for group in groups:
         assert_estimate_was_met(group, report)
@@ -153,6 +194,8 @@ def assert_estimate_was_met(group: dict, report: dict) -> None:
 
 
 def test_going_back_with_kubectl_apply_leaves_every_node_its_devices(fresh: Fresh) -> None:
+    if not fresh.site.api.exists(POLICIES):
+        pytest.skip("the chart redirects plugins only with a MutatingAdmissionPolicy")
     nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
     for operator in operators:
         fresh.deploy(operator)
@@ -194,16 +237,30 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     node = fresh.site.node
     for operator in (GPU_OPERATOR, SRIOV_OPERATOR):
         fresh.deploy(operator)
-    (running,) = fresh.run(node, {NVIDIA: 1})
-    guide = Section(fresh, "docs/install.md", "With Helm")
-    write_values(fresh, guide.yaml[0])
+    running, large = fresh.run(node, {NVIDIA: 1}, {NVIDIA: 4})
+    held, sockets = node.held()[running], sorted(node.sockets())
+    prepare(fresh)
+    careful = Section(fresh, "docs/install.md", "Observe first")
 
-    assessment = guide.run("assess")
+    assessment = careful.run("assess")
+    assert sorted(node.sockets()) == sockets
     assert "Topology Manager policy none" in assessment
-    write_values(fresh, merged(guide.yaml[0], yaml.safe_load(printed_values(assessment))))
-    guide.run("helm upgrade")
-    guide.run("rollout status")
+    assert f"Split over NUMA nodes: {len(fresh.numa_nodes(large)) - 1} of 2 containers" in assessment
+    ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", assessment, re.MULTILINE)
+    assert float(alone) >= float(packed) == 0
+    run_printed_command(fresh, assessment)
+    careful.run()
+    advised = values_in_effect(fresh)
     wait_until_attached(fresh, GPU_OPERATOR, SRIOV_OPERATOR)
+    Section(fresh, "docs/upgrade.md", "Upgrade").run("helm upgrade")
+    assert values_in_effect(fresh) == advised
+    assert node.held()[running] == held
+    fresh.shell(f"kubectl delete pod {large}")
+    again = fresh.shell("kubectl numaplace assess").out
+    assert '"pack" is already active.' in again
+    assert "helm upgrade" not in again
+
+    guide = Section(fresh, "docs/install.md", "Verify it")
     assert "warning" not in guide.run("doctor")
 
     guide.run("kubectl wait")
@@ -230,19 +287,25 @@ def remove(fresh: Fresh, document: str) -> None:
 
 
 def prepare(fresh: Fresh) -> None:
-    """Run the README's commands before its ``helm install``, and label the first node."""
-    Section(fresh, "README.md", "Install").run("kubectl label namespace")
-    fresh.shell(f"kubectl label node {fresh.site.node.name} numaplace.io/enabled=true")
+    """Run the guide's commands before its ``helm install``. They label the first node."""
+    Section(fresh, "docs/install.md", "With Helm").run("install -m")
+
+
+def install(fresh: Fresh, values: Mapping[str, object]) -> None:
+    guide = Section(fresh, "docs/install.md", "With Helm")
+    guide.run("install -m")
+    add_values(fresh, values)
+    guide.run()
 
 
 def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     fresh.deploy(GPU_OPERATOR)
     (running,) = fresh.run(fresh.site.node, {NVIDIA: 1})
-    Section(fresh, "README.md", "Install").run("install -m")
+    install(fresh, {"goal": "observe"})
     page = Section(fresh, "docs/gpu-operator.md", "Set it up")
     (values,) = page.yaml
-    assert values.keys() == {"image", "goal"}
-    write_values(fresh, values)
+    assert values.keys() == {"goal"}
+    add_values(fresh, values)
     page.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
     assert re.search(HEALTHY, page.run())
@@ -256,19 +319,13 @@ def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     fresh.run(fresh.site.node, {NVIDIA: 1})
 
 
-def install(fresh: Fresh, values: Mapping[str, object]) -> None:
-    prepare(fresh)
-    write_values(fresh, {"image": {"repository": IMAGE_REPOSITORY}, **values})
-    fresh.shell("helm install numaplace charts/numaplace --namespace numaplace --values values.yaml --wait")
-
-
-def test_upgrade_roll_back_and_remove(fresh: Fresh) -> None:
+def test_a_rollback_from_a_goal_to_observing(fresh: Fresh) -> None:
     node = fresh.site.node
     fresh.deploy(GPU_OPERATOR)
     install(fresh, {"goal": "observe"})
     (running,) = fresh.run(node, {NVIDIA: 1})
     before = node.held()[running]
-    write_values(fresh, {"image": {"repository": IMAGE_REPOSITORY}, "goal": "pack"})
+    add_values(fresh, {"goal": "pack"})
     page = Section(fresh, "docs/upgrade.md", "Upgrade")
     page.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
@@ -292,7 +349,7 @@ def test_cpus_follow_the_devices_of_a_dra_driver(fresh: Fresh) -> None:
     try:
         install(fresh, {"goal": "observe"})
         page = Section(fresh, "docs/dra.md", "Set it up")
-        write_values(fresh, page.yaml[0])
+        add_values(fresh, page.yaml[0])
         page.run("rollout status")
         wait_until_attached(fresh)
         until(lambda: "claims-followed" in fresh.shell(FINDINGS).out, "the daemon to read the slice")
@@ -318,8 +375,8 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     prepare(fresh)
     page = Section(fresh, "docs/dpdk.md", "Set it up")
     (values,) = page.yaml
-    assert values == {"image": {"repository": IMAGE_REPOSITORY}, "goal": "spread"}
-    write_values(fresh, values)
+    assert values == {"goal": "spread"}
+    add_values(fresh, values)
     page.run("deployment/numaplace-gate")
     until(lambda: node.allocatable().get(MARKER), "the marker")
     report = page.run()

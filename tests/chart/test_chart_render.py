@@ -678,7 +678,7 @@ def test_notes_say_what_to_mount_per_daemonset_and_nothing_without_a_relay() -> 
 PAGE = (ROOT / "docs/install.md").read_text()
 BLOCKS = [textwrap.dedent(block) for block in re.findall(r"^ *```yaml\n(.*?)^ *```$", PAGE, re.M | re.S)]
 USERS = "".join((ROOT / f"docs/{name}.md").read_text() for name in ("gpu-operator", "dpdk"))
-BLOCKS += re.findall(r"^```yaml\n(image:.*?)^```$", USERS, re.M | re.S)
+BLOCKS += re.findall(r"^```yaml\n(goal:.*?)^```$", USERS, re.M | re.S)
 
 
 @pytest.mark.parametrize("number", range(len(BLOCKS)))
@@ -688,13 +688,15 @@ def test_values_in_the_documents_render(number: int, tmp_path: Path) -> None:
 
 
 def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
-    (tmp_path / "values.yaml").write_text(BLOCKS[0])
-    commands = re.findall(r"^ *helm (install|upgrade) (.*)$", PAGE + (ROOT / "README.md").read_text(), re.M)
+    (tmp_path / "values.yaml").write_text((ROOT / "docs/examples/values.yaml").read_text())
+    pages = (PAGE + (ROOT / "README.md").read_text()).replace("\\\n", "")
+    commands = re.findall(r"^ *helm (install|upgrade) (.*)$", pages, re.M)
     assert commands
     for _, arguments in commands:
-        words = shlex.split(arguments.replace("charts/numaplace", str(CHART)))
+        words = shlex.split(
+            arguments.replace("charts/numaplace", str(CHART)).replace("--reuse-values", "-f values.yaml")
+        )
         words = [str(tmp_path / word) if word == "values.yaml" else word for word in words]
-        words = [word for word in words if word != "--reuse-values"]
         assert Rendered(helm("template", *words)).one("DaemonSet")["metadata"]["name"] == "numaplace"
 
 

@@ -25,26 +25,26 @@ def test_the_production_traces() -> None:
         r"^\| (\w+) \| (\S+) ±\S+ \| (\S+) ±\S+ \| (\S+) ±", section("Production"), re.MULTILINE
     )
     split, wait, _ = (means for name, *means in rows if name == "itp07")
-    assert "are split | {} % | {} % | **{} %** |".format(*split) in README
-    assert "8 GPUs | {} min | {} min | **{} min** |".format(*wait) in README
+    assert "| {} %, or {} % with the scheduler's bin packing | **{} %**".format(*split) in README
+    assert "| {} min, or {} min with bin packing | **{} min**".format(*wait) in README
     others = [float(packed) for name, *_, packed in rows[:5] if name != "itp07"]
-    assert f"splits {min(others)} to {max(others)} % of such pods" in README
+    assert f"splits {min(others)} to {max(others)} % of the pods" in README
 
 
 def test_split_gpu_jobs_in_clusters() -> None:
     small = row(section("Clusters"), "default, 8, 95 %")
-    assert f"8 nodes at 95 %, where the gain is small | {small[0]} % | {small[2]} % |" in README
+    assert f"8 nodes at 95 %, where the gain is small | {small[0]} % | **{small[2]} %**" in README
 
 
 def test_close_pairs() -> None:
     text = section("Pairs of GPU and NIC")
     pool, rails = (row(text, f"XE9680, {name}") for name in ("one pool", "rails"))
-    assert f"XE9680 | {pool[0]} % with NVIDIA's plugin | **{pool[1]} %**" in README
-    assert f"per rail | {rails[0]} % | {rails[1]} % |" in README
+    assert f"XE9680 | {pool[0]} % | **{pool[1]} %**" in README
+    assert f"NICs | {rails[0]} % | **{rails[1]} %**" in README
 
 
 def test_the_balance_of_vfs_and_its_cost() -> None:
     text = section("VF pods")
     alone, spread = row(text, "kubelet alone"), row(text, "KEP-6007 least-allocated")
-    assert f"| {alone[2]} points with `single-numa-node` | **{spread[2]} points**" in README
+    assert f"| {alone[2]} points | **{spread[2]} points**" in README
     assert f"rejections rise from {alone[1]} to {spread[1]} % of all jobs" in README

@@ -64,11 +64,12 @@
 - {command: systemctl enable --now numaplace, not run: It needs systemd; tests/docs/test_examples.py parses the unit's command.}
 - {command: "curl http://localhost:9477/readyz", test: tests/daemon/test_daemon_http.py}
 
-- {command: kubectl create namespace numaplace, test: e2e/cluster/test_guide.py}
-- {command: kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged, test: e2e/cluster/test_guide.py}
-- {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: e2e/cluster/test_guide.py}
-- {command: "helm install numaplace charts/numaplace -n numaplace --set goal=observe,image.repository=registry.example.com/numaplace", test: e2e/cluster/test_guide.py}
-- {command: helm upgrade numaplace charts/numaplace --namespace numaplace --reuse-values --values values.yaml, test: e2e/cluster/test_guide.py}
+- {command: kubectl create namespace numaplace, test: e2e/cluster/test_quickstart.py}
+- {command: cp docs/examples/values.yaml ., test: e2e/cluster/test_guide.py}
+- {command: kubectl apply -f docs/examples/namespace.yaml, test: e2e/cluster/test_guide.py}
+- {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml --wait, test: e2e/cluster/test_guide.py}
+- {command: "helm install numaplace charts/numaplace --namespace numaplace --values values.yaml --wait --set goal=observe,resources.requests.cpu=20m", test: e2e/cluster/test_guide.py}
+- {command: helm get values numaplace --namespace numaplace --output yaml >values.yaml, test: e2e/cluster/test_guide.py}
 - {command: helm upgrade --install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: e2e/cluster/test_guide.py}
 - {command: kubectl label namespace default numaplace.io/inject-marker=true, test: e2e/cluster/test_guide.py}
 - {command: kubectl -n numaplace rollout status deployment/numaplace-gate, test: e2e/cluster/test_guide.py}
@@ -148,6 +149,7 @@
 - {command: "PATH=/usr/local/nvidia/toolkit:$PATH nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml --driver-root=/run/nvidia/driver", not run: "It needs NVIDIA's driver: docs/operators.md says how it was tried."}
 
 - {command: kubectl delete pod numaplace-try, test: e2e/cluster/test_guide.py}
+- {command: kubectl delete pod numaplace-try --ignore-not-found, test: e2e/cluster/test_guide.py}
 - {command: kubectl label namespace default numaplace.io/inject-marker-, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace doctor --node worker-1 --verbose, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace topology worker-1, test: e2e/cluster/test_guide.py}
