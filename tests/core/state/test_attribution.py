@@ -53,6 +53,18 @@ def specs_of(case):
     return store.specs
 
 
+@pytest.mark.parametrize("key", ["c0", "side/c0"])
+@pytest.mark.parametrize(
+    ("held", "container", "rest"),
+    [([[], []], "c0", {"gpu"}), ([["gpu1"], []], "c0", set()), ([["gpu1", "vf1"], []], "c1", {"fpga"})],
+)
+def test_of_two_containers_with_one_amount_the_earlier_calls_first(key, held, container, rest):
+    specs = specs_of({"specs": {"p": {key: {"gpu": 1, "vf": 1}, "c1": {"fpga": 1, "vf": 1}}}})
+    admission = AdmissionLog().admission_for(first((listed("p", held),)).entries, full("vf"))
+    found = attribute(admission, full("vf"), 1, specs=specs, is_preference=True)
+    assert (found.container, set(found.rest)) == (container, set(map(full, rest)))
+
+
 @pytest.mark.parametrize("case", cases("attribution.yaml"), ids=lambda case: case["id"])
 def test_who_asks_for_what(case):
     pods = tuple(listed(name, containers) for name, containers in case["list"].items())

@@ -113,8 +113,9 @@ def attribute(
     found = [asker for _, asker in askers]
     # Containers are admitted in order, and an init container's devices pass to the next one.
     likely = min(found, key=lambda asker: asker.container.kind is ContainerKind.INIT).container.name
-    if is_preference and admission.pod is not None and found[0].container.kind is ContainerKind.INIT:
-        # The later containers of this size reuse its devices.
+    is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
+    if is_preference and admission.pod is not None and is_next:
+        # Later containers of this size call once it is listed with its devices, or reuse an init container's.
         del found[1:]
     requests = [amounts_of(asker.pod, asker.container) for asker in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
