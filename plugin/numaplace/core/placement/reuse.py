@@ -31,6 +31,9 @@ def with_heirs(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     as_heir = replace(request, container=heirs[0].name, asker=replace(request.asker, rest=wanted))
     team = with_team(as_heir, node)
     larger = Counter(request.asker.rest) | Counter(team.asker.rest)
+    if (most := max(heir.limits[request.resource] for heir in heirs)) > request.size:
+        # That heir adds devices to these, so their NUMA nodes need room for all of them.
+        larger[request.resource] = most
     return replace(request, held=team.held, asker=replace(request.asker, rest=dict(larger)))
 
 

@@ -39,7 +39,7 @@ def upcoming_request(
 ) -> DeviceRequest | None:
     """Predict the kubelet's call for another resource; ``None`` if no such call can still come."""
     asker = request.asker
-    if resource is None or resource not in asker.rest:
+    if resource is None or resource == request.resource or resource not in asker.rest:
         return None
     size = asker.rest[resource]
     forced, offered = predicted_offer(request, node, resource, size)

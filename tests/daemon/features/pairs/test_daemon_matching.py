@@ -230,3 +230,13 @@ async def test_the_metric_and_the_commands_count_the_same_gpus(root, closeness):
     expected |= {"gpusWithNics": 6, "splitContainers": total(metrics, "numaplace_misaligned_containers")}
     assert expected.items() <= assessed["groups"][0]["now"].items()
     assert expected.items() <= compared["now"].items()
+
+
+@pytest.mark.parametrize("others", [{}, {VF: 1}], ids=["alone", "with a VF"])
+async def test_a_smaller_init_container_goes_where_its_heir_has_room(site, others):
+    site.pods_api = True
+    async with site.serving(strategy="most-allocated"):
+        await site.admit("most", {GPU: 3})
+        main, init = ContainerSpec("main", {GPU: 2, **others}), ContainerSpec("init", {GPU: 1})
+        admission = await site.kubelet.admit(pod("p", containers=(main,), init_containers=(init,)))
+    assert site.nodes_of(admission) == {1}
