@@ -52,6 +52,14 @@ async def test_each_gpu_of_a_virtual_machine_gets_the_vf_of_its_switch(root, api
         assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 
 
+async def test_the_variables_have_the_address_behind_an_iommu_group(root, api):
+    async with vendor_server(root, api, LAYOUT) as server, server.serving(variables=True):
+        await attach(server, KUBEVIRT, iommu_groups(server.site.host.tree))
+        env = (await server.site.admit("all", {MODEL: 4})).edits["main"][MODEL].env
+    assert env["NUMAPLACE_GPU_IDS"] == "99 98 97 96"
+    assert env["NUMAPLACE_GPU_PCI"].split() == [card.path[-1] for card in CARDS]
+
+
 @pytest.mark.parametrize(
     ("socket", "goal"), [("kubevirt-example.com-large.sock", "pack"), ("counters.sock", "spread")]
 )

@@ -90,7 +90,12 @@ class Hardware:
     async def _read_gpus(self, resource: ResourceName, ids: Collection[DeviceId]) -> Mapping[str, Function]:
         others = self._services.state.now.devices.get(resource, {})
         wanted = {*ids, *(others if len(others) <= MAX_READ_AHEAD else ())}
-        stated = self._stated(resource, wanted, DeviceKind.GPU)
+        stated, there = self._stated(resource, wanted, DeviceKind.GPU), self.located(resource)
+        if there.plugin and there.plugin.has_iommu_group_ids:
+            # Only the classification knows that these numbers lead to GPUs.
+            stated = [
+                replace(gpu, address=there.port_of.get(DeviceId(gpu.id), gpu.address)) for gpu in stated
+            ]
         gpus, self.has_rdma = await self._read(lambda host: (host.completed(stated), bool(host.verbs())))
         return {gpu.id: gpu for gpu in gpus}
 
