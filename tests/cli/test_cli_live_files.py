@@ -11,6 +11,7 @@ from numaplace.cli.console import Console, result_text
 from numaplace.cli.main import main
 from numaplace.cli.report import age_text
 from numaplace.cli.streaming import say_streamed
+from numaplace.core.model.names import Unit
 from yaml import safe_dump_all, safe_load
 
 GPU, GIB = "nvidia.com/gpu", 1 << 30
@@ -177,7 +178,7 @@ def test_a_restart_is_enough_only_if_the_new_pod_is_placed(run, changes, enough)
     assert ("a restart is enough" in text, "assess" in text) == (enough, not enough)
 
 
-def running(*pods, **changes):
+def running(*pods, unit=Unit.WHOLE, **changes):
     """Return a node with 4 served GPUs per NUMA node. A pod is its containers' (GPUs by NUMA node, CPUs)."""
 
     def container(number, gpus, cpus):
@@ -188,7 +189,7 @@ def running(*pods, **changes):
         {"namespace": "n", "name": f"p{at}", "containers": [container(n, *one) for n, one in enumerate(each)]}
         for at, each in enumerate(pods)
     ]
-    devices = [{"resource": GPU, "numaNodes": [numa], "healthy": 4} for numa in (0, 1)]
+    devices = [{"resource": GPU, "numaNodes": [numa], "healthy": 4, "unit": unit} for numa in (0, 1)]
     return {"a": PLAIN | {"policy": "none", "devices": devices, "pods": listed, "served": [GPU]} | changes}
 
 
@@ -217,6 +218,11 @@ def test_a_restart_is_not_advised_for_a_pod_that_is_split_again(run, nodes, advi
         (running(policy=None), "gpu=2,cpu=1", "the policy is unknown"),
         (running(served=[]), "gpu=2", "does not choose"),
         (running(served=[]), "gpu=1", ""),
+        (running(vendorChooses=[GPU]), "gpu=2", ""),
+        (running(vendorChooses=[GPU]), "gpu=1,cpu=1", ""),
+        (running(vendorChooses=[GPU]), "gpu=2,cpu=1", "plugin may choose"),
+        (running([((0, 3), "")], vendorChooses=[GPU]), "gpu=2,cpu=1", ""),
+        (running(vendorChooses=[GPU], unit=Unit.TIME_SLICE), "gpu=2", "plugin may choose"),
         (running([((0, 4), "")], served=[]), "gpu=2", ""),
     ],
 )

@@ -175,7 +175,8 @@ class State(Endpoint, frozen=True):
     ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
     hides which GPUs and NICs share a switch. ``strict`` is true if ``placement.policy`` rejects pods.
     ``age_seconds`` is the time since the kubelet's List. ``follows_cpus`` is true if the daemon can put
-    devices beside predicted CPUs. Older daemons omit these three, and ``plugins``.
+    devices beside predicted CPUs. A vendor's plugin has the last word on the devices of ``vendor_chooses``.
+    Older daemons omit these four, and ``plugins``.
     ``pods_wait`` is true if the gate has seen a pod or namespace with the label to wait for alignment.
     """
 
@@ -208,6 +209,7 @@ class State(Endpoint, frozen=True):
     age_seconds: float | None = None
     follows_cpus: bool | None = None
     pods_wait: bool = False
+    vendor_chooses: tuple[ResourceName, ...] = ()
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
+from itertools import combinations, islice
 
 from numaplace.api.state import State
 from numaplace.core.explain.room import ALIGNING_REMEDY, Room, find_room
+from numaplace.core.model.mask import mask_of, width
 from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName
 from numaplace.core.model.text import listed
 from numaplace.core.prediction.request import is_compute
+from numaplace.core.state.misaligned import MAX_COMBINATIONS
+from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
@@ -40,9 +44,37 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
         elsewhere = view.topology.mask & ~room.mask
         counted = {name: n for name, n in request.items() if after.usage(name, room.mask).allocatable}
         may_stray = [name for name in devices if after.usage(name, elsewhere).free]
-        doubts += _policy_doubts(state, counted, may_stray=may_stray)
+        if sum(counted.values()) > 1:  # A single device is aligned wherever it is.
+            doubts += _policy_doubts(state, counted, may_stray=may_stray)
+            doubts += (
+                f"the vendor's plugin may choose {name} on another NUMA node; use an aligning policy"
+                for name in may_stray
+                if name in state.vendor_chooses and not state.strict
+                if _vendor_may_split(view, after, resource=name, counted=counted, mask=room.mask)
+            )
     to_place = devices if devices or state.nri else sorted(request)
     return Advice(room, tuple(doubts), tuple(name for name in to_place if name not in state.served))
+
+
+def _vendor_may_split(
+    view: NodeView, after: Snapshot, *, resource: ResourceName, counted: Amounts, mask: int
+) -> bool:
+    """Return whether the plugin can choose devices that the container's other resources cannot follow.
+
+    Shares go to the least busy cards, wherever those are. One whole device follows numaplace's preference.
+    Several stay together, but the plugin prefers a NUMA node by links that numaplace does not know.
+    """
+    if not view.located[resource].sharing.whole:
+        return True
+    if counted[resource] == 1:
+        return False
+    compute_stays = not view.nri and any(map(is_compute, counted))
+    others = map(mask_of, islice(combinations(view.topology.nodes, width(mask)), MAX_COMBINATIONS))
+    return any(
+        compute_stays or any(after.usage(name, other).free < amount for name, amount in counted.items())
+        for other in others
+        if other != mask and after.usage(resource, other).free >= counted[resource]
+    )
 
 
 def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
@@ -56,8 +88,6 @@ def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[Reso
 
     ``counted`` resources have NUMA nodes. Those that ``may_stray`` also have free devices outside the room.
     """
-    if sum(counted.values()) == 1:
-        return  # A single device is aligned wherever it is.
     # The oldest daemons report only the resources of their configuration.
     served = state.served if state.served or state.plugins else state.strategies
     if unserved := [name for name in may_stray if name not in served]:

@@ -103,6 +103,7 @@ class NodeEndpoints:
             strict=placement_settings(config).strict,
             age_seconds=round(self._services.clock() - listed.taken_at_seconds, 1) if listed else None,
             follows_cpus=config.follow_cpus and self._services.pods.has_source,
+            vendor_chooses=tuple(name for name in sorted(registered) if resources[name].service.facts.leads),
         )
         for feature in self._features:
             state = feature.described(state)
