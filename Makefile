@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 UV     := $(BIN)/python requirements/uv_as_pip.py
 INSTALL := $(UV) pip install --quiet --python $(BIN)/python
 
-.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
+.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
 
 # pip installs only uv, which installs the rest several times faster.
 $(BIN)/uv: requirements/installer.lock
@@ -91,6 +91,10 @@ e2e-cluster-guide_34: $(STAMP)
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)
 	$(BIN)/python e2e/kubelets.py $(KUBELETS)
+
+# The model beside the managers of the newest kubelet, which have strategies and weights (e2e/conformance/README.md).
+e2e-managers: $(STAMP)
+	NUMAPLACE_E2E_MANAGERS=1.38 e2e/run.sh -s test_differential.py
 
 # The same tests on kind, where there is docker (e2e/kind/README.md).
 e2e-kind: $(STAMP)

@@ -1,7 +1,7 @@
 """Writes the daemon's configuration into the chart's values.schema.json, from the daemon's own model.
 
-``make schema`` rewrites the definitions ``config``, ``declaredFile`` and ``numaFile``, the rest of the file
-is written by hand; ``--check`` changes nothing and fails when they are not current.
+``make schema`` rewrites the definitions ``config``, ``declaredFile`` and ``numaFile``, and the values of
+``relay.vendors``. The rest is written by hand. ``--check`` changes nothing, and fails if they are outdated.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Any
 
 from numaplace.adapters.host.declared.load import DEVICE_KEYS, TOP_KEYS
 from numaplace.config.yamlfile.names import NUMA_NODE
+from numaplace.core.model.vendors import redirections
 
 from charts.config_schema import config_schema
 from charts.generated import write_or_check
@@ -50,6 +51,7 @@ def current(text: str) -> str:
         "declaredFile": declared_file_schema(),
         "numaFile": numa_file_schema(),
     }
+    schema["properties"]["relay"]["properties"]["vendors"]["items"]["enum"] = list(redirections())
     return json.dumps(schema, indent=2) + "\n"
 
 

@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        lane: [e2e-cluster, e2e-kubelets, e2e-guest]
+        lane: [e2e-cluster, e2e-kubelets, e2e-managers, e2e-guest]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:

@@ -20,7 +20,7 @@ POLICY, BINDING, SCC = (
     "MutatingAdmissionPolicyBinding",
     "SecurityContextConstraints",
 )
-ALL_VENDORS = {"relay": {"vendors": ["nvidia", "amd", "intel", "sriov"]}}
+ALL_VENDORS = {"relay": {"vendors": list(VENDORS)}}
 
 
 def example(name: str) -> Rendered:
@@ -99,6 +99,23 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     assert ("/var/lib/kubelet/plugins_registry" in paths.values()) is sees_plugins
     # With SELinux enforcing, a container with /proc/1/net cannot start.
     assert {path for path in paths.values() if path.startswith("/proc")} <= {"/proc/driver"}
+
+
+def test_the_scripts_lists_of_vendors_are_those_of_the_table():
+    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
+    *others, last = VENDORS
+    for text in (" ".join(VENDORS), f"{', '.join(others)} and {last}", f"{', '.join(others)} or {last}"):
+        assert text in script
+
+
+@pytest.mark.parametrize("plugin", [one for one in KNOWN_PLUGINS if one.vendor], ids=lambda one: one.vendor)
+def test_cleanup_suspects_only_plugins_that_are_handed_back(plugin):
+    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
+    function = script[script.index("judge_missing_devices() (") :].partition("\n)\n")[0]
+    for pattern in plugin.own_resources or plugin.redirection.accept:
+        command = ["sh", "-c", f'{function}\n)\njudge_missing_devices "$0" ""', f" {pattern}=0=8"]
+        printed = subprocess.run(command, text=True, capture_output=True, check=False).stdout
+        assert printed.split()[1:] == [plugin.vendor] * plugin.several_streams
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):

@@ -10,6 +10,7 @@ import servers
 from daemon_site import until
 from numaplace.core.model.device import Device
 from numaplace.core.model.vendors import socket_patterns
+from numaplace.core.scheduling.labels import fit_labels
 from numaplace.daemon.features.pairs import feature
 from personas import SRIOV
 from vendor_server import OBSERVE, vendor_server
@@ -108,6 +109,9 @@ async def test_vgpus_are_not_stacked_on_one_card(root, api):
             tree.link(f"sys/bus/mdev/devices/{uuid}", tree.directory(f"{tree.pci(card.path[-1])}/{uuid}"))
         await attach(server, NVIDIAS, [Device(uuid, (card.numa,)) for uuid, card in card_of.items()])
         given = [(await server.site.admit(name, {MODEL: 1})).containers["main"][MODEL] for name in "abcd"]
+        served = server.relay.served
+        assert not [key for key in fit_labels(served.node.services.view()) if ".pack." in key]
+        assert served.steerer.probe.model.shared == {MODEL}
     assert {card_of[uuid] for (uuid,) in given} == set(CARDS)
 
 

@@ -14,6 +14,7 @@ import pytest
 from cluster_site import NODE, connected, env_of, known
 from daemon_site import GPU, MACHINE, SOURCES, VF, Site, http_anywhere, pod, until
 from demo.emulator.smallplugin import SmallPlugin, device
+from doubles import shared_rdma
 from doubles.host import FakeHost
 from doubles.runtime import FakeRuntime
 from doubles.shared_rdma import SHARED, SHARES, SharedRdmaPlugin
@@ -85,7 +86,7 @@ async def shared_plugin(site, nics, directory=None, **options):
     )
     with plugin.serving():
         await asyncio.to_thread(plugin.register)
-        await site.kubelet.wait_registered(SHARED, count=SHARES)
+        await site.kubelet.wait_registered(shared_rdma.SHARED, count=SHARES)
         yield plugin
 
 
@@ -354,3 +355,42 @@ async def test_simulate_and_explain_show_the_daemons_values(site):
     devices[0]["rdmaNames"] = ["a", "b"]
     site.write(scenario, "scenario.yaml")
     assert "rdmaNames: expected one name for each device (1), not 2" in await command(site, "simulate", file)
+
+
+@pytest.mark.parametrize("name", ["gpu_direct", "fabric"])
+async def test_the_rdma_shared_plugin_is_known_under_any_name(site, monkeypatch, name):
+    monkeypatch.setattr(shared_rdma, "SHARED", resource := f"example.com/{name}")
+    monkeypatch.setattr(shared_rdma, "_SOCKET", f"{name}.sock")
+    async with site.serving(variables=True) as served, shared_plugin(site, PORTS):
+        admission = await site.admit("p", {GPU: 2, resource: 1}, resource_order=(resource, GPU))
+        assert given(admission) == right(site, admission, nics=PORTS)
+        assert not served.count(OMITTED)
+
+
+async def test_a_word_in_a_name_makes_no_entry(site):
+    name = "example.com/gpu_license"
+    async with (
+        site.serving(variables=True) as served,
+        SmallPlugin(site.kubelet.device_plugins_dir, name, [device("seat", [0])]) as plugin,
+    ):
+        await plugin.register()
+        await site.kubelet.wait_registered(name, count=1)
+        await until(lambda: name in served.node.services.state.now.located)
+        admission = await site.admit("p", {GPU: 1, name: 1}, resource_order=(name, GPU))
+        assert given(admission) == {}
+        assert served.count(OMITTED) == 1
+
+
+async def test_the_vfs_of_a_plugin_that_has_just_registered_count_under_any_name(site):
+    name = "nvidia.com/compute"
+    vf = next(id_ for id_, one in site.functions.items() if one.letter == "N")
+    site.poll_seconds = 60
+    async with (
+        site.serving(variables=True, resources=ONLY_GPUS),
+        shared_plugin(site, PORTS[-1:]),
+        SmallPlugin(site.kubelet.device_plugins_dir, name, [device(vf, [0])]) as plugin,
+    ):
+        await plugin.register()
+        await site.kubelet.wait_registered(name, count=1)
+        admission = await site.admit("p", {GPU: 1, name: 1, SHARED: 1}, resource_order=(name, SHARED, GPU))
+    assert set(given(admission)["NIC_PCI"].split(",")) == {vf, PORTS[-1]}
