@@ -11,9 +11,13 @@ from bench.stats import Row
 
 ROUNDS = 9
 """Of twelve pods for each request: a share of 1 % needs a hundred pods."""
-MAX_MISPLACED_PERCENT, MAX_TIME_RATIO = 1.0, 1.5
-ADVISED_REQUEST = "500m"
-"""The time has a limit only with ``doctor``'s advice. The default request misses it by seconds."""
+MAX_MISPLACED_PERCENT = 1.0
+MAX_CPU_RATIO = 4.5
+"""Beside a relay that only forwards bytes. A starved daemon's delay is proportional to its CPU time."""
+MAX_ADDED_MS = {"250m": 200.0}
+"""For the request of a new installation, beside plugins that never wait for a CPU."""
+MAX_TIME_RATIO = 1.5
+"""For the request that ``doctor`` advises, beside plugins with their own small requests."""
 
 
 def measure_busy() -> Iterator[Row]:
@@ -28,8 +32,15 @@ def measure_busy() -> Iterator[Row]:
         name = f"saturated cores, CPU request {request}"
         if kind == "misplaced":
             yield Row(f"{name}: pods not placed as when idle", "%", *values, max_value=MAX_MISPLACED_PERCENT)
-        elif kind == "bare":
-            yield Row(f"{name}: a pod's start with a bare relay, beside no numaplace", "ms", *values)
+        elif kind == "cpu":
+            yield Row(
+                f"{name}: CPU time for a pod, beside a bare relay", "ms", *values, max_ratio=MAX_CPU_RATIO
+            )
+        elif kind == "weighted":
+            yield Row(
+                f"{name}: a pod's start, plugins with real weights", "ms", *values, max_ratio=MAX_TIME_RATIO
+            )
         else:
-            limit = MAX_TIME_RATIO if request == ADVISED_REQUEST else None
-            yield Row(f"{name}: a pod's start, beside no numaplace", "ms", *values, max_ratio=limit)
+            ours, alone = values
+            limit = alone + MAX_ADDED_MS[request] if request in MAX_ADDED_MS else None
+            yield Row(f"{name}: a pod's start, beside no numaplace", "ms", ours, alone, max_value=limit)

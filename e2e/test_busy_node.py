@@ -66,8 +66,9 @@ def test_figures(tools, scratch, logs):
     """The twin and the requests alternate, because a machine's speed drifts by more than the daemon costs."""
     sizes, waves_of_round = (1, 2, 2, 1, 1, 1), 2
     # The slow default comes last, so that the others run within seconds of their twin.
-    requests = {"500m": 500, "1000m": 1000, "default": DEFAULT_MILLICORES}
-    twin, waves_with, waves_with_bare_relay = [], defaultdict(list), defaultdict(list)
+    requests = {"500m": 500, "250m": 250, "default": DEFAULT_MILLICORES}
+    twin, waves_with, with_bare_relay = [], defaultdict(list), []
+    weighted_twin, weighted = [], []
 
     def saturated_waves():
         return [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
@@ -75,21 +76,28 @@ def test_figures(tools, scratch, logs):
     with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
         node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
         for _ in range(ROUNDS):
+            with node.bare_relay():
+                node.weights.request(DAEMON, requests["500m"])
+                node.wave(sizes, saturated=False)
+                with_bare_relay += saturated_waves()
             twin += saturated_waves()
+            with node.real_plugin_weights():
+                weighted_twin += saturated_waves()
             with node.daemon() as daemon:
                 idle = node.wave(sizes, saturated=False)
+                with node.real_plugin_weights():
+                    node.weights.request_as_with_v2(DAEMON, requests["500m"])
+                    weighted += saturated_waves()
                 for name, request in requests.items():
                     node.weights.request(DAEMON, request)
                     waves_with[name] += saturated_waves()
                 assert daemon.terminate() == 0
-            with node.bare_relay():
-                node.wave(sizes, saturated=False)
-                for name in ("default", "500m"):
-                    node.weights.request(DAEMON, requests[name])
-                    waves_with_bare_relay[name] += saturated_waves()
 
     def pod_ms(waves):
         return 1000 * sum(one.seconds for one in waves) / (len(waves) * len(sizes))
+
+    def cpu_ms(waves):
+        return 1000 * sum(one.cpu_seconds for one in waves) / (len(waves) * len(sizes))
 
     def misplaced_percent(waves):
         differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
@@ -99,5 +107,5 @@ def test_figures(tools, scratch, logs):
         ours, alone = misplaced_percent(waves), misplaced_percent(twin)
         print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
         print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
-    for name, waves in waves_with_bare_relay.items():
-        print(f"figure bare_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
+    print(f"figure weighted_500m: {pod_ms(weighted):.1f} ms (alone {pod_ms(weighted_twin):.1f})")
+    print(f"figure cpu_500m: {cpu_ms(waves_with['500m']):.1f} ms (alone {cpu_ms(with_bare_relay):.1f})")

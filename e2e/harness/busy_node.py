@@ -1,7 +1,8 @@
 """Waves of training pods on a real kubelet whose cores are saturated, with and without the daemon.
 
 The server has the layout of a Dell PowerEdge XE9680. Scripted plugins serve its GPUs and VFs, and the daemon
-attaches to them, as with ``goal: spread``. The plugins share the kubelet's cgroup, so they are never starved.
+attaches to them, as with ``goal: spread``. The plugins share the kubelet's cgroup, so they are never starved,
+except within ``real_plugin_weights``.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from numaplace.core.model.device import Device
 from harness import bare_relay
 from harness.apiserver import Cluster, fake_cluster
 from harness.backend import Tools
-from harness.cpu_weights import DAEMON, SYSTEM, WeightedNode, millicores, weighted_node
+from harness.cpu_weights import DAEMON, PLUGINS, SYSTEM, WeightedNode, millicores, weighted_node
 from harness.daemon import Daemon
 from harness.equipped import EquippedNode, equipped_node
 from harness.hardware import NVIDIA, VF, xe9680
@@ -38,6 +39,8 @@ _DEFAULT_DEADLINE = _VALUES["config"].get("deadline", f"{Config().deadline_secon
 START_SECONDS = 600
 """As the chart's startup probe allows."""
 _VENDORS = (personas.NVIDIA, personas.SRIOV)
+_VENDOR_MILLICORES = (0, 10)
+"""The requests in NVIDIA's chart, and of the SR-IOV operator's plugin."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +53,14 @@ class Placed:
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """``seconds`` is the time from the first pod's creation until the last pod runs."""
+    """``seconds`` is the time from the first pod's creation until the last pod runs.
+
+    ``cpu_seconds`` is the CPU time of the daemon or the bare relay within that time.
+    """
 
     pods: tuple[Placed, ...]
     seconds: float
+    cpu_seconds: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +71,14 @@ class BusyNode:
     cluster: Cluster
     weights: WeightedNode
     switch_of: Mapping[str, tuple[str, ...]]
+    plugin_pids: tuple[int, ...]
 
     def wave(self, sizes: Collection[int], *, saturated: bool) -> Wave:
         """Run one pod after the other, with so many GPUs and VFs each; then delete them. None may fail."""
         node = self.site.node
         pods = [Pod.of(unique("train"), {NVIDIA: size, VF: size}) for size in sizes]
         with self.weights.saturated() if saturated else contextlib.nullcontext():
-            began = time.monotonic()
+            used_before, began = self.weights.cpu_seconds(DAEMON), time.monotonic()
             for pod in pods:
                 self.cluster.announce(pod)
                 node.create(pod)
@@ -83,6 +91,7 @@ class BusyNode:
                     detail=node.all_rejected,
                 )
             seconds = time.monotonic() - began
+            cpu_seconds = self.weights.cpu_seconds(DAEMON) - used_before
         placement, placed = self.site.placement(), []
         for pod in pods:
             gpus, vfs = (
@@ -91,7 +100,19 @@ class BusyNode:
             placed.append(Placed(placement.nodes(pod.name), paired=gpus == vfs))
         node.clear()
         self.cluster.mirror(node.kubelet)
-        return Wave(tuple(placed), seconds)
+        return Wave(tuple(placed), seconds, cpu_seconds)
+
+    @contextlib.contextmanager
+    def real_plugin_weights(self) -> Iterator[None]:
+        """Run the plugins as pods with their usual requests."""
+        try:
+            for pid, group, request in zip(self.plugin_pids, PLUGINS, _VENDOR_MILLICORES, strict=True):
+                self.weights.request_as_with_v2(group, request)
+                self.weights.move(pid, group)
+            yield
+        finally:
+            for pid in self.plugin_pids:
+                self.weights.move(pid, SYSTEM)
 
     @contextlib.contextmanager
     def daemon(self, *, saturated_start: bool = False) -> Iterator[Daemon]:
@@ -165,6 +186,7 @@ def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection
         weights.move(pid, SYSTEM)
         # The daemon learns the kubelet's version from its process.
         (site.hardware.root / f"proc/{pid}").symlink_to(f"/proc/{pid}")
+        plugin_pids = []
         for vendor in _VENDORS:
             plugin = PersonaProcess(vendor, node.kubelet.device_plugins, node.folder)
             devices = site.hardware.devices[vendor.resource]
@@ -173,6 +195,7 @@ def busy_node(tools: Tools, scratch: Path, *, logs: LogKeeper, cores: Collection
             plugin.start()
             node.wait_for_devices(vendor.resource, len(devices))
             weights.move(plugin.process.pid, SYSTEM)
+            plugin_pids.append(plugin.process.pid)
         cluster = stack.enter_context(fake_cluster(node.folder))
         cluster.serve_configz(node.kubelet)
-        yield BusyNode(site, cluster, weights, site.hardware.root_port_of)
+        yield BusyNode(site, cluster, weights, site.hardware.root_port_of, tuple(plugin_pids))

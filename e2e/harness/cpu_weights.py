@@ -4,6 +4,7 @@
     ├── system        the kubelet; the default weight, as system.slice has
     └── kubepods      1024 shares for each core
         ├── job-N     a Guaranteed pod for each core: 1024 shares, and a busy loop
+        ├── plugin-N  the pod of a vendor's plugin, if that is not in system
         └── burstable the sum of its pods' requests. The daemon is the only one, which is its worst case
 
 Other programs on the machine compete with the whole node, so they do not change the proportions within it.
@@ -26,6 +27,7 @@ _NODE_WEIGHT = 8
 """On each of its cores, the node weighs as much as so many processes. Other tests move to the other cores."""
 
 SYSTEM, DAEMON = "system", "kubepods/burstable"
+PLUGINS = ("kubepods/plugin-0", "kubepods/plugin-1")
 
 
 def millicores(quantity: object) -> int:
@@ -66,6 +68,20 @@ class WeightedNode:
         name, convert = ("cpu.weight", weight) if _IS_V2 else ("cpu.shares", shares)
         (self._directory / group / name).write_text(str(convert(request_millicores)))
 
+    def request_as_with_v2(self, group: str, request_millicores: int) -> None:
+        """Give the group cgroup v2's proportion to a job, in which a small request weighs more than in v1."""
+        self.request(
+            group, request_millicores if _IS_V2 else 1000 * weight(request_millicores) // weight(1000)
+        )
+
+    def cpu_seconds(self, group: str) -> float:
+        """Return the CPU time that the group's present processes have used."""
+        ticks = 0
+        for pid in (self._directory / group / "cgroup.procs").read_text().split():
+            user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+            ticks += int(user) + int(system)
+        return ticks / os.sysconf("SC_CLK_TCK")
+
     @contextlib.contextmanager
     def saturated(self) -> Iterator[None]:
         """Run the jobs until the block ends, or this process dies."""
@@ -88,7 +104,7 @@ def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
     """Create the cgroups, and remove them after the block. Their processes must have been killed by then."""
     directory = _ROOT / f"numaplace-e2e-{os.getpid()}"
     with contextlib.ExitStack() as stack:
-        for group in ("", SYSTEM, "kubepods", DAEMON, *map(_job, cores)):
+        for group in ("", SYSTEM, "kubepods", DAEMON, *PLUGINS, *map(_job, cores)):
             path = directory / group
             if _IS_V2:
                 (path.parent / "cgroup.subtree_control").write_text("+cpu")
