@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
@@ -76,11 +77,8 @@ class WeightedNode:
 
     def cpu_seconds(self, group: str) -> float:
         """Return the CPU time that the group's present processes have used."""
-        ticks = 0
-        for pid in (self._directory / group / "cgroup.procs").read_text().split():
-            user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-            ticks += int(user) + int(system)
-        return ticks / os.sysconf("SC_CLK_TCK")
+        pids = map(int, (self._directory / group / "cgroup.procs").read_text().split())
+        return sum(time.clock_gettime(_cpu_clock(pid)) for pid in pids)
 
     @contextlib.contextmanager
     def saturated(self) -> Iterator[None]:
@@ -93,6 +91,11 @@ class WeightedNode:
                 # Otherwise two jobs may share a core for a while, and leave the other one to the daemon.
                 os.sched_setaffinity(job.pid, {core})
             yield
+
+
+def _cpu_clock(pid: int) -> int:
+    """Return Linux's result of ``clock_getcpuclockid``. /proc counts only in steps of 10 ms."""
+    return ~pid << 3 | 2
 
 
 def _job(core: int) -> str:
