@@ -7,11 +7,14 @@ from dataclasses import replace
 
 import pytest
 from attach_site import attach_site
-from cluster_site import created, known
-from daemon_site import GPU, until
+from cluster_site import NODE, created, known
+from daemon_site import GPU, pod, until
+from numaplace.core.scheduling.keys import ALIGNED, key_of
 from numaplace.daemon.features.relay import bridges
 from personas import NVIDIA
 from personas.vendor import CrashError, RefusedError
+
+from study.best_linked import best_linked
 
 PACK = "most-allocated"
 CRASH, ERROR = CrashError(2, "a link has only one end"), RefusedError("a GPU is lost")
@@ -98,3 +101,35 @@ async def test_no_call_is_made_under_spread_nor_while_a_pod_arrives(node):
         go.set()
         await admission
         await learned(served)
+
+
+@pytest.mark.parametrize("way", ["attached", "redirected"])
+async def test_the_labels_follow_a_bridge_between_numa_nodes(node, way):
+    numa_nodes = (0, 0, 1, 1)
+    gpus = NVIDIA.devices(numa_nodes)
+    bridge_of = {gpu.id: number % 2 for number, gpu in enumerate(gpus)}
+
+    def prefer(request, _devices):
+        offer, required = list(request.available_deviceIDs), list(request.must_include_deviceIDs)
+        return best_linked(
+            offer, required, request.allocation_size, link=lambda a, b: bridge_of[a] == bridge_of[b]
+        )
+
+    def label(kind):
+        return node.api.objects.by_path[path]["metadata"].get("labels", {}).get(key_of(kind, GPU))
+
+    path, relay = f"/api/v1/nodes/{NODE}", {"accept": [GPU]} if way == "redirected" else {}
+    node.api.objects.create(
+        "/api/v1/nodes", {"metadata": {"name": NODE}, **node.api.objects.by_path.pop(path)}
+    )
+    async with node.serving(strategy=PACK, relay=relay, cluster={"fitLabels": True}) as served:
+        plugin = replace(NVIDIA, prefer=prefer, start_seconds=0)
+        await (node.relay.vendor(plugin, numa_nodes) if relay else node.vendor(plugin, gpus))
+        await learned(served)
+        await until(lambda: node.kubelet.allocatable(GPU))
+        assert [await node.site.nodes(name, {GPU: 1}) for name in "abcd"] == [{0}, {1}, {0}, {1}]
+        await until(lambda: label(ALIGNED) == "0")
+        for name in "ac":
+            await node.kubelet.remove(pod(name))
+        await until(lambda: label("free") == "2")
+        assert label(ALIGNED) == "1"
