@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import random
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection
+from dataclasses import dataclass
 from itertools import combinations
 
-from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, Strategy
-from numaplace.core.model.pod import Container, Pod
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.simulate.scenario.records import Enforcement, Machine, NumaNode, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
-from study.best_linked import best_linked, by_numa_node
-from study.worlds import GPU
+from study.worlds import GPU, NVLINKS
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,24 +37,14 @@ class Layout:
 
     def simulator(self, strategy: Strategy | None, *, seed: int = 0) -> Simulator:
         """Return an empty node. Without a ``strategy``, the plugin is alone."""
-        by_node, chance = by_numa_node(self.node_of), random.Random(seed)  # noqa: S311 - repeatable
-
-        def link(one: DeviceId, other: DeviceId) -> int:
-            return by_node(one, other) + 1200 * self.linked_pairs((one, other))
-
-        def plugin(call: PreferredCall) -> Sequence[DeviceId]:
-            return best_linked(call.available, call.must_include, call.size, link=link)
-
-        def plugin_alone(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:
-            shuffled = chance.sample(sorted(call.available), len(call.available))
-            return plugin(replace(call, available=tuple(shuffled)))
-
+        bridged = (frozenset(pair) for pair in combinations(self.node_of, 2) if self.linked_pairs(pair))
         scenario = Scenario(
             machine=Machine(
                 numa_nodes=tuple(NumaNode(node, frozenset({node}), {}) for node in range(len(self.sizes))),
                 devices={GPU: tuple(Device(gpu, (node,)) for gpu, node in self.node_of.items())},
+                links={GPU: dict.fromkeys(bridged, NVLINKS)},
             ),
             enforcement=Enforcement.OFF if strategy is None else Enforcement.PREFERRED,
             placement=PlacementSettings(strategy=strategy or Strategy.NONE),
         )
-        return Simulator(scenario, answer=plugin_alone, vendors={GPU: plugin})
+        return Simulator(scenario, seed=seed)

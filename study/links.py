@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -10,27 +9,23 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from string import ascii_lowercase
 
-from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
-from numaplace.core.model.names import DeviceId, Strategy
+from numaplace.core.model.names import DeviceId, Strategy, Unit
 from numaplace.core.model.pci import DeviceKind
-from numaplace.core.model.pod import Container, Pod
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.simulate.plugins.choice import vendors_of
 from numaplace.simulate.scenario.records import Enforcement, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
 from study.__main__ import table_parser
-from study.best_linked import best_linked, by_numa_node
 from study.play import admissions
 from study.stats import estimate
 from study.traces import generate
-from study.worlds import GPU, Request, World, machine_of
+from study.worlds import GPU, NVLINKS, Request, World, machine_of
 
 SEEDS, JOBS, WARM_UP, GPUS = 20, 400, 40, 8
 REQUESTS = (Request({GPU: 1}, 0.6), Request({GPU: 2}, 0.4))
 SWITCH, BRIDGE = "PCIe switch", "NVLink bridge"
-BONUS = {SWITCH: 30, BRIDGE: 1200}
-"""The points that NVIDIA's plugin adds for such a pair, compared with two GPUs of one NUMA node."""
 
 
 class Arm(StrEnum):
@@ -57,48 +52,38 @@ class Row:
 ROWS = (Row(BRIDGE, 2, 0.6), Row(BRIDGE, 2, 1.0), Row(BRIDGE, 1, 0.6), Row(SWITCH, 2, 0.6))
 
 
-def gpus_of(row: Row, arm: Arm) -> tuple[Device, ...]:
-    """Return the GPUs, pair by pair. Without NVIDIA's ids and PCI paths, numaplace cannot learn the links."""
-    is_hidden = arm is Arm.LINKS_HIDDEN
+def gpus_of(row: Row) -> tuple[Device, ...]:
+    """Return the GPUs, pair by pair."""
     gpus = []
     for number, letter in enumerate(ascii_lowercase[:GPUS]):
         host_bridge = f"pci{number // 2 if row.link == SWITCH else number}"
-        path = () if is_hidden else (host_bridge, "root", "switch", f"port-{letter}", letter)
-        id_ = DeviceId(letter if is_hidden else f"GPU-{letter}")
-        gpus.append(Device(id_, (number * row.numa_nodes // GPUS,), pci_path=path, kind=DeviceKind.GPU))
+        path = (host_bridge, "root", "switch", f"port-{letter}", letter)
+        nodes = (number * row.numa_nodes // GPUS,)
+        gpus.append(Device(DeviceId(f"GPU-{letter}"), nodes, pci_path=path, kind=DeviceKind.GPU))
     return tuple(gpus)
 
 
 def play(row: Row, arm: Arm, *, seed: int, jobs: int) -> float:
     """Return the percentage of the admitted jobs with two GPUs whose GPUs are not a linked pair."""
-    gpus = gpus_of(row, arm)
-    pair_of = {gpu.id: number // 2 for number, gpu in enumerate(gpus)}
-    by_node = by_numa_node({gpu.id: gpu.nodes[0] for gpu in gpus})
-    chance = random.Random(seed)  # noqa: S311 - repeatable on purpose
-
-    def link(one: DeviceId, other: DeviceId) -> int:
-        return by_node(one, other) + BONUS[row.link] * (pair_of[one] == pair_of[other])
-
-    def plugin(call: PreferredCall) -> Sequence[DeviceId]:
-        return best_linked(call.available, call.must_include, call.size, link=link)
-
-    def plugin_alone(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:
-        shuffled = chance.sample(sorted(call.available), len(call.available))
-        return plugin(replace(call, available=tuple(shuffled)))
-
+    gpus = gpus_of(row)
+    pairs = [frozenset(gpu.id for gpu in gpus[first : first + 2]) for first in range(0, GPUS, 2)]
     world = World("links", row.name, row.numa_nodes, {GPU: GPUS // row.numa_nodes}, REQUESTS, (row.load,))
+    links = dict.fromkeys(pairs if row.link == BRIDGE else (), NVLINKS)
+    machine = replace(machine_of(world), devices={GPU: gpus}, links={GPU: links})
+    # Without PCI paths, and without knowing that they are whole GPUs, numaplace cannot learn the links.
+    hidden = tuple(replace(gpu, pci_path=(), unit=Unit.UNKNOWN) for gpu in gpus)
     scenario = Scenario(
-        machine=replace(machine_of(world), devices={GPU: gpus}),
+        machine=replace(machine, devices={GPU: hidden}) if arm is Arm.LINKS_HIDDEN else machine,
         enforcement=Enforcement.OFF if arm is Arm.PLUGIN else Enforcement.PREFERRED,
         placement=PlacementSettings(strategy=Strategy.MOST_ALLOCATED),
     )
-    simulator = Simulator(scenario, answer=plugin_alone, vendors={GPU: plugin})
+    simulator = Simulator(scenario, seed=seed, vendors=vendors_of(machine))
     trace = generate(world, row.load, seed=seed, jobs=WARM_UP + jobs)
     unlinked = []
     for number, _, created in admissions(simulator, trace):
         ids = created.containers[0].devices[GPU].ids
         if number >= WARM_UP and len(ids) == 2:
-            unlinked.append(len({pair_of[gpu] for gpu in ids}) > 1)
+            unlinked.append(frozenset(ids) not in pairs)
     return 100 * sum(unlinked) / max(len(unlinked), 1)
 
 

@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from numaplace.core.managers.kubelet import Answer
 from numaplace.core.model.names import CPU, MEMORY, Amounts
 from numaplace.core.model.pci import GPUDIRECT
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE, Create, Delete
-from numaplace.simulate.simulator.chance import random_picks
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator
 
 from study.arms import Arm, scenario_of
-from study.best_linked import best_linked_answer, best_linked_vendor
 from study.fate import Fate, Room, fate_of
 from study.node import Books, Held
 from study.traces import Job, events
-from study.worlds import GPU, World, gpu_nodes
+from study.worlds import GPU, World
 
 SOME_MEMORY_BYTES = 1024**3
 
@@ -122,12 +119,9 @@ class _Player:
 
 def simulator_of(world: World, arm: Arm, seed: str) -> Simulator:
     """Return an empty node of the world."""
-    vendors = {GPU: best_linked_vendor(gpu_nodes(world))} if GPU in world.capacity and not arm.first else {}
-    return Simulator(scenario_of(world, arm), answer=_answer(world, arm, seed), vendors=vendors)
-
-
-def _answer(world: World, arm: Arm, seed: str) -> Answer:
-    return best_linked_answer(seed, node_of=gpu_nodes(world)) if arm.linked else random_picks(seed)
+    scenario = replace(scenario_of(world, arm), own=frozenset({GPU} if arm.first else ()))
+    has_plugins = arm.linked or arm.enforcement.plugin_decides
+    return Simulator(scenario, seed=seed, vendors=None if has_plugins else {})
 
 
 def admissions(simulator: Simulator, trace: Sequence[Job]) -> Iterator[tuple[int, Pod, Created]]:

@@ -17,7 +17,6 @@ from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
 from study.__main__ import table_parser
-from study.best_linked import best_linked_answer, best_linked_vendor
 from study.play import admissions
 from study.stats import estimate
 from study.traces import generate
@@ -76,15 +75,13 @@ def world_of(row: Row, machine: Machine) -> World:
 def play(row: Row, seed: int, jobs: int, *, numaplace: bool) -> Mapping[str, float]:
     """Return the percentages of GPUs, counted when their job is admitted. NVIDIA's plugin is in both arms."""
     machine = machine_of(row)
-    node_of = {gpu.id: gpu.nodes[0] for gpu in machine.devices[GPU]}
     simulator = Simulator(
         Scenario(
             machine=machine,
             enforcement=Enforcement.PREFERRED if numaplace else Enforcement.OFF,
             placement=PlacementSettings(strategy=Strategy.MOST_ALLOCATED),
         ),
-        answer=best_linked_answer(f"{row.server} {seed}", node_of=node_of),
-        vendors={GPU: best_linked_vendor(node_of)},
+        seed=f"{row.server} {seed}",
     )
     trace = generate(world_of(row, machine), LOAD, seed=seed, jobs=WARM_UP + jobs)
     node, total = simulator.node, Counter[str]()

@@ -11,6 +11,9 @@ from numaplace.core.model.names import CPU, Amounts, DeviceId, ResourceName
 from numaplace.core.model.pci import PciPath
 from numaplace.simulate.scenario.records import Machine, NumaNode
 
+NVLINKS = 12
+"""Those of a bridge between two GPUs."""
+
 GPU = ResourceName("nvidia.com/gpu")
 VF = ResourceName("intel.com/sriov_vf")
 
@@ -94,11 +97,6 @@ def reserved_cpus(world: World) -> frozenset[int]:
     """Return the system's CPUs: the first one of each NUMA node."""
     per_node = world.capacity.get(CPU, 0) + 1
     return frozenset(node * per_node for node in range(world.nodes))
-
-
-def gpu_nodes(world: World) -> Mapping[DeviceId, int]:
-    """Return the NUMA node of each GPU."""
-    return {one.id: one.nodes[0] for one in _devices(world, GPU)}
 
 
 def _devices(world: World, name: ResourceName) -> Sequence[Device]:

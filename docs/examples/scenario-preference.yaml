@@ -12,7 +12,7 @@ node:
     - {resource: nvidia.com/gpu, numa: 1, ids: [gpu4], pciPath: [pci2, root, switch, port0, gpu4]}
     - {resource: nvidia.com/gpu, numa: 1, ids: [gpu5], pciPath: [pci2, root, switch, port1, gpu5]}
     - {resource: nvidia.com/rdma_vf, numa: 1, ids: [vf0, vf1], pciPath: [pci2, root, switch, port2, nic]}
-placement: {goal: pack}
+placement: {strategy: pack}
 steps:
   - create: {name: train, containers: [{name: main, nvidia.com/gpu: 1, nvidia.com/rdma_vf: 1}]}
   - create: {name: infer-1, containers: [{name: main, nvidia.com/gpu: 1}]}

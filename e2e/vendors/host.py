@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 import yaml
@@ -41,8 +41,8 @@ _FOLDERS = (
     "dev/shm",
 )
 _KFD_NODES = "sys/class/kfd/kfd/topology/nodes"
-_XGMI = 11
-"""KFD's number of the link type between GPUs of one hive."""
+_XGMI, _PCIE = 11, 2
+"""KFD's numbers of the link types between GPUs: in one hive, and otherwise."""
 
 
 def nvidia_gpus(installed: Installed) -> dict[str, str]:
@@ -167,6 +167,16 @@ def _link_kfd(host: FakeHost) -> None:
             text = _lines({"type": _XGMI, "node_from": node, "node_to": other, "weight": 15})
             tree.file(f"{_KFD_NODES}/{node}/io_links/{number}/properties", text)
     _node(tree.path("dev/kfd"), KFD_MAJOR, 0)
+
+
+def set_amd_links(root: Path, *, xgmi: Collection[tuple[int, int]]) -> None:
+    """Leave XGMI only to these pairs of AMD's GPUs, counted from 0. The others have PCIe."""
+    gpus = sorted(os.listdir(root / _KFD_NODES), key=int)[-2 * GPUS_PER_NODE :]
+    linked = [{gpus[one], gpus[other]} for one, other in xgmi]
+    for file in (root / _KFD_NODES).glob("*/io_links/*/properties"):
+        values = dict(line.split() for line in file.read_text().splitlines())
+        if {values["node_from"], values["node_to"]} not in linked:
+            file.write_text(_lines(values | {"type": _PCIE}))
 
 
 def _lines(values: Mapping[str, object]) -> str:

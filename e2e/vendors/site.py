@@ -152,9 +152,17 @@ class VendorSite:
             reply = stub.Allocate(pb.AllocateRequest(container_requests=[request]), timeout=10)
         return reply.container_responses[0]
 
-    def preferred_directly(self, plugin: VendorPlugin, available: Sequence[str], size: int) -> list[str]:
+    def has_preference(self, plugin: VendorPlugin) -> bool:
+        with self._stub(plugin) as stub:
+            return stub.GetDevicePluginOptions(pb.Empty(), timeout=30).get_preferred_allocation_available
+
+    def preferred_directly(
+        self, plugin: VendorPlugin, available: Sequence[str], size: int, *, required: Sequence[str] = ()
+    ) -> list[str]:
         """Return the choice of the vendor's own process from these devices in this order."""
-        request = pb.ContainerPreferredAllocationRequest(available_deviceIDs=available, allocation_size=size)
+        request = pb.ContainerPreferredAllocationRequest(
+            available_deviceIDs=available, must_include_deviceIDs=required, allocation_size=size
+        )
         with self._stub(plugin) as stub:
             reply = stub.GetPreferredAllocation(
                 pb.PreferredAllocationRequest(container_requests=[request]), timeout=30

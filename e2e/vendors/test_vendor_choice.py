@@ -4,22 +4,17 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from dataclasses import replace
 from itertools import combinations
 
 import pytest
-import yaml
 from harness.flows import run_one_by_one
 from harness.pods import Pod, unique
+from vendors.gpus import BRIDGES, card_of, start
 from vendors.host import nvidia_gpus
-from vendors.plugins import INTEL, NVIDIA
 from vendors.site import vendor_site
 
 STRATEGIES = ("none", "most-allocated", "least-allocated")
-SHARES = 4
 STEPS = 16
-BRIDGES = {"nvswitch": (), "bridges": ((0, 2), (1, 3), (4, 6), (5, 7))}
-BRIDGES["bridges-across-numa"] = ((0, 4), (1, 5), (2, 6), (3, 7))
 
 
 @pytest.fixture
@@ -32,40 +27,10 @@ def site(request, tools, scratch, logs, installed):
         yield made
 
 
-def start(site, devices):
-    """Start the plugin for this kind of devices, and return it."""
-    plugin = INTEL if devices == "intel-shares" else NVIDIA
-    if plugin.missing(site.installed):
-        pytest.skip(f"{plugin.name} is not in NUMAPLACE_VENDORS")
-    file, arguments, env = site.node.folder / f"{devices}.yaml", (), {}
-    if devices == "intel-shares":
-        plugin, arguments = replace(plugin, devices=plugin.devices * SHARES), ("-shared-dev-num", str(SHARES))
-    elif devices == "time-slices":
-        sharing = {"timeSlicing": {"resources": [{"name": plugin.resource, "replicas": SHARES}]}}
-        file.write_text(yaml.safe_dump({"version": "v1", "sharing": sharing}))
-        plugin, arguments = replace(plugin, devices=plugin.devices * SHARES), (f"--config-file={file}",)
-    elif BRIDGES[devices]:
-        links = [
-            {"index": gpu, "links": [{"link": 0, "state": "active", "remote_index": peer}]}
-            for pair in BRIDGES[devices]
-            for gpu, peer in (pair, pair[::-1])
-        ]
-        mock = yaml.safe_load(site.installed.gpus_file.read_text())
-        file.write_text(yaml.safe_dump(mock | {"nvlink": {"version": 4, "device_links": links}}))
-        env = {"MOCK_NVML_CONFIG": str(file)}
-    site.run(plugin, arguments=arguments, env=env)
-    site.wait_full()
-    return plugin
-
-
 def run_pod(site, plugin, size):
     pod = Pod.of(unique("choice"), {plugin.resource: size})
     run_one_by_one(site.node, [pod])
     return pod.name, site.held(pod, plugin.resource)
-
-
-def card_of(share):
-    return share.rstrip("0123456789")
 
 
 def quality(site, devices, ids, in_use):

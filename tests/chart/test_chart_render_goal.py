@@ -362,3 +362,9 @@ def test_an_observing_daemon_sees_all_that_a_packing_one_sees(tmp_path):
     observing, packing = (render(IMAGE | {"goal": goal}, tmp_path) for goal in ("observe", "pack"))
     assert observing.host_paths() == packing.host_paths()
     assert {"proc-driver", "plugins-registry"} <= observing.host_paths().keys()
+
+
+def test_the_strategy_pack_is_most_allocated(tmp_path):
+    values = {"goal": "pack", "gate": {"enabled": False}, "config": {"strategy": "pack"}}
+    text = notes(values, tmp_path, "--kube-version=1.35.0")
+    assert ("--goal pack -f FILE" in text, "overrides it" in text) == (True, False)

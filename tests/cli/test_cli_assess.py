@@ -16,7 +16,7 @@ from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, nu
 from numaplace.cli.assess import NO_REPLAY, PROGRESS_SECONDS, Pace
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
-from numaplace.core.model.names import MARKER, Strategy
+from numaplace.core.model.names import MARKER, Strategy, Unit
 from numaplace.core.state.view import AlignmentPolicy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.load import parse_scenario
@@ -186,7 +186,11 @@ def test_a_pod_with_devices_and_unpinned_cpus_counts_once(assess):
 
 def test_nodes_are_grouped_by_kind_and_only_a_sample_is_replayed(assess):
     states = {f"gpu-{n}": state(SCATTERED) for n in range(3)}
-    states |= {"small": state([], numa_nodes=1), "down": "! pod Pending", "new": state([], policy=None)}
+    states |= {
+        "small": state([], numa_nodes=1, resource=VF),
+        "down": "! pod Pending",
+        "new": state([], policy=None),
+    }
     found = assess(states, "--sample", "1", "-o", "json")
     unknown, gpus = found["groups"]
     assert (unknown["nodes"], unknown["topologyManagerPolicy"], unknown["estimates"]) == (["new"], None, [])
@@ -248,10 +252,9 @@ def test_the_baseline_of_nvidias_gpus_is_its_plugin_and_of_other_devices_chance(
         (group,) = assess({"n": node}, "-o", "json")["groups"]
         return estimates(group, "splitContainers")["off none"], assess({"n": node})
 
-    (linked, gpu_text), (at_random, vf_text) = baseline(GPU), baseline(VF)
+    (linked, gpu_text), (at_random, _) = baseline(GPU), baseline(VF)
     assert (linked, at_random) == (0, 1)
-    assert re.search(r"\nSETTING +now +NVIDIA's +pack +spread +pack +spread\n", gpu_text)
-    assert re.search(r"\nSETTING +now +kubelet +pack ", vf_text)
+    assert re.search(r"\nSETTING +now +without +pack +spread +pack +spread\n", gpu_text)
 
 
 PACKING = {"strategy": Strategy.MOST_ALLOCATED, "served": (GPU,)}
@@ -333,11 +336,52 @@ def test_the_manual_shows_real_output(assess):
     assert assess({"gpu-1": state(SCATTERED)}).startswith(shown)
 
 
+@pytest.mark.parametrize("located", [True, False])
+def test_gpus_on_one_numa_node_are_packed(assess, located):
+    text = state([pod("a", ["0a"])], numa_nodes=1, minor=37)
+    if not located:
+        text = text.replace(f'"{GPU}","numaNodes":[0]', f'"{GPU}","numaNodes":[]')
+        assert '"numaNodes":[]' in text
+    assert assess({"small": text}).startswith('Node small: use "pack". With one NUMA node')
+
+
+@pytest.mark.parametrize("goal", ["pack", "spread"])
+def test_a_goal_names_the_strategy(assess, goal):
+    (group,) = assess({"gpu": state(SCATTERED)}, "--strategy", goal, "-o", "json")["groups"]
+    assert group["recommended"]["values"]["goal"] == goal
+
+
+@pytest.mark.parametrize(
+    ("resource", "vendor", "sizes", "splits"),
+    [
+        (GPU, "nvidia", (4, 2, 2), False),
+        ("nvidia.com/A100", "nvidia", (4, 2, 2), False),
+        (GPU, "", (4, 2, 2), True),
+        (GPU, "nvidia", (1, 1, 1, 1, 4), True),
+        ("amd.com/gpu", "amd", (1, 1, 1, 1, 4), False),
+    ],
+)
+def test_the_baseline_has_the_nodes_own_plugin(assess, resource, vendor, sizes, splits):
+    ids = (node + letter for node in "01" for letter in "abcd")
+    running = [
+        pod(f"p{n}", [next(ids) for _ in range(size)], resource=resource) for n, size in enumerate(sizes)
+    ]
+    node = state(running, resource=resource, plugins=Plugins(attachable=True, vendors={resource: vendor}))
+    (group,) = assess({"gpu": node}, "-o", "json")["groups"]
+    assert bool(estimates(group, "splitContainers")["off none"]) == splits
+
+
+def test_time_slices_are_not_packed_in_the_replay(assess):
+    node = state(SCATTERED[:2], minor=37).replace(f'"{Unit.WHOLE}"', f'"{Unit.TIME_SLICE}"')
+    (group,) = assess({"gpu": node}, "-o", "json")["groups"]
+    assert estimates(group, "imbalancePercent")["preferred most-allocated"] == {GPU: 0}
+
+
 def test_the_text_fits_100_columns(assess):
     name = "openshift.io/a_long_name_of_sriov_netdevices"
     running = [pod("a", ["0a", "1a"], resource=name)]
     states = {f"worker-{n}.cluster.example.com": state(running, resource=name) for n in range(2)}
-    states |= {f"small-{n}.cluster.example.com": state([], numa_nodes=1) for n in range(5)}
+    states |= {f"small-{n}.cluster.example.com": state([], numa_nodes=1, resource=VF) for n in range(5)}
     states |= {"gpu": state(SCATTERED, unpinned=[UnpinnedPod("default", "train", 1002, {"main": 8})])}
     text = assess(states)
     assert name in text

@@ -110,8 +110,8 @@ def test_completion_knows_the_values_of_an_option(run):
     ask = "COMP_WORDS=(numaplace assess --strategy ''); COMP_CWORD=3; _numaplace; echo ${COMPREPLY[@]}"
     script = run("completion", "bash").out
     done = subprocess.run(["bash", "-c", f"{script}\n{ask}"], capture_output=True, text=True)
-    assert (done.stdout, done.stderr) == ("most-allocated least-allocated\n", "")
-    assert "-l strategy -x -a 'most-allocated least-allocated'" in run("completion", "fish").out
+    assert (done.stdout, done.stderr) == ("pack spread most-allocated least-allocated\n", "")
+    assert "-l strategy -x -a 'pack spread most-allocated least-allocated'" in run("completion", "fish").out
 
 
 def test_tables_fit_the_terminal(terminal):

@@ -19,7 +19,6 @@ from numaplace.core.state.view import AlignmentPolicy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.records import Enforcement, Health
-from numaplace.simulate.simulator.chance import random_picks
 from numaplace.simulate.simulator.run import Simulator
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples"
@@ -36,7 +35,7 @@ def run(*argv):
 def at_random(file, seed=0, *, unhealthy=False):
     """Return the view of a node whose kubelet has chosen the devices."""
     scenario = replace(load_scenario(EXAMPLES / file), enforcement=Enforcement.OFF)
-    simulator = Simulator(scenario, answer=random_picks(str(seed)))
+    simulator = Simulator(scenario, seed=str(seed), vendors={})
     for number, step in enumerate(scenario.steps):
         simulator.play(step, number=number)
     for name, devices in scenario.machine.devices.items() if unhealthy else ():

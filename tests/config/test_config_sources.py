@@ -103,6 +103,11 @@ def test_names_are_the_kubelets_own_where_it_has_them():
     assert env_of("kubelet.podResourcesSocket") == "NUMAPLACE_KUBELET_POD_RESOURCES_SOCKET"
 
 
+@pytest.mark.parametrize(("goal", "strategy"), [("pack", "most-allocated"), ("spread", "least-allocated")])
+def test_a_goal_names_its_strategy(goal, strategy):
+    assert load_config(None, env={}, flags={"strategy": goal}).config.strategy == strategy
+
+
 def test_flag_before_environment_before_file(tmp_path):
     file = tmp_path / "c.yaml"
     file.write_text("strategy: none\npollInterval: 1s\nkubelet: {configFile: /c}\nhttp:\n")

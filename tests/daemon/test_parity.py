@@ -493,12 +493,8 @@ CARRIED = {
     "steering.headroom.memory": "1Gi",
     "gate.serviceAccount": "numaplace/gate",
 }
-NOTED = {
-    "nri.mode": "follow",
-    "relay.accept": ["example.com/*"],
-    "relay.attach": True,
-    "resources[].relay.chooser": "numaplace",
-}
+NOTED = {"nri.mode": "follow"}
+OF_PLUGINS = ("relay.accept", "relay.attach", "resources[].relay.chooser")
 IRRELEVANT = {
     "the simulator has no clock": ("deadline", "rescanInterval", "pollInterval", "steering.backoff"),
     "the simulator has no container runtime to fail": ("nri.requireExclusiveCPUs",),
@@ -525,7 +521,12 @@ IRRELEVANT = {
 
 
 def test_every_configuration_key_is_accounted_for() -> None:
-    patterns = [*CARRIED, *NOTED, *(pattern for group in IRRELEVANT.values() for pattern in group)]
+    patterns = [
+        *CARRIED,
+        *NOTED,
+        *OF_PLUGINS,
+        *(pattern for group in IRRELEVANT.values() for pattern in group),
+    ]
     matches = {
         key: [pattern for pattern in patterns if re.fullmatch(re.escape(pattern).replace(r"\*", ".*"), key)]
         for key in setting_names()
@@ -559,6 +560,12 @@ def test_from_node_names_the_attached_resources(attach, attached) -> None:
     config = config_with("relay", {"attach": attach, "accept": [VF]})
     section, _ = placement_section(config, pins=False, resources=[GPU, VF])
     assert section.get("attached") == attached
+    assert {"name": VF, "relay": {}} in section["resources"]
+
+
+def test_from_node_carries_the_chooser() -> None:
+    section, _ = placement_section(config_with("resources[].relay.chooser", "numaplace"), pins=False)
+    assert section["resources"] == [{"name": GPU, "relay": {"chooser": "numaplace"}}]
 
 
 @pytest.mark.parametrize(("key", "value"), NOTED.items(), ids=NOTED)

@@ -6,8 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from daemon_site import PATIENT, VF, http_anywhere, pod, until
-from numaplace.config.values import GOALS
-from numaplace.core.model.names import MARKER
+from numaplace.core.model.names import GOALS, MARKER
 from numaplace.demo.emulator import ContainerSpec
 from steering_site import GIB, quiet, steering, steering_site
 from turn_requests import turn

@@ -9,6 +9,8 @@ import pytest
 from demo.emulator.smallplugin import SmallPlugin, device
 from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
 from doubles.host import FakeHost
+from numaplace.core.model.device import Device
+from numaplace.core.model.located import locate
 from numaplace.core.model.topology import NumaTopology
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, Sample
@@ -288,6 +290,13 @@ async def test_device_info_files_that_cannot_be_written(running, blocked, metric
 
 async def test_one_numa_node(patient):
     facts = await patient.facts(strategy="least-allocated")
-    report = Report(examine(replace(facts, topology=NumaTopology((0,), {0: frozenset(range(16))}))))
+    facts = replace(facts, topology=NumaTopology((0,), {0: frozenset(range(16))}), scans={})
+
+    def with_gpus(*ids):
+        located = {"nvidia.com/gpu": locate("nvidia.com/gpu", [Device(id_, ()) for id_ in ids])}
+        return Report(examine(replace(facts, positions=replace(facts.positions, located=located))))
+
+    assert "pack" in with_gpus("GPU-a", "GPU-b").one("numa", Level.OK, "one-numa-node").summary
+    report = with_gpus("GPU-a::0", "GPU-a::1")
     assert "sub-NUMA" in report.warning("numa", "one-numa-node").advice
     report.one("steering", Level.OK, "one-numa-node")

@@ -1,4 +1,4 @@
-"""One mock server, as nvidia-smi, lstopo and NCCL describe it.
+"""One mock server, as nvidia-smi, rocm-smi, lstopo and NCCL describe it.
 
 A layout has a text for each NUMA node, and in it a word for each root port. ``G`` is a GPU and ``N`` a NIC;
 a ``-`` separates the switches below one root port. So ``GN-N G`` has a GPU with one NIC at PIX and one at
@@ -40,15 +40,41 @@ def cards_of(layout: Sequence[str]) -> list[Card]:
     ]
 
 
-def smi(layout: Sequence[str]) -> str:
-    """Return the matrix as the program prints it. All GPUs have NVLinks."""
+def _are_linked(one: Card, other: Card, links: str | None) -> bool:
+    """``links`` has a word with the GPUs' numbers for each bridge, such as ``02 13``; ``None`` links all."""
+    numbers = {one.name[-1], other.name[-1]}
+    return one.is_gpu and other.is_gpu and (links is None or any(map(numbers.issubset, links.split())))
+
+
+def rocm_smi(layout: Sequence[str], links: str | None = None) -> str:
+    gpus = [card for card in cards_of(layout) if card.is_gpu]
+    lines = [f"{' ROCm System Management Interface ':=^80}"]
+    for title, cells in {"Weight": ("40", "15"), "Hops": ("2", "1"), "Link Type": ("PCIE", "XGMI")}.items():
+        lines += [
+            f" {title} between two GPUs ".center(80, "="),
+            " " * 7 + "".join(f"{gpu.name:13}" for gpu in gpus),
+        ]
+        for gpu in gpus:
+            row = ("0" if other is gpu else cells[_are_linked(gpu, other, links)] for other in gpus)
+            lines.append(f"{gpu.name:7}" + "".join(f"{cell:13}" for cell in row))
+        lines.append("")
+    lines.append(f"{' Numa Nodes ':=^80}")
+    for number, gpu in enumerate(gpus):
+        lines += [
+            f"GPU[{number}]\t\t: (Topology) Numa {key}: {gpu.position[0]}" for key in ("Node", "Affinity")
+        ]
+    return "\n".join((*lines, f"{' End of ROCm SMI Log ':=^80}\n"))
+
+
+def smi(layout: Sequence[str], links: str | None = None) -> str:
+    """Return the matrix as the program prints it."""
     cards = sorted(cards_of(layout), key=lambda card: not card.is_gpu)
     names = "\t".join(card.name for card in cards)
     lines = [f"\t\x1b[4m{names}\tCPU Affinity\tNUMA Affinity\tGPU NUMA ID\x1b[0m"]
     for card in cards:
         node = card.position[0]
         cells = [
-            " X " if other is card else "NV18" if card.is_gpu and other.is_gpu else card.level(other)
+            " X " if other is card else "NV18" if _are_linked(card, other, links) else card.level(other)
             for other in cards
         ]
         affinities = f"{32 * node}-{32 * node + 31}\t{node}\t\tN/A" if card.is_gpu else "\t\t\t"

@@ -69,7 +69,7 @@ steps: [{create: {name: p, containers: [{name: c, example.com/a: 1}]}}]
     assert "needs a NUMA node with CPUs" in found["nri least-allocated"][0]
     out = io.StringIO()
     assert main(["simulate", str(file), "--compare"], Console(out=out, env={})) == 0
-    assert "nri, least-allocated: not possible here: " in out.getvalue()
+    assert "nri, spread: not possible here: " in out.getvalue()
 
 
 @pytest.mark.parametrize("more", [["--from-node", "x.yaml"], ["--from-node", "--compare"], [], ["--compare"]])
@@ -140,4 +140,4 @@ def test_the_table_says_why_pods_were_not_steered(tmp_path):
     file, out = tmp_path / "s.yaml", io.StringIO()
     file.write_text((EXAMPLES / "scenario-steering.yaml").read_text().replace("mode: always", "mode: auto"))
     assert main(["simulate", str(file), "--compare", "--runs", "1"], Console(out=out, env={})) == 0
-    assert "least-allocated: not steered: several-sizes (3 pods); see " in out.getvalue()
+    assert "spread: not steered: several-sizes (3 pods); see " in out.getvalue()

@@ -10,7 +10,7 @@ import textwrap
 from itertools import combinations
 
 import pytest
-from doubles.topology_files import cards_of, lstopo, nccl, smi
+from doubles.topology_files import cards_of, lstopo, nccl, rocm_smi, smi
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.model.pci import level_between, site_of
@@ -19,6 +19,7 @@ from numaplace.simulate.scenario.load import parse_scenario
 GPU, NIC = "nvidia.com/gpu", "example.com/nic"
 SMALL, RAILS = ["GN", "GN"], ["GN GN GN GN"] * 2
 SMI, LSTOPO, NCCL = smi(SMALL), lstopo(SMALL), nccl(SMALL)
+ROCM = rocm_smi(SMALL)
 each_format = pytest.mark.parametrize("write", [smi, lstopo, nccl])
 
 
@@ -44,7 +45,7 @@ def read(run):
     def document(content):
         code, out, notes = run(content, "-o", "json")
         assert code == 0, notes
-        return json.loads(out), notes
+        return json.loads(out), " ".join(notes.split())
 
     return document
 
@@ -80,7 +81,7 @@ def test_the_scenario_has_the_machines_cpus_devices_and_levels(write, seed, run)
             assert level.label == cards[first.id].level(cards[second.id])
 
 
-@each_format
+@pytest.mark.parametrize("write", [smi, rocm_smi, lstopo, nccl])
 @pytest.mark.parametrize(
     "pasted",
     [
@@ -184,8 +185,19 @@ def test_lstopo_gives_memory_cores_and_distances(read):
         (NCCL.replace(' class="0x020700"', ""), [0, 1], "without a class: 0000:11:00.0"),
         (SMI + smi(RAILS), [0, 1, 0, 1], "2 matrices"),
         (lstopo(["G N"]), [0, 0], "host.topologyFile"),
+        (ROCM[ROCM.index(" Numa Nodes") :], [0, 1], "no link types"),
+        (re.sub("Affinity: .", "Affinity: -1", ROCM), [None] * 2, "is unknown"),
     ],
-    ids=["one-mask", "no-numaid", "two-hosts", "no-class", "two-matrices", "flat-bus"],
+    ids=[
+        "one-mask",
+        "no-numaid",
+        "two-hosts",
+        "no-class",
+        "two-matrices",
+        "flat-bus",
+        "only-numa",
+        "no-affinity",
+    ],
 )
 def test_what_is_assumed_or_ignored_gets_a_note(text, nodes, note, read):
     scenario, notes = read(text)
@@ -207,23 +219,80 @@ def test_pods_take_all_gpus_and_their_share_of_the_near_nics(layout, expected, r
     assert requests(read(smi(layout))[0], GPU, NIC) == expected
 
 
+GAIN, NO_GAIN = "Gain with goal: pack", "No gain with goal: pack"
+MISSED_LINK = rf"{GAIN}: Containers that miss a link between their GPUs: 0 instead of 0\.[5-8]\. On request"
+ANSWERS = {
+    "rails": (
+        lstopo(RAILS),
+        rf"{GAIN}, for GPUs alone: Split containers: 0 instead of (1|0\.9)\. Gain if .* exclusive NICs.*"
+        r"near NIC: 0 instead of [456].*shared RDMA",
+    ),
+    "only-nics-gain": (smi(["GN GN GN GN"]), rf"{NO_GAIN}, for GPUs alone.* Gain if .*shared RDMA"),
+    "no-nics": (lstopo(["GG", "GG"]), rf"{GAIN}: Split containers: 0 instead of 0\.\d\. On request"),
+    # Packing spares the larger NUMA node, the only one that can hold the last pod.
+    "unequal": (lstopo(["GGG", "G"]), rf"{GAIN}: Split containers: 0 instead of 0\."),
+    # numaplace does not learn XGMI links, so here that breaks both pairs.
+    "loss": (rocm_smi(["GGG", "G"], "01 23"), rf"{GAIN}: Split.* Loss with .* a link .*: 1 instead of 0\."),
+    "one-switch": (lstopo(["GGGGNNNN"]), NO_GAIN),
+    "amd": (lstopo(["GGGG"] * 2).replace("10de", "1002"), NO_GAIN),
+    "rocm-smi": (rocm_smi(["GGGG"] * 2), NO_GAIN),
+    "bridges-across-numa": (smi(["G"] * 4, "01 23"), MISSED_LINK),
+    "crossed-bridges": (smi(["G G G G"], "02 13"), MISSED_LINK),
+    "vfs": (lstopo(["N", "N"]), r"Gain with goal: spread.*example.com/vf: 0 % instead of"),
+    "no-devices": (lstopo(["", ""]), "No gain"),
+}
+
+
+@pytest.mark.parametrize("machine", ANSWERS)
+def test_the_comparison_begins_with_the_answer_and_fits_100_columns(machine, run):
+    text, answer = ANSWERS[machine]
+    code, out, notes = run(text, "--compare", "--runs", "20")
+    assert code == 0
+    assert re.match(answer, " ".join(out.split()))
+    assert max(map(len, (out + notes).splitlines())) <= 100
+
+
+def test_the_machine_is_drawn_and_verbose_adds_the_tables(run):
+    brief, verbose = (run(smi(["GG", "GG"]), "--compare", *more)[1] for more in ((), ["--verbose"]))
+    assert re.search(r"RESOURCE +without numaplace +pack\n", brief)
+    assert [cell.count("C") for cell in re.findall(r"\[(..)\]", brief)] == [1, 0, 1, 2]
+    assert verbose.startswith(brief.rpartition("]")[0])
+    assert ("SETTING" in brief, "SETTING" in verbose) == (False, True)
+
+
+NCCL_DUMP = NCCL.replace(
+    '0x030200"/>', '0x030200"><gpu><nvlink target="0000:12:00.0" count="4"/></gpu></pci>', 1
+)
+
+
 @pytest.mark.parametrize(
-    ("layout", "conclusion"),
+    ("text", "links"),
     [
-        (RAILS, r"Gain with goal: pack.*near NIC: 0 instead of [456].*Split containers: 0 instead of [23]"),
-        (["GG", "GG"], r"Gain with goal: pack \(most-allocated\)\. Split containers: 0 instead of 0\."),
-        # Packing spares the larger NUMA node, the only one that can hold the last pod.
-        (["GGG", "G"], r"Gain with goal: pack.*Split containers: 0 instead of 0\."),
-        (["GGGGNNNN"], "No gain"),
-        (["N", "N"], r"Gain with goal: spread.*example.com/vf: 0 % instead of"),
-        (["", ""], "No gain"),
+        (smi(["GG", "GG"]), [(GPU, "GPU0 GPU1 GPU2 GPU3", 18)]),
+        (smi(["GG", "GG"], "01 12"), [(GPU, "GPU0 GPU1", 18), (GPU, "GPU1 GPU2", 18)]),
+        (rocm_smi(["GG", "GG"], "13"), [("amd.com/gpu", "GPU1 GPU3", 1)]),
+        (NCCL_DUMP, [(GPU, "0000:10:00.0 0000:12:00.0", 4)]),
+    ],
+    ids=["nvswitch", "chain", "xgmi", "nccl"],
+)
+def test_the_scenario_has_the_links_between_gpus(text, links, read):
+    found = read(text)[0]["node"]["links"]
+    assert [(one["resource"], " ".join(one["ids"]), one["count"]) for one in found] == links
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "cpus"),
+    [
+        ("0,2,4,6,8,10", "1,3,5,7,9,11", "0-31"),
+        ("0,4,8,12,16", "2,6,10,14,18", "0-31"),
+        ("0,2,4,6", "1,3,5,7", "0,2,4,6"),
+        ("0,2,4,6,8,10,12,14", "1,3,5,7,9,11,13,15", "0,2,4,6,8,10,12,14"),
+        ("0-55,112-167", "56-111,168-223", "0-55,112-167"),
     ],
 )
-def test_the_comparison_ends_with_the_gain(layout, conclusion, run):
-    code, out, _ = run(lstopo(layout), "--compare", "--runs", "20")
-    assert (code, "rejected" in out) == (0, False)
-    assert re.match(conclusion, out.splitlines()[-2])
-    assert out.splitlines()[-1].startswith("nri.mode")
+def test_a_shortened_cpu_list_gets_a_note_and_an_assumed_size(first, second, cpus, read):
+    scenario, notes = read(SMI.replace("0-31", first).replace("32-63", second))
+    assert (scenario["node"]["numaNodes"][0]["cpus"], "shortens" in notes) == (cpus, cpus != first)
 
 
 @each_format
@@ -235,10 +304,12 @@ def test_the_saved_scenario_compares_as_the_file_does(write, run, tmp_path):
     assert any(note.startswith("Gain") for note in direct["notes"])
 
 
-@pytest.mark.parametrize("text", [SMI, smi(["G", "G"]), LSTOPO, NCCL], ids=["smi", "gpus", "lstopo", "nccl"])
+@pytest.mark.parametrize(
+    "text", [SMI, smi(["G", "G"]), ROCM, LSTOPO, NCCL], ids=["smi", "gpus", "rocm", "lstopo", "nccl"]
+)
 def test_a_truncated_file_is_rejected(text, run):
     # A part of the last N/A is enough, because that column is not used.
-    needed = text.partition("Legend")[0].rstrip().removesuffix("/A")
+    needed = re.split("Legend|=+ End", text)[0].rstrip().removesuffix("/A")
     lengths = range(len(needed) - 1, 0, -(1 + len(needed) // 100))
     assert [length for length in lengths if run(needed[:length])[:2] != (2, "")] == []
 
@@ -265,6 +336,10 @@ INVALID = {
     ':3: GPU1: CPU Affinity: invalid value "63-32"': SMI.replace("32-63", "63-32"),
     ":2: GPU0 has 2 cells": SMI.replace("\tPIX", "\nPIX"),
     ":4: the row of NIC0 is missing": re.sub("\nNIC0.*", "", SMI),
+    ':14: GPU0 to GPU1: invalid value "OK"': ROCM.replace("XGMI", "OK"),
+    ':15: GPU1 to GPU0: invalid value "XGMI"': ROCM.replace("XGMI", "PCIE", 1),
+    ':21: GPU1: Numa Affinity: invalid value "64"': ROCM.replace("Affinity: 1", "Affinity: 64"),
+    "the output of one machine": ROCM + rocm_smi(["GG"]),
 }
 
 
@@ -276,6 +351,8 @@ def test_an_invalid_file_is_named_with_the_cause(message, run, tmp_path):
     assert message in err
 
 
-@pytest.mark.parametrize("more", [["--from-node"], ["other.yaml"], ["--runs", "5"], ["--seed", "1"]])
+@pytest.mark.parametrize(
+    "more", [["--from-node"], ["other.yaml"], ["--runs", "5"], ["--seed", "1"], ["--verbose"]]
+)
 def test_options_that_would_have_no_effect_are_rejected(more, run):
     assert run(SMI, *more)[:2] == (2, "")

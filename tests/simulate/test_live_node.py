@@ -93,7 +93,7 @@ def test_settings_of_the_daemon():
     assert found.document["placement"] == {
         "strategy": "most-allocated",
         "enforcement": "preferred",
-        "resources": [{"name": A, "strategy": "least-allocated"}],
+        "resources": [{"name": A, "relay": {}, "strategy": "least-allocated"}],
     }
 
 

@@ -64,7 +64,7 @@ def test_a_resource_has_its_own_strategy(enforcement):
 def test_a_column_of_a_comparison_has_one_strategy():
     played = scenario(resources=OWN)
     columns = {found.setting.title: found for found in compare(played, settings_for(played), runs=1, seed=0)}
-    assert columns["most-allocated"].spreads != columns["least-allocated"].spreads
+    assert columns["pack"].spreads != columns["spread"].spreads
 
 
 def test_a_resource_without_topology():

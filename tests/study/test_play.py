@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-import operator
-import random
 from pathlib import Path
 
 import pytest
 from effort import part, sample
-from numaplace.core.model.names import CPU, DeviceId, Strategy
+from numaplace.core.model.names import CPU, Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement
-from numaplace.simulate.vendor_choice import best_linked_first
-from yaml_text import read_yaml
 
 from study.arms import Arm, arms_for
-from study.best_linked import best_linked, by_numa_node
 from study.fate import ADMITTED, Fate
 from study.measures import measure
 from study.play import play
@@ -53,27 +48,6 @@ def test_the_lowest_id_breaks_an_empty_node_that_packing_keeps() -> None:
     )
     assert fates(GPUS, STOCK, *jobs)[3] is Fate.FRAGMENTED
     assert fates(GPUS, PACKING, *jobs)[3] is Fate.ALIGNED
-
-
-@pytest.mark.parametrize(("numa_nodes", "relation"), [(2, operator.eq), (4, operator.le)])
-def test_the_baseline_of_assess_is_as_good_as_the_best_linked_set(numa_nodes, relation) -> None:
-    node_of = {DeviceId(str(number)): number % numa_nodes for number in range(8)}
-    chance = random.Random(numa_nodes)
-    for _ in range(100):
-        offered = chance.sample(sorted(node_of), chance.randint(1, 8))
-        size = chance.randint(1, len(offered))
-        quick = best_linked_first(offered, (), size=size, masks=node_of)[:size]
-        exact = best_linked(offered, (), size, link=by_numa_node(node_of))
-        assert relation(*(len({node_of[gpu] for gpu in one}) for one in (quick, exact))), (offered, size)
-
-
-def test_the_best_linked_gpus_are_those_of_nvidias_own_code() -> None:
-    cases = read_yaml((CASES / "study/best_linked.yaml").read_text())
-    for case in cases:
-        node_of = {DeviceId(str(number)): node for number, node in enumerate(case["nodes"])}
-        required = [DeviceId(str(one)) for one in case["required"]]
-        found = best_linked(tuple(node_of), required, case["size"], link=by_numa_node(node_of))
-        assert sorted(map(int, found)) == sorted(case["set"]), case
 
 
 def test_nvidias_plugin_keeps_a_job_together_where_chance_does_not() -> None:

@@ -17,7 +17,7 @@ can confine the daemons' permission to patch nodes.
 {{- $found := "" -}}
 {{- range include "numaplace.daemonSets" . | fromJsonArray -}}
 {{- if and (include "numaplace.cluster" .config) (eq (toString (.config.cluster).fitLabels) "true") (ne $found "pack") -}}
-{{- $found = eq (toString .config.strategy) "most-allocated" | ternary "pack" "spread" -}}
+{{- $found = has .config.strategy (list "most-allocated" "pack") | ternary "pack" "spread" -}}
 {{- end -}}
 {{- end -}}
 {{- $found -}}

@@ -68,7 +68,7 @@ type: {{ if or (include "numaplace.sriov" $config) (include "numaplace.nri" $con
 {{- define "numaplace.warnings" -}}
 {{- $goal := include "numaplace.goal.strategy" . }}
 {{- $gate := include "numaplace.gate" . | fromJson }}
-{{- if and $goal (not (kindIs "invalid" .Values.config.strategy)) (ne $goal (toString .Values.config.strategy)) }}
+{{- if and $goal (not (kindIs "invalid" .Values.config.strategy)) (not (has .Values.config.strategy (list $goal .Values.goal))) }}
 - goal: config.strategy is {{ .Values.config.strategy | default "none" }}, and overrides it.
 {{- end }}
 {{- if and $goal (not $gate.enabled) }}

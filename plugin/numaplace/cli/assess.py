@@ -21,9 +21,9 @@ from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measure
 from numaplace.cli.table import BOLD, filled, paint
 from numaplace.cli.unknowns import Unknowns, gaps_of
 from numaplace.cli.upgrade_command import upgrade_lines
-from numaplace.config import values as chart
 from numaplace.config.yamlfile.document import yaml_text
-from numaplace.core.model.names import MARKER, ResourceName, Strategy
+from numaplace.core.model.located import packable_gpus
+from numaplace.core.model.names import GOALS, MARKER, ResourceName, Strategy
 from numaplace.core.model.text import counted, listed
 from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.measures import Measures, combined, measure
@@ -41,7 +41,6 @@ from numaplace.simulate.assessment import (
 )
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
-from numaplace.simulate.vendor_choice import NVIDIA_GPU
 from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
@@ -50,16 +49,20 @@ TIMEOUT_SECONDS = 60
 PROGRESS_SECONDS = 3.0
 ESTIMATE = (
     "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
-    "gaps that terminated pods leave. Without numaplace, NVIDIA's plugin is assumed to take the best-linked "
-    "GPUs, and other devices are random."
+    "gaps that terminated pods leave. Models stand for the GPU plugins of NVIDIA, AMD and Intel, with "
+    "equal links between all GPUs. Without numaplace, other devices are random."
 )
 POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and the right values depend on it. To find out why, run:\n"
     "  kubectl numaplace doctor {node}"
 )
 NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
+ONE_NUMA_NODE = (
+    "With one NUMA node no container is split, but packing keeps linked GPUs and whole nodes free for large "
+    "pods. The replay does not measure that."
+)
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
-GOALS = {strategy: goal for goal, strategy in chart.GOALS.items()}
+GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 OLD_KUBELET = (
@@ -177,12 +180,12 @@ def parser() -> ArgumentParser:
         "Shows how many containers are split over NUMA nodes and how unevenly the NUMA nodes are used.\n"
         "Then replays the running pods under each setting that the nodes allow, and prints the helm\n"
         "command for the best one. It changes nothing, and works with daemons that only observe.",
-        epilog="example: numaplace assess --strategy least-allocated",
+        epilog="example: numaplace assess --strategy spread",
     )
     add_fleet_options(made)
     made.add_argument(
         "--strategy",
-        choices=[str(strategy) for strategy in STRATEGIES],
+        choices=[*GOALS, *map(str, STRATEGIES)],
         help="print the values for this strategy (default: the one with the best replay)",
     )
     made.add_argument(
@@ -234,7 +237,8 @@ def main(argv: Sequence[str], console: Console) -> int:
                     FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
                 )
             del group.sample[arguments.sample :]
-    strategies = (Strategy(arguments.strategy),) if arguments.strategy else STRATEGIES
+    named = arguments.strategy
+    strategies = (GOALS.get(named) or Strategy(named),) if named else STRATEGIES
     rollouts = parse_rollouts(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
     vendors = {vendor for group in groups.values() for vendor in group.vendors}
     redirection = Redirection(tuple(sorted(vendors)), mixed)
@@ -272,10 +276,11 @@ def _may_need_gate(state: State | None) -> bool:
 
 
 def _has_choice(state: State, view: NodeView) -> bool:
-    """Return whether placement can matter. On one NUMA node only pairs do, also those that are unknown."""
+    """Return whether placement can matter. On one NUMA node only GPUs and pairs do, also unknown ones."""
     return (
         len(view.topology.nodes) > 1
         or bool(gpu_nics(view.snapshot, view.located))
+        or bool(packable_gpus(view.located))
         or any(gaps_of(state, view))
     )
 
@@ -283,7 +288,8 @@ def _has_choice(state: State, view: NodeView) -> bool:
 def _observed(state: State, view: NodeView) -> ObservedNode:
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in state.pods}
     created |= {(pod.namespace, pod.name): pod.created_seconds for pod in state.unpinned}
-    return ObservedNode(view, {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}, created)
+    unpinned = {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}
+    return ObservedNode(view, unpinned, created, state.plugins.vendors if state.plugins else {})
 
 
 def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
@@ -351,7 +357,7 @@ def _assess(
 
 def _values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
     group, redirection = assessed.group, assessed.redirection
-    values: dict[str, Any] = {"goal": GOALS[setting.strategy]}
+    values: dict[str, Any] = {"goal": GOAL_OF[setting.strategy]}
     if setting.enforcement is Enforcement.NRI:
         values["config"] = {"nri": {"mode": "exclusive"}}
     # In a mixed cluster, these values would end a redirection that already works.
@@ -403,7 +409,7 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
     yield _prose("\n".join(lines))
     if assessed.results:
         columns = {"now": assessed.before}
-        columns |= {_title(one, kind): found for one, found in assessed.results.items()}
+        columns |= {_title(one): found for one, found in assessed.results.items()}
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
         yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
 
@@ -420,7 +426,7 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         return
     settled = assessed.settled
     if not settled:
-        yield f'use "{_title(advice, kind)}". {_gain(assessed, advice)}'
+        yield f'use "{_title(advice)}". {_gain(assessed, advice)}'
     elif group.unknowns:
         yield "the placement is partly unknown."
     elif kind.foreign and not kind.aligns:
@@ -430,7 +436,7 @@ def _advice(assessed: Assessed) -> Iterator[str]:
     for setting, nodes in group.active.items():
         where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
         but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved and not where else ""
-        yield f'"{_title(setting, kind)}" is already active{where}{but}.'
+        yield f'"{_title(setting)}" is already active{where}{but}.'
     if not settled:
         switches = not group.unserved and any(
             one.enforcement is advice.enforcement and nodes == len(group.names)
@@ -484,8 +490,10 @@ def _limits(group: Group) -> Iterator[str]:
 
 def _gain(assessed: Assessed, advice: Setting) -> str:
     """Return the first count that differs from the replay's baseline, else an imbalance that falls."""
+    kind = assessed.group.kind
+    packs_nodes = kind.one_numa_node and kind.has_gpus and advice.strategy is Strategy.MOST_ALLOCATED
     if not (results := assessed.results):
-        return NO_REPLAY
+        return ONE_NUMA_NODE if packs_nodes else NO_REPLAY
     alone, placed = next(found for one, found in results.items() if one.by_chance), results[advice]
     gaps = ((name, gap, placed.imbalance.get(name, 0)) for name, gap in alone.imbalance.items())
     for measured, before, after in (
@@ -498,15 +506,17 @@ def _gain(assessed: Assessed, advice: Setting) -> str:
     ):
         if round(after, 1) != round(before, 1):
             return f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
+    if packs_nodes:
+        return ONE_NUMA_NODE
     return (
         "The gain is unknown." if assessed.group.unknowns else "It would not improve the pods that run now."
     )
 
 
-def _title(setting: Setting, kind: NodeKind) -> str:
+def _title(setting: Setting) -> str:
     if setting.by_chance:
-        return "NVIDIA's plugin alone" if NVIDIA_GPU in kind.resources else setting.title
-    goal = GOALS.get(setting.strategy, "no goal")
+        return setting.title
+    goal = GOAL_OF.get(setting.strategy, "no goal")
     return f"{goal} with NRI" if setting.enforcement is Enforcement.NRI else goal
 
 

@@ -7,13 +7,15 @@ from typing import Any
 
 from numaplace.cli.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.outcome import percent
-from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, paint, render_table
+from numaplace.cli.table import BOLD, NOTHING, YELLOW, amount, filled, paint, render_table
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.names import CPU
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.state.measures import Measures
+from numaplace.simulate.plugins.choice import baseline_text
 from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.comparison import Compared
@@ -40,6 +42,7 @@ def comparison_tables(
             f"{paint('The node after the last step', BOLD, colour=colour)}\n"
             f"{measures_table(rows, colour=colour)}",
             LEGEND,
+            filled(baseline_text(scenario.machine.located)),
             *(_not_steered(one) for one in shown if one.not_steered),
         ]
     else:
@@ -47,7 +50,7 @@ def comparison_tables(
     parts += [
         f"{one.setting.title}: not possible here: {'; '.join(one.problems)}" for one in found if one.problems
     ]
-    return "\n\n".join(parts)
+    return "\n\n".join(filter(None, parts))
 
 
 def _not_steered(compared: Compared) -> str:
@@ -58,7 +61,7 @@ def _not_steered(compared: Compared) -> str:
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
     headings = ("POD", "REQUEST", *(one.setting.title.replace(", ", ",\n") for one in found))
     columns = [{(one.step, one.container): one for one in compared.spreads} for compared in found]
-    kinds = {name: device.kind for name, devices in scenario.machine.devices.items() for device in devices}
+    kinds = kinds_of(scenario.machine.located)
     rows = []
     for number, step in enumerate(scenario.steps):
         if not isinstance(step, Create):
@@ -113,13 +116,16 @@ def _nodes(nodes: tuple[int, ...], *, paired: bool, colour: bool) -> str:
 
 
 def _summary(found: Sequence[Compared], *, colour: bool) -> str:
-    headings = ("SETTING", "CONTAINERS ADMITTED", "ON ONE NUMA NODE")
+    headings: tuple[str, ...] = ("SETTING", "CONTAINERS ADMITTED", "ON ONE NUMA NODE")
+    if links := any(one.poorly_linked for one in found):
+        headings += ("MISSING A GPU LINK",)
     rows = []
     for one in found:
         every = len(one.spreads) * one.runs
         admitted = sum(spread.admitted for spread in one.spreads)
         whole = sum(spread.on_one_node for spread in one.spreads)
-        rows.append((one.setting.title, percent(admitted, every), percent(whole, every)))
+        counts = [admitted, whole, *([round(one.poorly_linked * one.runs)] if links else [])]
+        rows.append((one.setting.title, *(percent(count, every) for count in counts)))
     return render_table(headings, rows, right=headings[1:], colour=colour)
 
 
@@ -137,4 +143,5 @@ def _setting(one: Compared, seed: int) -> Iterator[tuple[str, Any]]:
     yield "containers", list(map(spread_document, one.spreads))
     yield "always", one.setting.always
     yield "measures", None if one.problems else measures_document(one.measures)
+    yield "containersMissingLink", None if one.problems else round(one.poorly_linked, 2)
     yield "notSteered", {str(reason): pods for reason, pods in one.not_steered.items()}

@@ -15,7 +15,7 @@ LEGEND = (
     "IMBALANCE: the used share of the fullest NUMA node minus that of the emptiest."
 )
 GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT", "FAR\nNICS")
-_LABEL_COLUMNS, _CELL_COLUMNS = 28, 8
+_LABEL_COLUMNS, _CELL_COLUMNS = 27, 8
 """With six settings, a turned table then has at most 100 columns."""
 
 
@@ -54,7 +54,9 @@ def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool =
     ]
     if turned:
         labels = (textwrap.fill(heading, _LABEL_COLUMNS, subsequent_indent="  ") for heading in headings)
-        columns = ([textwrap.fill(cell, _CELL_COLUMNS) for cell in row] for row in cells)
+        columns = (
+            [textwrap.fill(cell, _CELL_COLUMNS, break_long_words=False) for cell in row] for row in cells
+        )
         headings, *cells = zip(labels, *columns, strict=True)
     return render_table(headings, cells, right=headings[1:], colour=colour)
 

@@ -146,7 +146,10 @@ def _why(container: ContainerResult) -> str:
     if by_plugin:
         return by_plugin
     if by_chance(container):
-        return "random"
+        reasons = (
+            "vendor's plugin" if name in container.with_preference else "random" for name in container.devices
+        )
+        return ", ".join(dict.fromkeys(reasons))
     if container.rule is None or not container.candidates:
         return NOTHING
     if len(container.candidates) == 1:
@@ -160,7 +163,7 @@ def _why(container: ContainerResult) -> str:
 
 
 def by_chance(container: ContainerResult) -> bool:
-    """Return whether the kubelet took devices of any NUMA node, in no order: nobody had a preference."""
+    """Return whether neither numaplace nor the Topology Manager narrowed the kubelet's random offer."""
     return bool(container.devices) and container.affinity is None and not container.placements
 
 

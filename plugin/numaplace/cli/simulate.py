@@ -6,27 +6,39 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from numaplace.cli.comparison import comparison_document, comparison_tables
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.doctor import add_kubelet_option
-from numaplace.cli.gain import gain_sentences
+from numaplace.cli.gain import gain_sentences, picture, settings_of
 from numaplace.cli.inspect_output import reserved_text
 from numaplace.cli.inspection import add_node_options
 from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_table, summary
 from numaplace.cli.progress import Progress
+from numaplace.cli.table import filled
+from numaplace.core.model.text import counted
+from numaplace.simulate.plugins.choice import baseline_text
 from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.records import Create, Scenario
-from numaplace.simulate.simulator.chance import random_picks, spreads
-from numaplace.simulate.simulator.comparison import affordable_runs, compare, settings_for
+from numaplace.simulate.simulator.chance import spreads
+from numaplace.simulate.simulator.comparison import Compared, Setting, affordable_runs, compare, settings_for
 from numaplace.simulate.simulator.document import run_document, spreads_document
 from numaplace.simulate.simulator.replay import replayed
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import simulate
-from numaplace.util.errors import InputError
+from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
+if TYPE_CHECKING:
+    from numaplace.simulate.topology.write import TopologyScenario
+
 COMPARED_RUNS = 100
+TERMS = (
+    "A split container uses more NUMA nodes than it needs. The figures without numaplace are means of "
+    "{runs}, and a typical run is drawn."
+)
+MORE = "--verbose adds the tables of all settings."
 
 
 def parser() -> ArgumentParser:
@@ -46,7 +58,7 @@ def parser() -> ArgumentParser:
     made.add_argument(
         "--compare",
         action="store_true",
-        help="run it under several settings (the kubelet alone, each strategy, steering, the gate, NRI) and "
+        help="run it under several settings (without numaplace, each strategy, steering, the gate, NRI) and "
         "compare the placements; if no step creates a pod, replay the running pods",
     )
     made.add_argument(
@@ -54,7 +66,7 @@ def parser() -> ArgumentParser:
         metavar="N",
         type=int,
         help="run it N times with different random choices, and show the frequency of each outcome; with "
-        f"--compare, applies to the kubelet alone (default there: {COMPARED_RUNS}, or fewer)",
+        f"--compare, applies without numaplace (default there: {COMPARED_RUNS}, or fewer)",
     )
     made.add_argument(
         "--seed",
@@ -66,8 +78,14 @@ def parser() -> ArgumentParser:
         "--from-topology",
         metavar="FILE",
         type=Path,
-        help="print a scenario for the machine in FILE: the output of nvidia-smi topo -m or lstopo --of xml, "
-        "or an NCCL topology file; - is standard input. With --compare, run it and show the gain",
+        help="print a scenario for the machine in FILE: the output of nvidia-smi topo -m, rocm-smi "
+        "--showtopo or lstopo --of xml, or an NCCL topology file; - is standard input. With --compare, run "
+        "it and show the gain",
+    )
+    made.add_argument(
+        "--verbose",
+        action="store_true",
+        help="with --from-topology --compare, also show all settings' tables",
     )
     add_output_option(made)
     node = made.add_argument_group("a scenario of this node")
@@ -83,8 +101,8 @@ def parser() -> ArgumentParser:
 
 
 CHANCE = (
-    "Random: the kubelet takes arbitrary free devices, shown here as the lowest ids. --runs 100 shows the "
-    "frequency of each outcome."
+    "Random: the kubelet offers and takes free devices in arbitrary order, here the lowest ids first.\n"
+    "--runs 100 shows the frequency of each outcome."
 )
 
 
@@ -92,6 +110,8 @@ def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     if arguments.runs is not None and arguments.runs < 1:
         raise InputError(f"--runs: invalid value {arguments.runs}: must be at least 1")
+    if arguments.verbose and not arguments.compare:
+        raise InputError("--verbose needs --compare")
     if arguments.from_topology is not None:
         return _from_topology(arguments, console)
     if arguments.from_node:
@@ -109,9 +129,8 @@ def main(argv: Sequence[str], console: Console) -> int:
         return _compare(scenario, arguments, console)
     if arguments.runs:
         return _many(scenario, arguments, console)
-    answer = None if arguments.seed is None else random_picks(arguments.seed)
     with closing(Progress(console, len(scenario.steps))) as progress:
-        run = simulate(scenario, progress=progress, answer=answer)
+        run = simulate(scenario, progress=progress, seed=arguments.seed)
     if arguments.output != "table":
         console.say_result(run_document(run) | {"notes": scenario.notes}, arguments.output)
         return 0
@@ -151,40 +170,68 @@ def _from_topology(arguments: Namespace, console: Console) -> int:
     if not arguments.compare and (arguments.runs is not None or arguments.seed is not None):
         raise InputError("--from-topology: --runs and --seed need --compare")
     made = scenario_of(read_hardware(arguments.from_topology), source=str(arguments.from_topology))
-    if arguments.output == "table" and not arguments.compare:
+    if arguments.compare:
+        _show_gain(made, arguments, console)
+    elif arguments.output == "table":
         console.say(made.text().rstrip("\n"))
         return 0
-    for note in made.parsed.notes:
-        console.warn(f"note: {note}")
-    if not arguments.compare:
+    else:
         console.say_file(made.document, arguments.output)
-        return 0
-    if arguments.output == "table":
-        console.say(f"{made.title}\n")
-    return _compare(made.parsed, arguments, console, goal=made.goal)
+    console.flush()
+    for note in made.parsed.notes:
+        console.warn(filled(f"note: {note}", indent="  "))
+    return 0
 
 
-def _compare(scenario: Scenario, arguments: Namespace, console: Console, *, goal: str = "") -> int:
-    """Print the comparison. With a ``goal``, end with its gain."""
+def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -> None:
+    scenario, needed = made.parsed, settings_of(made.goal)
+    is_brief = arguments.output == "table" and not arguments.verbose
+    found = _run_settings(scenario, needed if is_brief else settings_for(scenario), arguments, console)
+    if problems := [problem for one in found if one.setting in needed[:2] for problem in one.problems]:
+        raise ScenarioError(tuple(dict.fromkeys(problems)))
+    without_nics = (
+        _run_settings(made.without_nics, needed[:2], arguments, console) if made.without_nics else ()
+    )
+    gain = tuple(gain_sentences(found, without_nics=without_nics, goal=made.goal))
+    if arguments.output != "table":
+        document = comparison_document(found, seed=arguments.seed or 0, now=None)
+        notes = (*scenario.notes, *(" ".join(sentence.split()) for sentence in gain))
+        console.say_result({**document, "notes": notes}, arguments.output)
+        return
+    parts = [
+        "\n".join(gain),
+        filled(f"{made.title} {made.story}"),
+        picture(scenario, found, goal=made.goal, colour=console.colour),
+        filled(TERMS.format(runs=counted(found[0].runs, "run"))),
+    ]
+    if is_brief:
+        parts.append(filled(f"{baseline_text(scenario.machine.located)} {MORE}".lstrip()))
+    else:
+        parts.append(comparison_tables(scenario, found, now=None, colour=console.colour))
+    console.say("\n\n".join(filter(None, parts)) + "\n")
+
+
+def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     now = None
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
-    affordable = affordable_runs(scenario)
-    runs, seed = arguments.runs or min(COMPARED_RUNS, affordable), arguments.seed or 0
-    settings = settings_for(scenario)
-    with closing(
-        Progress(console, sum(runs if one.by_chance else 1 for one in settings), fewest=1)
-    ) as progress:
-        found = tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress.advance))
-    gain = tuple(gain_sentences(found, goal=goal)) if goal else ()
+    found = _run_settings(scenario, settings_for(scenario), arguments, console)
     if arguments.output != "table":
-        document = comparison_document(found, seed=seed, now=now)
-        console.say_result({**document, "notes": (*scenario.notes, *gain)}, arguments.output)
+        document = comparison_document(found, seed=arguments.seed or 0, now=now)
+        console.say_result({**document, "notes": scenario.notes}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
-        if gain:
-            console.say("\n" + "\n".join(gain))
     return 0
+
+
+def _run_settings(
+    scenario: Scenario, settings: Sequence[Setting], arguments: Namespace, console: Console
+) -> tuple[Compared, ...]:
+    affordable = affordable_runs(scenario)
+    runs, seed = arguments.runs or min(COMPARED_RUNS, affordable), arguments.seed or 0
+    total = sum(runs if one.by_chance else 1 for one in settings)
+    with closing(Progress(console, total, fewest=1)) as progress:
+        return tuple(compare(scenario, settings, runs=runs, seed=seed, progress=progress.advance))
 
 
 def _many(scenario: Scenario, arguments: Namespace, console: Console) -> int:

@@ -48,11 +48,20 @@ def slots_of(snapshot: Snapshot) -> Slots:
     }
 
 
-def draw(columns: Mapping[str, Slots], *, split: Mapping[str, Collection[str]], colour: bool) -> str:
-    """Return the same NUMA nodes side by side, by title. ``split`` are each column's split pods."""
+def draw(
+    columns: Mapping[str, Slots],
+    *,
+    split: Mapping[str, Collection[str]],
+    colour: bool,
+    in_order: Sequence[str] = (),
+) -> str:
+    """Return the same NUMA nodes side by side, by title. ``split`` are each column's split pods.
+
+    The pods ``in_order`` get the letters from A on, instead of their initials.
+    """
     places = list(next(iter(columns.values())))
     drawn = [one for slots in columns.values() for one in slots.values() if len(one) <= MAX_SLOTS]
-    marks = _marks(dict.fromkeys(holder for one in drawn for holder in one))
+    marks = _marks(dict.fromkeys(holder for one in drawn for holder in one), in_order)
     labels = len("NUMA NODE    ") + max(len(resource) for _, resource in places) + len("    ")
     room = max(16, (WIDTH - labels) // len(columns) // 8 * 8 - 8)
     rows = [
@@ -70,11 +79,13 @@ def draw(columns: Mapping[str, Slots], *, split: Mapping[str, Collection[str]], 
     return f"{table}\n\n{_legend(marks)}" if marks else table
 
 
-def _marks(holders: Iterable[str]) -> dict[str, str]:
-    """Give each pod its initial, else the next unused letter, else ``OTHER``."""
-    marks = {}
-    unused = list(_LETTERS)
+def _marks(holders: Iterable[str], in_order: Sequence[str]) -> dict[str, str]:
+    """Give each other pod its initial, else the next unused letter, else ``OTHER``."""
+    marks = dict(zip(in_order, _LETTERS, strict=False))
+    unused = list(_LETTERS[len(marks) :])
     for holder in holders:
+        if holder in marks:
+            continue
         if holder in _MEANINGS:
             marks[holder] = holder
         elif unused:

@@ -38,7 +38,7 @@ from numaplace.config.yamlfile.names import (
 from numaplace.config.yamlfile.quantities import QUANTITY, duration
 from numaplace.config.yamlfile.readers import Leaf, ListOf
 from numaplace.core.managers.admission import Scope
-from numaplace.core.model.names import Chooser, ResourceName, Strategy
+from numaplace.core.model.names import GOALS, Chooser, ResourceName, Strategy
 from numaplace.core.model.pairs import CLOSENESS_AUTO, Closeness
 from numaplace.core.model.pod import PodOverride
 from numaplace.core.state.pods_fingerprint import FingerprintMethod
@@ -101,7 +101,7 @@ class ClusterMode(StrEnum):
     OFF = "false"
 
 
-_STRATEGY = choice(Strategy, also={"": Strategy.NONE}, note=" (empty is none)")
+_STRATEGY = choice(Strategy, also={"": Strategy.NONE, **GOALS}, note=", pack, spread (empty is none)")
 _PCI_ID = matching(r"[0-9a-fA-F]{4}", "four hexadecimal digits, such as 8086")
 _ACPI_INDEX = matching(r"[0-9]{1,10}", "a whole number, such as 101")
 _DRIVER = matching(r"[A-Za-z0-9_-]{1,63}", "a driver's name, such as vfio-pci")

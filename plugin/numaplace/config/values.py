@@ -9,14 +9,13 @@ from numaplace.config.schema import Config
 from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null, text_at
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import BOOL, matching
-from numaplace.core.model.names import Strategy
+from numaplace.core.model.names import GOALS
 from numaplace.core.model.vendors import redirections
 from numaplace.util.errors import Problems
 
 GATE_ACCOUNT = "numaplace/numaplace-gate"
 """The gate's service account in the documented release. Only Helm knows the real names."""
 
-GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
 VENDORS = {name: redirection.accept for name, redirection in redirections().items()}
 """The resources that each name in ``relay.vendors`` stands for."""
 GOAL = matching("(observe|pack|spread)?", "observe, pack or spread")

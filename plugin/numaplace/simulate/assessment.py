@@ -16,22 +16,22 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import Plugins, State
 from numaplace.config.accept import accepted
 from numaplace.config.values import VENDORS
-from numaplace.core.model.located import kind_of, kinds_of
+from numaplace.core.model.located import NOT_LOCATED, kind_of, kinds_of, packable_gpus
 from numaplace.core.model.names import CPU, PodKey, ResourceName, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse
+from numaplace.core.model.vendors import KNOWN_PLUGINS, redirections
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import scenario_of
-from numaplace.simulate.scenario.records import Enforcement, Scenario
+from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.comparison import Setting, with_setting
 from numaplace.simulate.simulator.replay import as_guaranteed, replayed
 from numaplace.simulate.simulator.run import simulate
-from numaplace.simulate.vendor_choice import NVIDIA_GPU, without_numaplace
 
 RUNS = 5
 """Replays of each node under a setting in which chance has a part."""
@@ -56,15 +56,20 @@ class NodeKind:
     has_gpus: bool
     unlocated_gpus: bool
     unattachable: tuple[ResourceName, ...]
+    one_numa_node: bool
     foreign: tuple[ResourceName, ...] = ()
 
     @classmethod
     def of(cls, state: State, view: NodeView) -> NodeKind:
         snapshot = view.snapshot
+        one_numa_node = len(view.topology.nodes) == 1
+        # The firmware of such machines often names no NUMA node for a device.
+        gpus = packable_gpus(view.located) if one_numa_node else ()
         resources = tuple(
             name
             for name in sorted(snapshot.device_states)
-            if name not in state.claimed and any(device.mask for device in snapshot.devices(name).values())
+            if name not in state.claimed
+            and (name in gpus or any(device.mask for device in snapshot.devices(name).values()))
         )
         policy = str(view.policy.name) if view.policy else ""
         unlocated = without_numa_node(view.located, view.topology)
@@ -77,6 +82,7 @@ class NodeKind:
             has_gpus=any(kind_of(name, kinds_of(view.located)) is DeviceKind.GPU for name in resources),
             unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
             unattachable=tuple(name for name in resources if name not in attachable),
+            one_numa_node=one_numa_node,
         )
         chosen = {*state.served, *(plugins.vendors.keys() & attachable), *kind.redirected(state)}
         return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
@@ -90,10 +96,11 @@ class NodeKind:
         """
         if self.policy != PolicyName.NONE:
             return {}
+        undone = {vendor for vendor, redirection in redirections().items() if redirection.needs_policy}
         return {
             name: vendor
             for name, vendor in plugins_of(state).vendors.items()
-            if name in self.unattachable and vendor and (vendor != "sriov" or name in state.served)
+            if name in self.unattachable and vendor and (vendor not in undone or name in state.served)
         }
 
     @property
@@ -132,11 +139,15 @@ def plugins_of(state: State) -> Plugins:
 
 @dataclass(frozen=True, slots=True)
 class ObservedNode:
-    """``unpinned`` is as in ``unpinned_containers``; ``created_seconds`` gives the order of the replay."""
+    """``unpinned`` is as in ``unpinned_containers``; ``created_seconds`` gives the order of the replay.
+
+    ``vendors`` is as in ``Plugins``.
+    """
 
     view: NodeView
     unpinned: Mapping[PodKey, Mapping[str, int]]
     created_seconds: Mapping[PodKey, int]
+    vendors: Mapping[ResourceName, str]
 
     def specs(self) -> Iterator[Pod]:
         """Yield Guaranteed specs for the pods with unpinned containers. The others request what they hold."""
@@ -160,7 +171,6 @@ def replay(
     ``progress`` gets the finished share of the work after each pod, and may raise to stop it.
     """
     scenario = replayed(_scenario(node, kind))
-    masks = {device.id: device.mask for device in scenario.machine.devices.get(NVIDIA_GPU, ())}
     runs = [
         (one, seed) for one in kind.settings for seed in range(RUNS if one.by_chance or kind.foreign else 1)
     ]
@@ -171,8 +181,7 @@ def replay(
 
     found: dict[Setting, list[Measures]] = defaultdict(list)
     for setting, seed in runs:
-        answer = without_numaplace(seed, gpu_masks=masks)
-        run = simulate(with_setting(scenario, setting), answer=answer, progress=advance, foreign=kind.foreign)
+        run = simulate(with_setting(scenario, setting), seed=seed, progress=advance, foreign=kind.foreign)
         found[setting].append(run.measures)
     return {setting: combined(measures, runs=len(measures)) for setting, measures in found.items()}
 
@@ -195,9 +204,21 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
     options = view.cpu_policy.options.names if kind.static_cpus and view.cpu_policy else ()
     return replace(
         scenario,
+        machine=_as_classified(scenario.machine, node),
         kubelet=replace(scenario.kubelet, cpu_options=dict.fromkeys(options, "true")),
         running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
     )
+
+
+def _as_classified(machine: Machine, node: ObservedNode) -> Machine:
+    """Add the daemon's knowledge of shares and plugins, which the invented ids of ``/state`` do not show."""
+    devices = {
+        name: tuple(replace(one, unit=node.view.located.get(name, NOT_LOCATED).stated_unit) for one in found)
+        for name, found in machine.devices.items()
+    }
+    by_vendor = {plugin.vendor: plugin for plugin in KNOWN_PLUGINS if plugin.vendor}
+    plugins = {name: by_vendor.get(vendor) for name, vendor in node.vendors.items()}
+    return replace(machine, devices=devices, plugins=plugins)
 
 
 def totals(replays: Sequence[Mapping[Setting, Measures]]) -> dict[Setting, Measures]:

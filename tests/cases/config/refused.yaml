@@ -32,7 +32,7 @@
     deadline: 200
     http: {address: nine}
   problems:
-    - 'FILE:1: strategy: invalid value "most": must be one of none, most-allocated, least-allocated (empty is none)'
+    - 'FILE:1: strategy: invalid value "most": must be one of none, most-allocated, least-allocated, pack, spread (empty is none)'
     - 'FILE:2: deadline: invalid value "200": must be a number with one of the units ms, s, m, h, from 10ms to 10s'
     - 'FILE:3: http.address: invalid value "nine": must be host:port, :port for all addresses, or off'
 - id: key given twice
@@ -72,7 +72,7 @@
   text: |
     strategy: [none]
   problems:
-    - 'FILE:1: strategy: expected one of none, most-allocated, least-allocated (empty is none), got a list'
+    - 'FILE:1: strategy: expected one of none, most-allocated, least-allocated, pack, spread (empty is none), got a list'
 - id: one value for a list
   text: |
     resources:

@@ -25,7 +25,7 @@
 - command: numaplace simulate docs/examples/scenario-chance.yaml --runs 1000
   run: {exit: 0, prints: "1000 runs"}
 - command: numaplace simulate docs/examples/scenario-chance.yaml --compare
-  run: {exit: 0, prints: "nri, least-allocated"}
+  run: {exit: 0, prints: "nri, spread"}
 - command: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt --compare
   run: {exit: 0, prints: "Gain with goal: pack"}
 - command: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 from numaplace.core.placement.bridges import learn_bridges
-
-from study.best_linked import best_linked
+from numaplace.simulate.plugins.nvidia import best_linked
 
 
 def masks_of(gpus):

@@ -126,6 +126,7 @@ async def test_the_scenario_begins_as_the_node_is(
         "strategy": "least-allocated",
         "enforcement": "steering",
         "weights": f"{VF}=5",
+        "resources": [{"name": VF, "relay": {}}],
     }
     assert [one["name"] for one in found["running"]] == ["web", "wide", "train"]
 

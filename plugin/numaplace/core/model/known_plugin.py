@@ -11,7 +11,7 @@ from numaplace.core.model.pci import DeviceKind
 
 
 class Choice(StrEnum):
-    """How a plugin responds to GetPreferredAllocation."""
+    """How a plugin responds to GetPreferredAllocation. ``simulate.plugins`` has the models."""
 
     NONE = "none"
     """It has no preference, so the kubelet chooses at random."""
@@ -19,6 +19,8 @@ class Choice(StrEnum):
     """It takes the best-linked GPUs, and the first of the offer among equal ones."""
     ADDRESSES = "addresses"
     """It takes the nearest GPUs, and the lowest PCI addresses among equal ones."""
+    CARDS = "cards"
+    """It takes the first shares of the offer that are on different cards."""
     OWN = "own"
     """It follows its own settings or scheduler."""
 
@@ -49,6 +51,8 @@ class Redirection(NamedTuple):
     accept: tuple[str, ...]
     pod_labels: tuple[str, ...]
     by_hand: str
+    needs_policy: bool = False
+    """Its operator undoes changes of the DaemonSet, so only a MutatingAdmissionPolicy redirects it."""
 
 
 class KnownPlugin(NamedTuple):

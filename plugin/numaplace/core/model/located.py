@@ -228,6 +228,15 @@ def _are_bare_numbers(devices: Sequence[Device]) -> bool:
     return bool(devices) and all(one.id.isdecimal() and not (one.nodes or one.pci_path) for one in devices)
 
 
+def packable_gpus(located: LocatedResources) -> list[ResourceName]:
+    """Return the resources with several unshared GPUs. Packing helps them even on one NUMA node."""
+    return [
+        name
+        for name, there in located.items()
+        if there.known_kind is DeviceKind.GPU and len(there.masks) > 1 and not there.sharing.shared
+    ]
+
+
 def kinds_of(located: LocatedResources) -> Kinds:
     return {name: there.kind for name, there in located.items()}
 

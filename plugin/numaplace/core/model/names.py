@@ -62,6 +62,10 @@ class Strategy(StrEnum):
     LEAST_ALLOCATED = "least-allocated"
 
 
+GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
+"""The chart's goals, which are also other names of these strategies."""
+
+
 class Chooser(StrEnum):
     """Who chooses a container's devices of a resource; the other party only breaks ties."""
 

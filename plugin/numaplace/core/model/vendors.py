@@ -109,7 +109,7 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
             # Its sibling plugins: NPUs, and the work queues of DSA and IAA.
             IdFormat(r"(accel\d+|wq-\w+-shared-wq\d+\.\d+)-\d+", Unit.TIME_SLICE),
         ),
-        choice=Choice.OWN,
+        choice=Choice.CARDS,
         pci_vendor="8086",
         redirection=Redirection(
             "intel",
@@ -132,6 +132,7 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
             pod_labels=("app=sriov-device-plugin", "app=sriovdp"),
             by_hand="{volume}, and the one at /var/lib/kubelet/plugins_registry the hostPath {registry}, or "
             "remove that volume: the kubelet would find the plugin there. The SR-IOV operator undoes this",
+            needs_policy=True,
         ),
     ),
     # habanalabs-k8s-device-plugin, main.go

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from numaplace.config.accept import accepted
 from numaplace.core.model.device import Device
+from numaplace.core.model.located import locate, packable_gpus
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.text import counted, listed, numbers
 from numaplace.core.topology_manager.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
@@ -36,6 +37,13 @@ def _nodes(facts: Facts) -> Finding:
             "the kernel's command line, and for node interleaving in the firmware",
         )
     shown = counted(len(topology.nodes), "NUMA node")
+    own = {name: locate(name, fact.scan.devices) for name, fact in facts.scans.items()}
+    if len(topology.nodes) == 1 and packable_gpus({**facts.positions.located, **own}):
+        return Finding.ok(
+            "one-numa-node",
+            f"{shown}: no pod is split, but goal: pack keeps linked GPUs and whole nodes free for large pods",
+            f"read from {sysfs}/devices/system/node",
+        )
     if len(topology.nodes) == 1:
         return Finding.warning(
             "one-numa-node",

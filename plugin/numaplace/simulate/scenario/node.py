@@ -1,4 +1,4 @@
-"""The ``node`` section: NUMA nodes, distances, CPU topology, devices."""
+"""The ``node`` section: NUMA nodes, distances, CPU topology, devices and their links."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import combinations
 
 from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null
 from numaplace.config.yamlfile.keys import Keys
@@ -18,10 +19,12 @@ from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName, is_memory
 from numaplace.core.model.pci import DeviceKind
 from numaplace.simulate.scenario.amounts import page_size, read_amounts
-from numaplace.simulate.scenario.records import CpuGroups, Machine, NumaNode
+from numaplace.simulate.scenario.records import CpuGroups, Links, Machine, NumaNode
 
 MAX_DEVICES = 4096
+MAX_LINKS, _MAX_LINKED_GPUS = 99, 64
 _COUNT = integer(1, MAX_DEVICES)
+_LINKS = integer(1, MAX_LINKS)
 _DISTANCE = integer(1, 255)
 CPUS = replace(CPU_LIST, parse=lambda text: CPU_LIST.parse(",".join(text.replace(",", " ").split())))
 """Also with blanks, as ``numactl --hardware`` prints them."""
@@ -52,8 +55,9 @@ def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
     if topology is not None:
         groups = _read_cpu_groups(topology, nodes)
     devices, rdma_names, notes = _read_devices(keys, [node.id for node in nodes])
+    links = _read_links(keys, devices)
     keys.refuse_rest()
-    return Machine(nodes, distances, groups, devices, rdma_names), notes
+    return Machine(nodes, distances, groups, devices, rdma_names, links), notes
 
 
 def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
@@ -218,6 +222,25 @@ def _read_devices(
         rdma_names,
         notes,
     )
+
+
+def _read_links(
+    keys: Keys, devices: Mapping[ResourceName, tuple[Device, ...]]
+) -> Mapping[ResourceName, Links]:
+    links: dict[ResourceName, dict[frozenset[DeviceId], int]] = {}
+    for one in keys.mappings("links"):
+        resource = one.required("resource", RESOURCE_NAME, ResourceName(""))
+        ids, count = set(one.values("ids", DEVICE_ID)), one.value("count", _LINKS, 1)
+        if not 2 <= len(ids) <= _MAX_LINKED_GPUS:
+            one.problem(f"expected 2 to {_MAX_LINKED_GPUS} different ids, not {len(ids)}", name="ids")
+        elif unknown := ids - {device.id for device in devices.get(resource, ())}:
+            one.problem(
+                f'{resource} has no device "{min(unknown)}": expected ids of node.devices', name="ids"
+            )
+        else:
+            links.setdefault(resource, {}).update({frozenset(pair): count for pair in combinations(ids, 2)})
+        one.refuse_rest()
+    return links
 
 
 def _read_rdma_names(keys: Keys, resource: ResourceName, ids: tuple[DeviceId, ...]) -> _RdmaNames:

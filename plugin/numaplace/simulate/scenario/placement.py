@@ -12,12 +12,12 @@ from dataclasses import replace
 from numaplace.config.fields import fields_of
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config, NriMode, PlacementConfig, SteeringMode
-from numaplace.config.values import GOAL, GOALS
+from numaplace.config.values import GOAL
 from numaplace.config.walk import read_fields
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import choice
 from numaplace.config.yamlfile.names import NUMA_NODE, RESOURCE_NAME
-from numaplace.core.model.names import ResourceName, Strategy
+from numaplace.core.model.names import GOALS, Chooser, ResourceName, Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.amounts import read_amounts
 from numaplace.simulate.scenario.records import Enforcement, Scenario, Share
@@ -64,6 +64,9 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     if attached is None:
         # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
         attached = () if goal is None else tuple(devices.keys() - own_resources(config))
+    choosers = {one.name: one.relay.chooser for one in config.resources if one.relay is not None}
+    # Sources are optional, so a configuration without a goal serves each resource that it does not relay.
+    own = set(devices) if goal is None and enforcement.plugin_decides else own_resources(config)
     named = {"resources": [resource.name for resource in config.resources], "attached": attached}
     return replace(
         scenario,
@@ -73,6 +76,8 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
         attached=frozenset(attached).intersection(devices),
+        own=frozenset(own.difference(attached, choosers)),
+        numaplace_first=frozenset(name for name in choosers if choosers[name] is Chooser.NUMAPLACE),
         notes=tuple(
             f"placement.{key}: the node has no {name}"
             for key, names in named.items()

@@ -6,21 +6,27 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import cached_property
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.kubelet.config.reservation import Reservation
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.core.model.device import Device
-from numaplace.core.model.names import Amounts, DeviceId, ResourceName
+from numaplace.core.model.known_plugin import KnownPlugin
+from numaplace.core.model.located import Located, LocatedResources, locate
+from numaplace.core.model.names import Amounts, DeviceId, ResourceName, Unit
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.topology_manager.options import PolicyName
 
 DEFAULT_NAMESPACE = "default"
+
+Links = Mapping[frozenset[DeviceId], int]
+"""The number of NVLinks or XGMI links of each pair of GPUs that has any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,15 +47,34 @@ class CpuGroups:
     cores: tuple[frozenset[int], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Machine:
-    """The hardware. ``numa_nodes`` by ascending id; ``distances`` has a row and a column for each of them."""
+    """The hardware. ``numa_nodes`` by ascending id; ``distances`` has a row and a column for each of them.
+
+    ``plugins`` are those that a daemon has identified; ids and names identify the others.
+    """
 
     numa_nodes: tuple[NumaNode, ...]
     distances: tuple[tuple[int, ...], ...] = ()
     cpu_groups: CpuGroups = field(default_factory=CpuGroups)
     devices: Mapping[ResourceName, tuple[Device, ...]] = field(default_factory=dict)
     rdma_names: Mapping[tuple[ResourceName, DeviceId], str] = field(default_factory=dict)
+    links: Mapping[ResourceName, Links] = field(default_factory=dict)
+    plugins: Mapping[ResourceName, KnownPlugin | None] = field(default_factory=dict)
+
+    @cached_property
+    def located(self) -> LocatedResources:
+        return {name: self._locate(name) for name in self.devices}
+
+    def _locate(self, resource: ResourceName) -> Located:
+        there = locate(resource, self.devices[resource])
+        if resource in self.plugins:
+            there = replace(there, plugin=self.plugins[resource])
+        # A scenario's ids may be invented, such as gpu-0-3. Under a vendor's usual name they are whole cards.
+        has_usual_name = there.plugin is not None and resource in there.plugin.own_resources[:1]
+        if has_usual_name and there.stated_unit is None and there.sharing.unit in (Unit.WHOLE, Unit.UNKNOWN):
+            return replace(there, stated_unit=Unit.WHOLE)
+        return there
 
     @property
     def ids(self) -> tuple[int, ...]:
@@ -153,6 +178,9 @@ class Scenario:
     ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
     ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
     ``variables`` is the setting of that name.
+
+    numaplace serves its ``own`` resources without a vendor's plugin. The other resources' plugins choose
+    their devices, but only break ties for those in ``numaplace_first``.
     """
 
     machine: Machine
@@ -166,3 +194,5 @@ class Scenario:
     attached: frozenset[ResourceName] = frozenset()
     notes: tuple[str, ...] = ()
     variables: bool = False
+    own: frozenset[ResourceName] = frozenset()
+    numaplace_first: frozenset[ResourceName] = frozenset()

@@ -1,20 +1,14 @@
-"""What a scenario comes to by chance: a kubelet picks devices at random where no plugin has a preference.
+"""What a scenario comes to by chance: the kubelet offers and takes devices in random order.
 
-It walks a Go map (``devicemanager/manager.go``, ``devicesToAllocate``). So one run shows one possible
-outcome; many runs show how likely each is.
+One run shows one possible outcome; many runs show how likely each is.
 """
 
 from __future__ import annotations
 
-import random
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from numaplace.core.managers.devices import PreferredCall
-from numaplace.core.managers.kubelet import Answer
-from numaplace.core.model.names import DeviceId
-from numaplace.core.model.pod import Container, Pod
 from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Run, simulate
@@ -41,17 +35,6 @@ class Spread:
         return sum(count for nodes, count in self.nodes.items() if len(nodes) < 2)
 
 
-def random_picks(seed: int | str) -> Answer:
-    """Return a stand-in for plugins without a preference: any of the devices that the kubelet may take."""
-    chance = random.Random(seed)  # noqa: S311 - nothing is secret here
-
-    def pick(call: PreferredCall, _pod: Pod, _container: Container) -> Sequence[DeviceId]:
-        rest = [one for one in call.available if one not in call.must_include]
-        return (*call.must_include, *chance.sample(rest, call.size - len(call.must_include)))
-
-    return pick
-
-
 def spreads(
     scenario: Scenario,
     *,
@@ -70,7 +53,7 @@ def spreads(
         for container in step.pod.in_order
     }
     for number in range(runs):
-        run = simulate(scenario, answer=random_picks(seed + number))
+        run = simulate(scenario, seed=seed + number)
         for step in run.steps:
             if isinstance(step, Created) and step.admitted:
                 for one in step.containers:

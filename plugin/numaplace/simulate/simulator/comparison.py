@@ -1,4 +1,4 @@
-"""The same steps under several settings: the kubelet alone, numaplace with each strategy, steering, NRI.
+"""The same steps under several settings: without numaplace, with each strategy, steering, NRI.
 
 What the settings do not differ in is as the scenario says: the machine, the kubelet's configuration, weights,
 what is in use from the start.
@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from numaplace.core.model.names import CPU, MARKER, Strategy, is_memory
+from numaplace.core.model.names import CPU, GOALS, MARKER, Strategy, is_memory
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason
@@ -50,19 +50,21 @@ class Setting:
     @property
     def title(self) -> str:
         if self.by_chance:
-            return "kubelet alone"
+            return "without numaplace"
+        goal = next((goal for goal, strategy in GOALS.items() if strategy is self.strategy), "no strategy")
         if self.enforcement is Enforcement.PREFERRED:
-            return str(self.strategy)
+            return goal
         if self.enforcement is Enforcement.KUBELET:
-            return f"KEP-6007, {self.strategy}"
-        return f"{self.enforcement}{' always' if self.always else ''}, {self.strategy}"
+            return f"KEP-6007, {goal}"
+        return f"{self.enforcement}{' always' if self.always else ''}, {goal}"
 
 
 @dataclass(frozen=True, slots=True)
 class Compared:
     """The result of a setting. ``problems`` say why the node does not allow it.
 
-    ``measures`` are means of the runs. ``not_steered`` counts pods by the reason why steering did not act.
+    ``measures`` and ``poorly_linked`` are means of the runs, and ``typical_seed`` gives the median run.
+    ``not_steered`` counts pods by the reason why steering did not act.
     """
 
     setting: Setting
@@ -71,6 +73,8 @@ class Compared:
     problems: tuple[str, ...] = ()
     measures: Measures = field(default_factory=Measures)
     not_steered: Mapping[Reason, int] = field(default_factory=dict)
+    poorly_linked: float = 0
+    typical_seed: int = 0
 
 
 def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
@@ -130,10 +134,12 @@ def _compared(
     scenario: Scenario, setting: Setting, *, runs: int, seed: int, progress: Callable[[], None]
 ) -> Compared:
     measures: list[Measures] = []
+    poorly_linked: list[int] = []
     not_steered = Counter[Reason]()
 
     def finished(run: Run) -> None:
         measures.append(run.measures)
+        poorly_linked.append(run.poorly_linked)
         for step in run.steps:
             if isinstance(step, Created):
                 reasons = {refusal.reason for one in step.steering for refusal in one.decision.refusals}
@@ -144,7 +150,20 @@ def _compared(
         found = spreads(with_setting(scenario, setting), runs=runs, seed=seed, finished=finished)
     except ScenarioError as error:
         return Compared(setting, runs, problems=error.problems)
-    return Compared(setting, runs, found, measures=combined(measures, runs=runs), not_steered=not_steered)
+
+    def faults(run: int) -> tuple[float, float]:
+        one = measures[run]
+        return one.split + one.far + poorly_linked[run], sum(one.imbalance.values())
+
+    return Compared(
+        setting,
+        runs,
+        found,
+        measures=combined(measures, runs=runs),
+        not_steered=not_steered,
+        poorly_linked=sum(poorly_linked) / runs,
+        typical_seed=seed + sorted(range(runs), key=faults)[runs // 2],
+    )
 
 
 def with_setting(scenario: Scenario, setting: Setting) -> Scenario:

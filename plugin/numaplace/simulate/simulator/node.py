@@ -17,7 +17,6 @@ from numaplace.core.managers.kubelet import Answer, Kubelet, StatefulProvider, T
 from numaplace.core.managers.memory.policies import NoneMemoryPolicy
 from numaplace.core.managers.memory.static import MemoryState
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import LocatedResources, locate
 from numaplace.core.model.names import CPU, MARKER, DeviceId, IdsByResource, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.model.podresources import (
@@ -34,7 +33,7 @@ from numaplace.core.state.snapshot import ContributionCache, Snapshot, build_sna
 from numaplace.core.state.view import NodeView
 from numaplace.core.steering.published_topology import published_devices
 from numaplace.core.topology_manager.hint import Hint
-from numaplace.simulate.scenario.records import Health, Held
+from numaplace.simulate.scenario.records import Health, Held, Machine
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.results import HeldDevices, NodeUse
 
@@ -52,7 +51,7 @@ class SimulatedNode:
     def __init__(
         self,
         managers: Managers,
-        devices: Mapping[ResourceName, tuple[Device, ...]],
+        machine: Machine,
         *,
         merge: Merge | None,
         scope: Scope,
@@ -67,10 +66,10 @@ class SimulatedNode:
         self._kept = frozenset[int]() if managers.allocator is None else managers.allocator.kept_cpus
         self._hardware: dict[ResourceName, dict[DeviceId, Device]] = {}
         self.withheld = NOTHING_WITHHELD
-        self.located: LocatedResources = {name: locate(name, found) for name, found in devices.items()}
-        for resource in sorted(devices):
-            self._hardware[resource] = {device.id: device for device in devices[resource]}
-            self.devices.publish(resource, devices[resource])
+        self.located = machine.located
+        for resource, devices in sorted(machine.devices.items()):
+            self._hardware[resource] = {device.id: device for device in devices}
+            self.devices.publish(resource, devices)
         self.kubelet = Kubelet(
             managers.topology,
             topology_manager=TopologyManager(merge, scope),

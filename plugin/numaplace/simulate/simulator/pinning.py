@@ -17,8 +17,9 @@ from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_sta
 from numaplace.core.pinning.lifecycle import assign, is_pinned, needs_plan, reserve
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
+from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
-from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
+from numaplace.simulate.simulator.preferred import PreferredPlugin
 from numaplace.simulate.simulator.results import NodeUse
 from numaplace.util.errors import AllocationError
 

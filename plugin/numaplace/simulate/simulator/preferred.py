@@ -6,9 +6,9 @@ from the managers and the scenario here, complete and in time.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator, Mapping, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.devices import PreferredCall
@@ -23,14 +23,11 @@ from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Asker, Placement
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.cpus import cpus_ahead
+from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
 """The placements of one admission by container and resource, in the order in which they were made."""
-
-
-Vendors = Mapping[ResourceName, Callable[[PreferredCall], Sequence[DeviceId]]]
-"""GetPreferredAllocation of the vendors' plugins behind the relay, by resource."""
 
 _T = TypeVar("_T")
 
@@ -46,7 +43,7 @@ class PreferredPlugin:
     ) -> None:
         self.step = 0
         self.foreign = foreign
-        self._settings = replace(settings, vendor_chooses=frozenset(vendors))
+        self._settings = settings
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
         self._advance: Advance | None = None
@@ -110,12 +107,13 @@ class PreferredPlugin:
             there = node.located[name]
             node.located = {**node.located, name: replace(there, bridges=there.bridges.learned(gpus, sets))}
 
-    def _with_vendors(self, steps: Generator[PreferredCall, Sequence[DeviceId], _T]) -> _T:
-        """Make the calls that the steps yield, and return their result."""
+    def _with_vendors(self, steps: Generator[PreferredCall, Any, _T]) -> _T:
+        """Make the calls that the steps yield, and return their result. ``None`` is no preference."""
         try:
             call = next(steps)
             while True:
-                call = steps.send(self._vendors[call.resource](call))
+                plugin = self._vendors.get(call.resource)
+                call = steps.send(plugin(call) if plugin else None)
         except StopIteration as done:
             result: _T = done.value
             return result

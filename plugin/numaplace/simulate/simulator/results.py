@@ -38,7 +38,8 @@ class ContainerResult:
     Topology Manager's policy ``none`` they are the plugin's first placement, if it made one. ``pairs`` are
     those of its devices whose place on the PCI bus is known, whoever has chosen them. ``lacking`` says what
     the container runs without, where numaplace gives CPUs and memory. ``variables`` are its
-    ``NUMAPLACE_GPU_*`` variables.
+    ``NUMAPLACE_GPU_*`` variables. The vendors' plugins of the resources ``with_preference`` choose devices
+    also without numaplace.
     """
 
     name: str
@@ -55,6 +56,7 @@ class ContainerResult:
     pairs: tuple[Pair, ...] = ()
     lacking: tuple[str, ...] = ()
     variables: Mapping[str, str] = field(default_factory=dict)
+    with_preference: frozenset[ResourceName] = frozenset()
 
     @property
     def numa_nodes(self) -> tuple[int, ...]:

@@ -18,11 +18,13 @@ from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.core.topology_manager.policy import PolicyResult
+from numaplace.simulate.plugins.choice import Vendors, vendors_of, without_numaplace
+from numaplace.simulate.plugins.links import is_poorly_linked
 from numaplace.simulate.scenario.records import Create, Delete, Enforcement, Health, Scenario, Step
 from numaplace.simulate.simulator.managers import managers_for
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.pinning import PinningPlugin, decisions_of
-from numaplace.simulate.simulator.preferred import PreferredPlugin, Vendors
+from numaplace.simulate.simulator.preferred import PreferredPlugin
 from numaplace.simulate.simulator.results import (
     ContainerResult,
     Created,
@@ -40,21 +42,25 @@ Observer = Callable[[tuple[NodeUse, ...]], None]
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """The results of all steps, and the node in the end, with the reserved CPUs that containers hold."""
+    """The results of all steps, and the node in the end, with the reserved CPUs that containers hold.
+
+    ``poorly_linked`` counts the containers whose GPUs have fewer linked pairs than the machine allows.
+    """
 
     steps: tuple[StepResult, ...]
     node: tuple[NodeUse, ...]
     reserved_in_use: frozenset[int]
     measures: Measures
+    poorly_linked: int
 
 
 class Simulator:
     """A node and its pods. Not for use by several threads.
 
-    ``observe`` is called with the node's use whenever the Topology Manager is about to decide. ``answer`` is
-    GetPreferredAllocation of the plugins that do not place by the scenario's strategy; they have none if it
-    is not given. ``vendors`` are the plugins behind the relay. numaplace does not choose the devices of
-    ``foreign`` resources, whatever the enforcement.
+    ``observe`` is called with the node's use whenever the Topology Manager is about to decide. ``seed``
+    makes the kubelet's order of devices random. numaplace does not choose the devices of ``foreign``
+    resources, whatever the enforcement. ``vendors`` replace the models of the vendors' plugins, and
+    ``answer`` replaces GetPreferredAllocation wherever numaplace does not respond to it.
     """
 
     def __init__(
@@ -62,29 +68,34 @@ class Simulator:
         scenario: Scenario,
         *,
         observe: Observer | None = None,
+        seed: int | str | None = None,
         answer: Answer | None = None,
         vendors: Vendors | None = None,
         foreign: Collection[ResourceName] = (),
     ) -> None:
         """Make the node with its initial state; ``ScenarioError`` where a kubelet would not start."""
+        self._vendors = vendors_of(scenario.machine) if vendors is None else vendors
+        relayed = {name: plugin for name, plugin in self._vendors.items() if name not in scenario.own}
+        chosen = frozenset(scenario.machine.devices) - scenario.own - scenario.numaplace_first
+        scenario = replace(scenario, placement=replace(scenario.placement, vendor_chooses=chosen))
         managers = managers_for(scenario)
         self._observe = observe
         self._closeness = scenario.placement.closeness
         self._machine, self._sets_variables = scenario.machine, scenario.variables
-        self._other_answer = answer
+        self._other_answer = answer or without_numaplace(self._vendors, seed)
         self._policy_merge = managers.merge
         self._pinning: PinningPlugin | None = None
         self._plugin: PreferredPlugin | None = None
         if managers.allocator is not None:
-            self._plugin = self._pinning = PinningPlugin(managers.allocator, vendors or {}, foreign=foreign)
+            self._plugin = self._pinning = PinningPlugin(managers.allocator, relayed, foreign=foreign)
         elif scenario.enforcement.plugin_decides:
             follow_cpus = scenario.placement.follow_cpus and managers.merge is None
             # The kubelet assigns the CPUs, so numaplace's own policy does not apply.
             settings = replace(scenario.placement, follow_cpus=follow_cpus, policy=PolicyName.BEST_EFFORT)
-            self._plugin = PreferredPlugin(settings, vendors or {}, foreign=foreign)
+            self._plugin = PreferredPlugin(settings, relayed, foreign=foreign)
         self.node = SimulatedNode(
             managers,
-            scenario.machine.devices,
+            scenario.machine,
             merge=None if managers.merge is None else self._merge,
             scope=scenario.kubelet.scope,
             answer=self._answer,
@@ -179,7 +190,7 @@ class Simulator:
 
     def _answer(self, call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId] | None:
         if self._plugin is None or call.resource in self._plugin.foreign:
-            return self._other_answer(call, pod, container) if self._other_answer else None
+            return self._other_answer(call, pod, container)
         return self._plugin.answer(self.node, call, pod=pod, container=container)
 
     def _allocated(self, pod: Pod, container: Container) -> None:
@@ -216,6 +227,7 @@ class Simulator:
             memory=held.held_memory(pod.uid, name) if held else (),
             devices=held.held_devices(pod.uid, name) if held else {},
             placements=placements,
+            with_preference=frozenset(self._vendors),
             pairs=self._pairs(pod, name) if admitted else (),
             variables=self._variables(pod, name) if admitted and self._sets_variables else {},
         )
@@ -264,14 +276,15 @@ def simulate(
     scenario: Scenario,
     *,
     progress: Callable[[int], None] | None = None,
+    seed: int | None = None,
     answer: Answer | None = None,
     foreign: Collection[ResourceName] = (),
 ) -> Run:
     """Run a scenario; ``progress`` gets the number of finished steps.
 
-    ``answer`` and ``foreign`` are as in ``Simulator``. Raises ``ScenarioError``.
+    The other arguments are as in ``Simulator``. Raises ``ScenarioError``.
     """
-    simulator = Simulator(scenario, answer=answer, foreign=foreign)
+    simulator = Simulator(scenario, seed=seed, answer=answer, foreign=foreign)
     results = []
     for number, step in enumerate(scenario.steps):
         # Devices can follow foreign ones only if the kubelet allocates those first: for half of the pods.
@@ -282,5 +295,13 @@ def simulate(
     node = simulator.node
     rejected = sum(isinstance(result, Created) and not result.admitted for result in results)
     specs = node.kubelet.pods.values()
-    measures = measure(node.view().snapshot, specs, located=node.located, rejected=rejected)
-    return Run(tuple(results), node.use(), node.reserved_in_use, measures)
+    snapshot = node.view().snapshot
+    measures = measure(snapshot, specs, located=node.located, rejected=rejected)
+    poorly_linked = sum(
+        is_poorly_linked(block.ids, linked=scenario.machine.links[block.resource])
+        for pod in snapshot.pods
+        for container in pod.containers
+        for block in container.devices
+        if block.resource in scenario.machine.links
+    )
+    return Run(tuple(results), node.use(), node.reserved_in_use, measures, poorly_linked)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from numaplace.core.model.located import locate
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.variables.function import Function, as_stated
@@ -19,7 +18,7 @@ def simulated_variables(
     machine: Machine, held: Mapping[ResourceName, Collection[DeviceId]]
 ) -> dict[str, str]:
     """Return the daemon's values, as far as the scenario states the addresses and names."""
-    located = {resource: locate(resource, machine.devices.get(resource, ())) for resource in held}
+    located = machine.located
     gpus: list[Function] = []
     nics: dict[ResourceName, list[Function]] = {}
     for resource, ids in held.items():

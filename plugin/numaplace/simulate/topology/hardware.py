@@ -54,7 +54,7 @@ class Hardware:
     """A machine. CPUs, memory and distances are empty if the file lacks them.
 
     ``nodes`` are in the order of their ids, and ``distances`` are by pair of ids. ``notes`` are sentences
-    about what the reader has assumed or ignored.
+    about what the reader has assumed or ignored. ``links`` counts the NVLinks or XGMI links by pair of ids.
     """
 
     nodes: tuple[NumaNode, ...]
@@ -62,6 +62,7 @@ class Hardware:
     notes: tuple[str, ...] = ()
     distances: Mapping[tuple[int, int], int] = field(default_factory=dict)
     cpu_groups: CpuGroups = field(default_factory=CpuGroups)
+    links: Mapping[frozenset[str], int] = field(default_factory=dict)
 
     def of_kind(self, kind: DeviceKind) -> list[PciDevice]:
         return [device for device in self.devices if device.kind is kind]

@@ -14,12 +14,14 @@ from numaplace.config.yamlfile.names import PCI_ADDRESS
 from numaplace.core.model.mask import MAX_NODE
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.text import listed
+from numaplace.simulate.scenario.node import MAX_LINKS
 from numaplace.simulate.scenario.records import NumaNode
 from numaplace.simulate.topology.attributes import MASK, attribute
 from numaplace.simulate.topology.hardware import AMD, Hardware, PciDevice, TopologyError
 
 _NUMA_ID = integer(-1, MAX_NODE)
 """NCCL writes -1 where the kernel knows no NUMA node."""
+_LINKS = integer(0, MAX_LINKS)
 _CLASS = matching(r"((0[xX])?[0-9a-fA-F]{2,6})?", "a PCI class such as 0x030200")
 
 
@@ -32,6 +34,7 @@ def read_nccl(system: Element, *, source: str) -> Hardware:
         notes.append(f"The file describes {len(hosts)} hosts: using the first.")
     cpus: dict[int, frozenset[int]] = {}
     devices, classless = [], []
+    links: dict[frozenset[str], int] = {}
     for cpu in system.findall("cpu"):
         if cpu.get("host_hash") != hosts[0]:
             continue
@@ -47,6 +50,9 @@ def read_nccl(system: Element, *, source: str) -> Hardware:
                 # A scenario's pciPath allows no blanks.
                 parts = tuple(part.replace(" ", "-") for part in path)
                 devices.append(PciDevice(kind, parts, numa if numa >= 0 else None, _vendor(element)))
+                for link in (*element.findall("gpu/nvlink"), *element.findall("gpu/xgmi")):
+                    pair = frozenset((address, link.get("target", "").lower()))
+                    links[pair] = attribute(link, "count", _LINKS, source=source) if link.get("count") else 1
     if not any(device.kind is DeviceKind.GPU for device in devices):
         problem = (
             f'{source}: names no GPU: expected a <pci> with class="0x03..." or a <gpu>, below a <cpu>. NCCL '
@@ -59,7 +65,7 @@ def read_nccl(system: Element, *, source: str) -> Hardware:
     notes.append(
         "On a virtual machine, numaplace needs this file as host.topologyFile to see these PCI paths."
     )
-    return Hardware(nodes or (NumaNode(0, cpus[-1], {}),), tuple(devices), tuple(notes))
+    return Hardware(nodes or (NumaNode(0, cpus[-1], {}),), tuple(devices), tuple(notes), links=links)
 
 
 def _kind(pci: Element, source: str) -> DeviceKind | None:

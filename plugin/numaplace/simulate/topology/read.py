@@ -13,10 +13,11 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.simulate.topology.hardware import MAX_DEVICES, MAX_GPUS, Hardware, TopologyError
 from numaplace.simulate.topology.lstopo import read_lstopo
 from numaplace.simulate.topology.nccl import read_nccl
+from numaplace.simulate.topology.rocm_smi import read_rocm_smi
 from numaplace.simulate.topology.smi import read_smi
 from numaplace.util.errors import INVISIBLE, ConfigError
 
-_EXPECTED = "expected the output of nvidia-smi topo -m or lstopo --of xml, or an NCCL topology file"
+_EXPECTED = "expected the output of nvidia-smi topo -m, rocm-smi --showtopo or lstopo --of xml, or NCCL's XML"
 _READERS = {"topology": read_lstopo, "system": read_nccl}
 _ROOT = re.compile(r"<(topology|system)[\s/>]")
 _FIRST_TAG = re.compile(r"^[ \t]*(?:<\?xml[^<>]*>|(?=<))", re.MULTILINE)
@@ -50,7 +51,7 @@ def _parse(text: str, source: str) -> Hardware:
             raise TopologyError((f"{source}: unknown root element <{top.tag}>: {_EXPECTED}",))
         _check_depth(top, source)
         return _READERS[top.tag](top, source=source)
-    if hardware := read_smi(text, source=source):
+    if hardware := read_smi(text, source=source) or read_rocm_smi(text, source=source):
         return hardware
     problem = "is incomplete, or has an unknown format" if text.strip() else "is empty"
     raise TopologyError((f"{source}: {problem}: {_EXPECTED}",))

@@ -34,13 +34,15 @@ def read_smi(text: str, *, source: str) -> Hardware | None:
             devices.append(PciDevice(DeviceKind.GPU, path, node_of[row.name], NVIDIA))
         else:
             devices.append(PciDevice(DeviceKind.NIC, path, _nic_node(row, node_of)))
+    complete = [row for row in rows if not row.is_shortened]
     nodes = tuple(
         NumaNode(
-            node, frozenset(cpu for row in rows if node_of.get(row.name) == node for cpu in row.cpus), {}
+            node, frozenset(cpu for row in complete if node_of.get(row.name) == node for cpu in row.cpus), {}
         )
         for node in sorted(set(node_of.values()))
     )
-    return Hardware(nodes, tuple(devices), tuple(_notes(rows, devices, matrices=matrices)))
+    links = {frozenset((row.name, other)): number for row in rows for other, number in row.nvlinks.items()}
+    return Hardware(nodes, tuple(devices), tuple(_notes(rows, devices, matrices=matrices)), links=links)
 
 
 def _islands(rows: Sequence[Row], level: Level) -> dict[str, int]:
@@ -104,6 +106,8 @@ def _notes(rows: Sequence[Row], devices: Sequence[PciDevice], *, matrices: int) 
     yield "nvidia-smi shows no PCI addresses, and only the NUMA nodes of GPUs. PCI paths are inferred."
     if inferred := [row.name for row in rows if row.is_gpu and not row.nodes]:
         yield f"No NUMA Affinity for {listed(inferred)}: inferring it from the CPU Affinity and the levels."
+    if shortened := [row.name for row in rows if row.is_shortened]:
+        yield f"Ignoring the CPU Affinity of {listed(shortened)}: nvidia-smi shortens such lists."
     if several := [row.name for row in rows if row.is_gpu and len(row.nodes) > 1]:
         yield (
             f"Several NUMA nodes for {listed(several)}: using the lowest. A virtual machine may hide the "

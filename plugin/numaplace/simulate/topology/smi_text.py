@@ -14,7 +14,7 @@ columns, and name NICs like ``mlx5_0``.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, takewhile
 
@@ -22,16 +22,13 @@ from numaplace.config.yamlfile.names import MAX_CPU, parse_cpu_list
 from numaplace.core.model.mask import MAX_NODE
 from numaplace.core.model.pci import Level
 from numaplace.simulate.topology.hardware import MAX_DEVICES, TopologyError, invalid
-from numaplace.util.errors import INVISIBLE
+from numaplace.simulate.topology.pasted import Line, lines_of
 
-_STYLE = re.compile(r"(?:[\x1b\ufffd\u241b]|\^\[|ESC|\\(?:e|033|x1[bB]|u001[bB]))?\[[0-9;]{0,20}[mK]")
-"""The heading is underlined. Its escape character may be lost, replaced or spelt out."""
-_MARKUP = re.compile(r"[|`*>#]")
-"""Markdown's tables, code, emphasis and quotes, and comments."""
-_DASH = re.compile(r"[\u2010-\u2015\u2212]")
 _GPU = re.compile(r"GPU[0-9]{1,4}")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,40}")
-_NVLINK = re.compile(r"NV[0-9]+|C2C")
+_NVLINK = re.compile(r"NV([0-9]{1,2})|C2C")
+_SHORTENED = re.compile(r"(?=.{10,15}$)[0-9-]+(,[0-9-]+){2,}")
+"""nvidia-smi cuts a long list to about the column's width, without a sign: all even CPUs are 0,2,4,6,8,10."""
 _LEVELS = {level.name: level for level in Level if level is not Level.CARD} | {"SOC": Level.SYS}
 """Old drivers print SOC for SYS."""
 _CPUS, _NUMA, _GPU_MEMORY = "CPU Affinity", "NUMA Affinity", "GPU NUMA ID"
@@ -41,30 +38,27 @@ _COMPLETE = "paste the whole output of nvidia-smi topo -m, without wrapped lines
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One device. ``levels`` lacks the GPUs that it has an NVLink to: that hides their PCI level.
+    """One device. ``levels`` lacks the GPUs that it has ``nvlinks`` to: that hides their PCI level.
 
-    ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if unknown.
+    ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if unknown. ``is_shortened``: the GPU
+    probably has more CPUs.
     """
 
     name: str
     levels: Mapping[str, Level]
-    cpus: frozenset[int] = frozenset()
-    nodes: frozenset[int] = frozenset()
+    nvlinks: Mapping[str, int]
+    cpus: frozenset[int]
+    nodes: frozenset[int]
+    is_shortened: bool
 
     @property
     def is_gpu(self) -> bool:
         return bool(_GPU.fullmatch(self.name))
 
 
-@dataclass(frozen=True, slots=True)
-class _Line:
-    where: str
-    words: Sequence[str]
-
-
 def read_matrix(text: str, *, source: str) -> tuple[Sequence[Row], int]:
     """Return the rows of the first matrix, and the number of matrices. Raises ``TopologyError``."""
-    lines = list(_lines(text, source))
+    lines = lines_of(text, source=source)
     starts = [number for number in range(len(lines)) if _is_heading(lines[number : number + 2])]
     # The matrices of ``topo -p2p`` are often pasted too. They have no affinities.
     starts = [number for number in starts if "Affinity" in lines[number].words] or starts
@@ -87,15 +81,7 @@ def read_matrix(text: str, *, source: str) -> tuple[Sequence[Row], int]:
     return rows, len(starts)
 
 
-def _lines(text: str, source: str) -> Iterator[_Line]:
-    """Yield the lines that have words; a table's rules have none."""
-    text = _DASH.sub("-", INVISIBLE.sub(" ", _MARKUP.sub(" ", _STYLE.sub("", text))))
-    for number, line in enumerate(text.splitlines(), start=1):
-        if any(map(str.isalnum, line)):
-            yield _Line(f"{source}:{number}", line.split())
-
-
-def _is_heading(lines: Sequence[_Line]) -> bool:
+def _is_heading(lines: Sequence[Line]) -> bool:
     """Return whether the first line is a heading: it has the affinities, or the first GPU's row follows."""
     words = lines[0].words
     gpu = next(filter(_GPU.fullmatch, words), None)
@@ -104,7 +90,7 @@ def _is_heading(lines: Sequence[_Line]) -> bool:
     return _CPUS in " ".join(words) or list(lines[-1].words[:2]) == [gpu, _SELF]
 
 
-def _device_names(heading: _Line) -> list[str]:
+def _device_names(heading: Line) -> list[str]:
     """Return the names from the first GPU to the affinities. A prompt or a label may precede them."""
     first = next(number for number, word in enumerate(heading.words) if _GPU.fullmatch(word))
     names = list(takewhile(lambda word: word not in ("CPU", "NUMA"), heading.words[first:]))
@@ -116,7 +102,7 @@ def _device_names(heading: _Line) -> list[str]:
     return names
 
 
-def _row(line: _Line, names: Sequence[str], *, columns: Sequence[str], ends_text: bool) -> Row:
+def _row(line: Line, names: Sequence[str], *, columns: Sequence[str], ends_text: bool) -> Row:
     name, *cells = line.words
     is_gpu = bool(_GPU.fullmatch(name))
     most = len(names) + (len(columns) if is_gpu else 0)
@@ -124,7 +110,7 @@ def _row(line: _Line, names: Sequence[str], *, columns: Sequence[str], ends_text
     least = most if ends_text and line.words[-1] != _UNKNOWN else len(names)
     if not least <= len(cells) <= len(names) + len(columns):
         raise TopologyError((f"{line.where}: {name} has {len(cells)} cells, expected {most}: {_COMPLETE}",))
-    levels = {}
+    levels, nvlinks = {}, {}
     for other, cell in zip(names, cells, strict=False):
         where = f"{line.where}: {name} to {other}"
         if other == name:
@@ -132,14 +118,16 @@ def _row(line: _Line, names: Sequence[str], *, columns: Sequence[str], ends_text
                 raise invalid(where, cell, expected=_SELF)
         elif cell in _LEVELS:
             levels[other] = _LEVELS[cell]
-        elif not _NVLINK.fullmatch(cell):
+        elif match := _NVLINK.fullmatch(cell):
+            nvlinks[other] = int(match[1] or 0)
+        else:
             raise invalid(where, cell, expected="PIX, PXB, PHB, NODE, SYS, or NV and a number")
     affinities = _by_column(cells[len(names) :], columns)
     cpus, nodes = (
         _ids(affinities.get(column, _UNKNOWN), f"{line.where}: {name}: {column}", highest=highest)
         for column, highest in ((_CPUS, MAX_CPU), (_NUMA, MAX_NODE))
     )
-    return Row(name, levels, cpus, nodes)
+    return Row(name, levels, nvlinks, cpus, nodes, bool(_SHORTENED.fullmatch(affinities.get(_CPUS, ""))))
 
 
 def _by_column(cells: Sequence[str], columns: Sequence[str]) -> dict[str, str]:

@@ -1,8 +1,7 @@
 """Resources and typical pods for a machine. A topology file has neither.
 
-On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all that are left. That keeps
-the comparison fair without a model of NVLinks: a vendor's plugin prefers linked GPUs, but a single GPU has no
-links to compare, and the last pod has no choice.
+On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all that are left. A vendor's
+plugin places each pod well by itself, so this shows whether the small pods leave a good set for a large one.
 """
 
 from __future__ import annotations
@@ -16,15 +15,10 @@ from numaplace.core.model.names import MEMORY
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, level_between
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.text import counted, listed
+from numaplace.core.model.vendors import KNOWN_PLUGINS
 from numaplace.simulate.scenario.records import NumaNode
-from numaplace.simulate.topology.hardware import AMD, NVIDIA, Hardware, PciDevice
+from numaplace.simulate.topology.hardware import NVIDIA, Hardware, PciDevice
 
-_GPU_RESOURCES = {
-    NVIDIA: "nvidia.com/gpu",
-    AMD: "amd.com/gpu",
-    "1da3": "habana.ai/gaudi",
-    "8086": "gpu.intel.com/i915",
-}
 _OTHER_GPU, _NIC, _OTHER_NIC, _VF = (f"example.com/{name}" for name in ("gpu", "nic", "other-nic", "vf"))
 _VFS_PER_PORT, _NETWORK_PODS = 8, 8
 _MOST_PORTS = 16
@@ -36,14 +30,21 @@ _MIB, _GIB = 1 << 20, 1 << 30
 class TypicalWorkload:
     """The devices of each resource, the amounts of each pod, the chart's ``goal``, and the assumptions.
 
-    ``vfs`` is the number of VFs that stand for each device; 0 if pods get whole devices.
+    ``story`` describes the pods in a sentence. ``vfs`` is the number of VFs that stand for each device; 0 if
+    pods get whole devices.
     """
 
     resources: Mapping[str, Sequence[PciDevice]]
     pods: Mapping[str, Mapping[str, Any]]
     goal: str
+    story: str
     notes: Sequence[str]
     vfs: int = 0
+
+    @property
+    def pods_without_nics(self) -> Mapping[str, Mapping[str, Any]]:
+        """The pods without the NICs that they request beside GPUs."""
+        return {name: {key: pod[key] for key in pod if key != _NIC} for name, pod in self.pods.items()}
 
 
 def typical_workload(hardware: Hardware) -> TypicalWorkload:
@@ -52,9 +53,10 @@ def typical_workload(hardware: Hardware) -> TypicalWorkload:
 
 
 def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
-    resources: dict[str, list[PciDevice]] = {name: [] for name in (*_GPU_RESOURCES.values(), _OTHER_GPU)}
+    names = {plugin.pci_vendor: plugin.own_resources[0] for plugin in KNOWN_PLUGINS if plugin.pci_vendor}
+    resources: dict[str, list[PciDevice]] = {name: [] for name in (*names.values(), _OTHER_GPU)}
     for gpu in hardware.of_kind(DeviceKind.GPU):
-        resources[_GPU_RESOURCES.get(gpu.vendor or NVIDIA, _OTHER_GPU)].append(gpu)
+        resources[names.get(gpu.vendor or NVIDIA, _OTHER_GPU)].append(gpu)
     # A processor's own graphics may be beside the GPUs that pods use.
     resource, gpus = max(resources.items(), key=lambda item: len(item[1]))
     all_nics = hardware.of_kind(DeviceKind.NIC)
@@ -74,15 +76,15 @@ def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
         pods[name] = {resource: size} | ({_NIC: share} if share else {})
     cpus, memory_bytes = _share_of_each(hardware.nodes, [gpu.numa for gpu in gpus])
 
-    notes = [
-        "Assuming that pods share the node, and that plugins choose single GPUs and all NICs at random. "
-        "NVLinks are not modelled."
-    ]
+    notes = ["Assuming that pods share the node: a pod that takes all of it gains nothing."]
+    if not hardware.links and len(gpus) > 2:
+        notes.append("No NVLinks or XGMI links were read: assuming none, or the same between all GPUs.")
+    story = f"The pod train takes {counted(last, 'GPU')}"
+    story += f", after {counted(len(sizes) - 1, 'pod')} with one GPU." if len(sizes) > 1 else "."
     if without_rdma := len(all_nics) - len(candidates):
         notes.append(f"Ignoring {counted(without_rdma, 'NIC')} without RDMA.")
     if others:
-        names = listed(nic.id for nic in others)
-        notes.append(f"No pod requests {names}: every GPU has a nearer NIC.")
+        notes.append(f"No pod requests {listed(nic.id for nic in others)}: every GPU has a nearer NIC.")
     if not nics:
         notes.append("The file has no NIC, so pairs of GPUs and NICs are not compared.")
     elif all(level_between(gpu.site, nic.site) > GPUDIRECT for gpu in gpus for nic in nics):
@@ -94,6 +96,7 @@ def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
         resources | {_NIC: nics, _OTHER_NIC: others},
         {name: pods[name] | _amounts(size * cpus, size * memory_bytes) for name, size in sizes.items()},
         "pack",
+        story,
         notes,
     )
 
@@ -112,7 +115,7 @@ def _network_workload(hardware: Hardware) -> TypicalWorkload:
     homes = [nodes[number % len(nodes)] for number in range(_NETWORK_PODS)]
     amounts = ({_VF: 1} if nics else {}) | _amounts(*_share_of_each(hardware.nodes, homes))
     pods = {f"app-{number}": amounts for number in range(_NETWORK_PODS)}
-    return TypicalWorkload({_VF: nics}, pods, "spread", [note], vfs)
+    return TypicalWorkload({_VF: nics}, pods, "spread", f"{_NETWORK_PODS} equal pods arrive.", [note], vfs)
 
 
 def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:

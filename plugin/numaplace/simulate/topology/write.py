@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import count, islice, product
+from itertools import combinations, count, islice, product
 from typing import Any
 
 from numaplace.config.yamlfile.document import yaml_comment, yaml_text
@@ -25,12 +25,17 @@ _KUBELET = "Assuming the kubelet's defaults: no Topology Manager policy, and no 
 
 @dataclass(frozen=True, slots=True)
 class TopologyScenario:
-    """A scenario as plain values, and parsed. The notes of ``parsed`` are the assumptions."""
+    """A scenario as plain values, and parsed. The notes of ``parsed`` are the assumptions.
+
+    If pods request NICs beside GPUs, ``without_nics`` is the scenario without these requests.
+    """
 
     title: str
+    story: str
     goal: str
     document: dict[str, Any]
     parsed: Scenario
+    without_nics: Scenario | None
 
     def text(self) -> str:
         """Return the file as YAML, with the title and the assumptions as comments."""
@@ -41,14 +46,11 @@ def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
     """Return the scenario; ``ScenarioError`` if the file contradicts itself, as with a CPU in two cores."""
     hardware = _with_memory(_with_cpus(hardware))
     workload = typical_workload(hardware)
-    node = _node(hardware) | {"devices": list(_devices(workload))}
+    node = _node(hardware) | {"devices": list(_devices(workload)), "links": list(_links(hardware, workload))}
     document = {
         "node": {key: value for key, value in node.items() if value},
         "placement": {"goal": workload.goal},
-        "steps": [
-            {"create": {"name": name, "containers": [{"name": "main", **amounts}]}}
-            for name, amounts in workload.pods.items()
-        ],
+        "steps": _steps(workload.pods),
     }
     devices = [device for some in workload.resources.values() for device in some]
     notes = list(hardware.notes)
@@ -63,7 +65,18 @@ def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
         f"{counted(len(devices) - gpus, 'NIC')}. Pods and resource names are examples."
     )
     parsed = replace(parsed, notes=(*notes, *workload.notes, _KUBELET, *parsed.notes))
-    return TopologyScenario(title, workload.goal, document, parsed)
+    without_nics = None
+    if workload.pods_without_nics != workload.pods:
+        text = yaml_text(document | {"steps": _steps(workload.pods_without_nics)})
+        without_nics = parse_scenario(text, source=f"the scenario of {source}")
+    return TopologyScenario(title, workload.story, workload.goal, document, parsed, without_nics)
+
+
+def _steps(pods: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
+    return [
+        {"create": {"name": name, "containers": [{"name": "main", **amounts}]}}
+        for name, amounts in pods.items()
+    ]
 
 
 def _with_cpus(hardware: Hardware) -> Hardware:
@@ -128,3 +141,20 @@ def _devices(workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
             if device.kind is not usual_kind(ResourceName(resource)):
                 entry["kind"] = str(device.kind)
             yield entry
+
+
+def _links(hardware: Hardware, workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
+    """Yield groups in which each two GPUs have the same links: one for an NVSwitch, one for each bridge."""
+    left = dict(hardware.links)
+    for resource, devices in workload.resources.items():
+        gpus = [device.id for device in devices if device.kind is DeviceKind.GPU]
+        for pair in combinations(gpus, 2):
+            if not (links := left.get(frozenset(pair))):
+                continue
+            group = list(pair)
+            for gpu in gpus:
+                if gpu not in group and all(left.get(frozenset((gpu, one))) == links for one in group):
+                    group.append(gpu)
+            for written in combinations(group, 2):
+                del left[frozenset(written)]
+            yield {"resource": resource, "ids": group, "count": links}

@@ -11,10 +11,9 @@ from cluster_site import NODE, created, known
 from daemon_site import GPU, pod, until
 from numaplace.core.scheduling.keys import ALIGNED, key_of
 from numaplace.daemon.features.relay import bridges
+from numaplace.simulate.plugins.nvidia import best_linked
 from personas import NVIDIA
 from personas.vendor import CrashError, RefusedError
-
-from study.best_linked import best_linked
 
 PACK = "most-allocated"
 CRASH, ERROR = CrashError(2, "a link has only one end"), RefusedError("a GPU is lost")

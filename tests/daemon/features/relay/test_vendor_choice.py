@@ -20,6 +20,7 @@ from nri_site import Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.model.device import Device
 from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
+from numaplace.simulate.plugins.nvidia import best_linked
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.run import Simulator
 from personas import AMD, INTEL, NVIDIA, SRIOV, Persona
@@ -27,8 +28,6 @@ from relay_site import relay_site
 from servers import node_section
 from steering_site import GIB, home, quiet, reasons, steering, steering_site
 from turn_requests import turn
-
-from study.best_linked import best_linked
 
 STRATEGIES = ("none", "most-allocated", "least-allocated")
 NUMA = (0, 0, 0, 0, 1, 1, 1, 1)
@@ -208,16 +207,14 @@ async def test_packing_fills_the_bridge_that_is_in_use_as_in_the_simulator(relay
     offers = [len(call[0]) for call in plugin.asked("GetPreferredAllocation")]
     assert offers[calls:] == [8, 7, 6, 5]
 
-    def model(call):
-        return best_linked(call.available, call.must_include, call.size, link=link_score(bridges))
-
+    links = [{"resource": GPU, "ids": [f"GPU-{letter}" for letter in pair]} for pair in bridges.split()]
     devices = [{"resource": GPU, "numa": numa, "ids": [gpu]} for gpu, numa in NUMA_OF.items()]
     steps = [{"create": {"name": name, "containers": [{"name": "main", GPU: 1}]}} for name in "abcd"]
-    node = node_section(["", ""], {}) | {"devices": devices}
+    node = node_section(["", ""], {}) | {"devices": devices, "links": links}
     scenario = parse_scenario(
         json.dumps({"node": node, "placement": {"goal": "pack"}, "steps": steps}), source="test"
     )
-    simulator = Simulator(scenario, vendors={GPU: model})
+    simulator = Simulator(scenario)
     created = [simulator.play(step, number=number) for number, step in enumerate(scenario.steps)]
     assert [list(one.containers[0].devices[GPU].ids) for one in created] == given
 

@@ -1,0 +1,1 @@
+"""Models of GetPreferredAllocation in the vendors' device plugins, with their default settings."""

@@ -1,0 +1,70 @@
+"""AMD's k8s-device-plugin: the closest GPUs or partitions, and among equal ones the lowest PCI addresses.
+
+It follows ``BestEffortPolicy.Allocate``, and ignores the order of the call. Cards are ordered by their free
+partitions, the fewest first, and then by address; a whole GPU is a card with one partition. A candidate has
+all free partitions of some cards, and the remainder from one more. The first with the lowest cost wins.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Iterator, Sequence
+from functools import cache
+
+from numaplace.core.managers.devices import PreferredCall
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import DeviceId
+from numaplace.simulate.plugins.links import MAX_EXACT_GPUS, grown, score_of
+from numaplace.simulate.plugins.pool import Pool, optional
+
+_OTHER_CARD, _OTHER_NUMA_NODE, _WITHOUT_XGMI = 10, 10, 30
+"""The additional costs of a pair (``calculatePairWeight``)."""
+_ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
+
+
+def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
+    @cache
+    def link(one: DeviceId, other: DeviceId) -> int:
+        if pool.card_of(one) == pool.card_of(other):
+            cost = 0
+        elif pool.links and not pool.links_between(one, other):
+            cost = _OTHER_CARD + _WITHOUT_XGMI
+        else:
+            cost = _OTHER_CARD
+        return -cost - _OTHER_NUMA_NODE * (pool.devices[one].nodes != pool.devices[other].nodes)
+
+    free = set(optional(call))
+    by_card: dict[str, list[DeviceId]] = {}
+    devices = pool.devices.values()
+    for device in sorted(devices, key=_address) if all(map(_address, devices)) else devices:
+        if device.id in free:
+            by_card.setdefault(pool.card_of(device.id), []).append(device.id)
+    cards = sorted(by_card.values(), key=len)
+    if len(cards) > MAX_EXACT_GPUS:
+        return grown([one for card in cards for one in card], call.must_include, call.size, link=link)
+    candidates = _candidates(cards, call.must_include, call.size)
+    return max(candidates, key=lambda chosen: score_of(chosen, link), default=call.must_include)
+
+
+def _address(device: Device) -> str:
+    """Return the PCI address; empty if the scenario has none, whose order then counts."""
+    return next(filter(_ADDRESS.fullmatch, (device.id, *device.pci_path[-1:])), "")
+
+
+def _candidates(
+    cards: Sequence[Sequence[DeviceId]], required: tuple[DeviceId, ...], size: int
+) -> Iterator[tuple[DeviceId, ...]]:
+    """Yield the sets of ``getCandidateDeviceSubsets`` in its order, but each only once."""
+    incomplete, seen = deque([required]), set[frozenset[DeviceId]]()
+    while incomplete:
+        chosen = incomplete.popleft()
+        for card in cards:
+            more = (*chosen, *card)[:size]
+            if card[0] in chosen or frozenset(more) in seen:
+                continue
+            seen.add(frozenset(more))
+            if len(more) == size:
+                yield more
+            else:
+                incomplete.append(more)

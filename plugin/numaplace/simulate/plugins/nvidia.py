@@ -1,0 +1,96 @@
+"""NVIDIA's k8s-device-plugin: the best-linked whole GPUs, and shares of the least busy cards.
+
+For whole GPUs it follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That divides all offered GPUs into
+sets of the requested size, takes the division with the highest sum of scores, and returns its best set. The
+order of the call breaks ties, so a request for one GPU gets the first.
+
+For example, the offer is ``a b c d``, and only ``b d`` have an NVLink. The best division into twos is
+``a c`` and ``b d``, and the response is ``b d``.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import cache, lru_cache
+from itertools import combinations
+
+from numaplace.core.managers.devices import PreferredCall
+from numaplace.core.model.names import DeviceId
+from numaplace.core.model.pci import Level, level_between, site_of
+from numaplace.simulate.plugins.links import MAX_EXACT_GPUS, Link, grown
+from numaplace.simulate.plugins.pool import Pool, optional
+
+_PCI_SCORES = {Level.CARD: 60, Level.PIX: 50, Level.PXB: 40, Level.PHB: 30, Level.NODE: 20, Level.SYS: 10}
+_NVLINK_SCORE = 100
+"""For each link of a pair, on top of its PCI score (``calculateGPUPairScore``)."""
+
+_Set = tuple[int, ...]
+"""Positions in the offer. Those beyond its end are padding, which makes it a multiple of the size."""
+
+
+def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
+    if not pool.located.sharing.may_have_bridges:
+        return _least_busy(pool, call)
+    sites = {gpu: site_of(pool.devices[gpu].pci_path, pool.devices[gpu].mask) for gpu in call.available}
+
+    def link(one: DeviceId, other: DeviceId) -> int:
+        level = level_between(sites[one], sites[other])
+        return _PCI_SCORES[level] + _NVLINK_SCORE * pool.links_between(one, other)
+
+    return best_linked(call.available, call.must_include, call.size, link=link)
+
+
+def best_linked(
+    available: Sequence[DeviceId], required: Sequence[DeviceId], size: int, *, link: Link
+) -> Sequence[DeviceId]:
+    """Return ``size`` of the ``available`` GPUs, including the ``required`` ones."""
+    if size == len(available):
+        return available
+    if size == 1:
+        return required or available[:1]
+    if len(available) > MAX_EXACT_GPUS:
+        return grown(available, required, size, link=link)
+    scores = tuple(tuple(link(gpu, other) for other in available[:at]) for at, gpu in enumerate(available))
+    return [available[at] for at in _best_set(scores, frozenset(map(available.index, required)), size)]
+
+
+@lru_cache(maxsize=4096)
+def _best_set(scores: tuple[tuple[int, ...], ...], required: frozenset[int], size: int) -> _Set:
+    """``scores`` has a row for each GPU, with its scores to the GPUs before it."""
+    gpus = len(scores)
+    padding = -gpus % size
+
+    @cache
+    def score(chosen: _Set) -> int:
+        return sum(scores[later][first] for first, later in combinations(chosen, 2) if later < gpus)
+
+    def fits(chosen: _Set) -> bool:
+        # The real plugin can also take the padded set, and then crashes.
+        return chosen[-1] < gpus and required.issubset(chosen)
+
+    def divisions(rest: _Set) -> Iterator[tuple[_Set, ...]]:
+        if not rest:
+            yield ()
+        for mates in combinations(rest[1:], size - 1):
+            # One set has all of the padding.
+            if sum(mate >= gpus for mate in mates) in (0, padding):
+                others = tuple(one for one in rest[1:] if one not in mates)
+                yield from (((rest[0], *mates), *more) for more in divisions(others))
+
+    usable = (sets for sets in divisions(tuple(range(gpus + padding))) if any(map(fits, sets)))
+    best = max(usable, key=lambda sets: sum(map(score, sets)), default=())
+    return max(filter(fits, best), key=score, default=())
+
+
+def _least_busy(pool: Pool, call: PreferredCall) -> list[DeviceId]:
+    """Follow ``greedyAlloc`` with the policy ``distributed``. The real plugin breaks ties at random."""
+    free = {share: pool.card_of(share) for share in optional(call)}
+    busy = Counter(pool.card_of(share) for share in pool.devices if share not in free)
+    taken, chosen = Counter[str](), list(call.must_include)
+    while len(chosen) < call.size:
+        chosen.append(min(free, key=lambda share: (busy[free[share]], taken[free[share]])))
+        card = free.pop(chosen[-1])
+        busy[card] += 1
+        taken[card] += 1
+    return chosen

@@ -1,0 +1,37 @@
+"""Splits a program's pasted output into lines of words, without the traces of terminals and Markdown."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from numaplace.util.errors import INVISIBLE
+
+_STYLE = re.compile(r"(?:[\x1b\ufffd\u241b]|\^\[|ESC|\\(?:e|033|x1[bB]|u001[bB]))?\[[0-9;]{0,20}[mK]")
+"""nvidia-smi's heading is underlined. Its escape character may be lost, replaced or spelt out."""
+_MARKUP = re.compile(r"[|`*>#]")
+"""Markdown's tables, code, emphasis and quotes, and comments."""
+_DASH = re.compile(r"[\u2010-\u2015\u2212]")
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """``where`` is its source location."""
+
+    where: str
+    words: Sequence[str]
+
+    @property
+    def text(self) -> str:
+        return " ".join(self.words)
+
+
+def lines_of(text: str, *, source: str) -> list[Line]:
+    """Return the lines that have words; a table's rules have none."""
+    text = _DASH.sub("-", INVISIBLE.sub(" ", _MARKUP.sub(" ", _STYLE.sub("", text))))
+    return [
+        Line(f"{source}:{number}", line.split())
+        for number, line in enumerate(text.splitlines(), start=1)
+        if any(map(str.isalnum, line))
+    ]
