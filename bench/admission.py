@@ -22,6 +22,7 @@ ROWS = {
     "churn": ("a pod's creation to its binding in churn, beside no webhook: p90", 3.0),
     "ordinary_gate": ("600 ordinary pods without a rate limit, beside no webhook", None),
     "ordinary_webhook": ("600 ordinary pods with a Go webhook that allows at once, beside no webhook", None),
+    "stock": ("300 ordinary pods with the stock scheduler, beside no webhook", 1.1),
     "kubelet_4": ("the kubelet's CPU time for an admission on 4 NUMA nodes, beside no turn", 3.0),
     "kubelet_8": ("the kubelet's CPU time for an admission on 8 NUMA nodes, beside no turn", 3.0),
 }
@@ -37,6 +38,7 @@ def measure_admission() -> Iterator[Row]:
         **_figures("--gate_churn", "-k", "test_churn", NODES="1"),
         # Twice each of the six orders of the three setups. Single bursts differ by more than the limit.
         **_figures("--gate_cost", "-k", "ordinary", NODES="1", BURSTS="12"),
+        **_figures("--gate_cost", "-k", "stock", NODES="1", BURSTS="4"),
         **_figures("--gate_cost", "-k", "kubelets_work", NODES="1", POLICY="best-effort"),
     }
     for key, (name, max_ratio) in ROWS.items():
@@ -47,7 +49,10 @@ def measure_admission() -> Iterator[Row]:
     yield Row(
         "the attached daemon's memory, above the redirection's", "MiB", attached - redirected, 0, max_value=2
     )
-    yield Row("600 ordinary pods: reviews that fail open", "reviews", *figures["open"], max_value=0)
+    # A busy API server gives up on some reviews by itself, whichever webhook it calls.
+    failed, of_webhook = figures["open"]
+    name = "600 ordinary pods: reviews that fail open, beside the Go webhook"
+    yield Row(name, "reviews", failed, of_webhook, max_value=of_webhook)
 
 
 def _figures(*arguments: str, **settings: str) -> Mapping[str, tuple[float, float]]:

@@ -62,11 +62,15 @@ class ControlPlane:
 
     @contextlib.contextmanager
     def scheduler_paused(self) -> Iterator[None]:
-        self._running["kube-scheduler"].signal(signal.SIGSTOP)
+        self.scheduler.signal(signal.SIGSTOP)
         try:
             yield
         finally:
-            self._running["kube-scheduler"].signal(signal.SIGCONT)
+            self.scheduler.signal(signal.SIGCONT)
+
+    @property
+    def scheduler(self) -> Process:
+        return self._running["kube-scheduler"]
 
     @property
     def api_server(self) -> Process:

@@ -31,6 +31,8 @@ ORDINARY, ROUNDS, ADMISSIONS = int(setting("ORDINARY", "600")), int(setting("BUR
 GUARANTEED = 20
 NODE, SCHEDULER = "without-kubelet", "unlimited"
 ALLOWING_PORT = 10251
+REFILL_SECONDS = 2
+"""After this time, the stock scheduler may send 100 requests at once again."""
 ANY_TAINT = [{"operator": "Exists"}]
 
 
@@ -147,8 +149,30 @@ def test_ordinary_pods(gated: GatedCluster, scheduler: Process) -> None:
     print(f"\n{times}, failed open {failed}, {dict(gated.metric('bindings_total'))}")
     for name in ("gate", "webhook"):
         print(f"figure ordinary_{name}: {median(times[name]):.0f} ms (alone {median(times['alone']):.0f})")
-    print(f"figure open: {failed['gate']} reviews (alone 0)")
+    print(f"figure open: {failed['gate']} reviews (alone {failed['webhook']})")
     assert 0 < gated.metric("bindings_total")["ignored"] - ignored <= ROUNDS * ORDINARY
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.usefixtures("scheduler")
+def test_the_stock_scheduler(gated: GatedCluster) -> None:
+    """Ordinary pods under the default rate limit: 100 requests at once, and then 50 a second."""
+    setups = {"alone": gated.without_webhook, "gate": contextlib.nullcontext}
+    times, stock = {name: [] for name in setups}, gated.plane.scheduler
+    ignored = gated.metric("bindings_total")["ignored"]
+    for order in islice(cycle(permutations(setups)), ROUNDS):
+        for name in order:
+            pods = _ordinary_pods(ORDINARY // 2)
+            for pod in pods:
+                del pod["spec"]["schedulerName"]
+            with setups[name]():
+                _queue(gated, stock, pods)
+                time.sleep(REFILL_SECONDS)
+                times[name].append(1000 * _bind_queued(gated, stock))
+            gated.clear()
+    print(f"\n{times}")
+    print(f"figure stock: {median(times['gate']):.0f} ms (alone {median(times['alone']):.0f})")
+    assert gated.metric("bindings_total")["ignored"] > ignored
 
 
 def _unchecked(
