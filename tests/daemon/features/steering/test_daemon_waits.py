@@ -8,10 +8,11 @@ import random
 
 import pytest
 from cluster_site import env_of, known
-from daemon_site import GPU, VF, pod, until
+from daemon_site import GPU, SOURCES, VF, pod, until
 from gated_site import bound, box, gated, spec
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.features.steering.turns import waits
 from steering_site import gpu_site, steering_site
 from turn_requests import manifest, turn
 
@@ -51,6 +52,21 @@ async def test_pods_of_a_burst_are_not_promised_the_same_room(root, policy, monk
         await site.kubelet.admit(pod("c", {GPU: 2}))
         responses = await asyncio.gather(*(turn(served, pod(name, {GPU: 2}), **HOLD) for name in "xy"))
         assert sorted(one["verdict"] for one in responses) == ["allow", "split"]
+
+
+async def test_a_new_daemon_does_not_release_a_pod_before_it_can_have_attached(root, monkeypatch):
+    monkeypatch.setattr(waits, "STARTING_SECONDS", 1000)
+    site, one = steering_site(root, policy=PolicyName.NONE, managers=False), pod("p", {VF: 2})
+    vfs, gpus = ([{"name": name, **SOURCES[name]}] for name in (VF, GPU))
+    async with gated(site, resources=gpus) as served, site.serving(resources=vfs):
+        await served.poller.live_with_capacity(timeout_seconds=20)
+        assert (await turn(served, one, **HOLD))["verdict"] == "unavailable"
+        monkeypatch.setattr(waits, "STARTING_SECONDS", 0)
+        response = await turn(served, one, **HOLD)
+        assert (response["verdict"], response["alignment"]) == ("allow", "never")
+        object.__setattr__(served.node.services, "acts", lambda: False)
+        assert (await turn(served, one, **HOLD))["verdict"] == "unavailable"
+        assert (await turn(served, one))["verdict"] == "allow"
 
 
 async def test_a_label_that_cannot_act_gives_an_event_and_reaches_doctor(root, api):

@@ -83,7 +83,10 @@ class TurnEndpoint:
                 cause = f"the daemon that serves {', '.join(missing)} is restarting"
             response = TurnResponse(Verdict.UNAVAILABLE, reason=Verdict.UNAVAILABLE, cause=cause)
         elif standby:
-            response = TurnResponse(reason=Verdict.UNAVAILABLE, cause="another daemon serves the node")
+            verdict = Verdict.UNAVAILABLE if wait and wait.hold else Verdict.ALLOW
+            response = TurnResponse(
+                verdict, reason=Verdict.UNAVAILABLE, cause="another daemon serves the node"
+            )
         else:
             try:
                 response = await self._take(turns, pod, deadline, check=check, wait=wait)

@@ -17,6 +17,8 @@ from numaplace.util.errors import PeerError, cut
 from numaplace.util.recent import Recent
 
 IGNORED = "NUMAWaitIgnored"
+STARTING_SECONDS = 10.0
+"""A daemon that has just begun to serve may not have attached to the plugins yet."""
 
 
 class Waits:
@@ -27,6 +29,7 @@ class Waits:
         self._ignored = Recent[PodKey, tuple[PodUid, str]](limit=256)
         self.arrivals = Arrivals(services.clock)
         self.in_use = False
+        self._started_at = services.clock()
 
     @property
     def ignored(self) -> tuple[str, ...]:
@@ -52,6 +55,8 @@ class Waits:
         if outlook.split and wait.hold:
             cause = f"container {outlook.split} would be split over NUMA nodes"
             return TurnResponse(Verdict.SPLIT, cause=cause, alignment=Alignment.LATER)
+        if outlook.obstacle and wait.hold and self._services.clock() < self._started_at + STARTING_SECONDS:
+            return TurnResponse(Verdict.UNAVAILABLE, cause="its daemon has just started")
         if not (outlook.split or outlook.obstacle):
             return TurnResponse(alignment=Alignment.NOW)
         if not check:
