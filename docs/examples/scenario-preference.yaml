@@ -17,3 +17,4 @@ steps:
   - create: {name: train, containers: [{name: main, nvidia.com/gpu: 1, nvidia.com/rdma_vf: 1}]}
   - create: {name: infer-1, containers: [{name: main, nvidia.com/gpu: 1}]}
   - create: {name: infer-2, containers: [{name: main, nvidia.com/gpu: 1}]}
+  - create: {name: infer-3, containers: [{name: main, nvidia.com/gpu: 1}]}
