@@ -73,4 +73,6 @@ def generated(seed):
         "resourceClaims": [{"name": "c", "resourceClaimName": "c"}],
     }
     pod["spec"] |= {key: value for key, value in rare.items() if chance.random() < 0.08}
+    if index := chance.choice(["", "0", "0", "1"]):
+        pod["metadata"].setdefault("labels", {})["apps.kubernetes.io/pod-index"] = index
     return pod

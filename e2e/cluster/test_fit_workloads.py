@@ -7,17 +7,23 @@ Deployments, notebooks with a time slice, and pods with 8 GPUs, which last until
 
 from __future__ import annotations
 
+import json
 import random
+import re
 from collections import Counter
 from dataclasses import dataclass, field
+from pathlib import Path
 
 import pytest
+import yaml
 from cluster.api import Json
 from cluster.emulated_nodes import POOL, SHARED, ZONE, ZONES, EmulatedNodes, Kind, emulated_nodes
 from cluster.fit_chart import policies
 from cluster.gated import GatedCluster
+from harness.daemon import run_command
 from harness.hardware import NVIDIA
 from harness.pods import Pod, unique
+from harness.waiters import until
 from numaplace.core.topology_manager.options import PolicyName
 
 KINDS = [Kind.SERVED] * 3 + [Kind.NO_DAEMON, Kind.SHARES]
@@ -25,7 +31,9 @@ WAVES, GPUS_OF_JOBS = 8, 36
 PATHS = {
     "Job": "/apis/batch/v1/namespaces/default/jobs",
     "Deployment": "/apis/apps/v1/namespaces/default/deployments",
+    "StatefulSet": "/apis/apps/v1/namespaces/default/statefulsets",
 }
+MANUAL = Path(__file__).resolve().parents[2] / "docs/scheduler.md"
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -59,12 +67,12 @@ class Waves:
         chance, jobs = random.Random(1), list[Workload]()
         for _ in range(WAVES):
             chance.shuffle(jobs)
-            self._delete([jobs.pop() for _ in range(len(jobs) // 3)])
+            self.delete([jobs.pop() for _ in range(len(jobs) // 3)])
             while sum(job.gpus for job in jobs) < GPUS_OF_JOBS:
                 jobs.append(
                     self._start("batch", "Job", chance.choice([1, 1, 2]), chance.choice([1, 1, 2, 4]))
                 )
-            self._delete(
+            self.delete(
                 [
                     self._start("service", "Deployment", 3, 1),
                     self._start("training", "Job", 2, 8),
@@ -73,7 +81,7 @@ class Waves:
                     *(self._start("notebook", "Job", 1, 1, resource=SHARED) for _ in range(ZONES)),
                 ]
             )
-        self._delete(jobs)
+        self.delete(jobs)
         return self.result
 
     def _start(
@@ -81,16 +89,9 @@ class Waves:
     ) -> Workload:
         """Create the workload, and count where its pods are."""
         nodes, name = self._nodes, unique(title)
-        if self._labels:
-            nodes.wait_for_labels()
         spec = _spec(kind, name, pods, {resource: gpus}, spread_over)
-        self._cluster.api.create(PATHS[kind], {"metadata": {"name": name}, "spec": spec})
-
-        def settled() -> list[str]:
-            return [pod for pod in {*nodes.placed, *nodes.unschedulable} if pod.startswith(f"{name}-")]
-
-        self._cluster.wait(lambda: len(settled()) == pods, f"the pods of {name}", detail=settled)
-        result, placed = self.result, [nodes.placed[pod] for pod in settled() if pod in nodes.placed]
+        workload = self.create(kind, name, spec, pods=pods, gpus=gpus)
+        result, placed = self.result, [nodes.placed[pod] for pod in workload.pods if pod in nodes.placed]
         result.started[title] += len(placed)
         result.waiting[title] += pods - len(placed)
         result.split[title] += sum(one.split and gpus <= 4 for one in placed)
@@ -101,9 +102,22 @@ class Waves:
         hosts = [one.node for pod, one in list(nodes.running.items()) if pod.startswith(title)]
         result.most_on_a_node |= {title: max(Counter(hosts).values(), default=0)}
         result.most_in_a_zone |= {title: max(Counter(map(self._zones.get, hosts)).values(), default=0)}
+        return workload
+
+    def create(self, kind: str, name: str, spec: Json, *, pods: int, gpus: int) -> Workload:
+        """Return when each pod runs or is unschedulable."""
+        nodes = self._nodes
+        if self._labels:
+            nodes.wait_for_labels()
+        self._cluster.api.create(PATHS[kind], {"metadata": {"name": name}, "spec": spec})
+
+        def settled() -> list[str]:
+            return sorted(pod for pod in {*nodes.placed, *nodes.unschedulable} if pod.startswith(f"{name}-"))
+
+        self._cluster.wait(lambda: len(settled()) == pods, f"the pods of {name}", detail=settled)
         return Workload(f"{PATHS[kind]}/{name}", settled(), pods * gpus)
 
-    def _delete(self, workloads: list[Workload]) -> None:
+    def delete(self, workloads: list[Workload]) -> None:
         """No kubelet ends the pods, so they are deleted by force once their controllers are gone."""
         cluster, pods = self._cluster, {pod for workload in workloads for pod in workload.pods}
         for workload in workloads:
@@ -152,3 +166,55 @@ def test_no_workload_is_worse_off_and_whole_nodes_stay_free(gated: GatedCluster)
         assert packed.most_on_a_node[title] <= twin.most_on_a_node[title], title
     assert packed.most_in_a_zone["zonal"] <= twin.most_in_a_zone["zonal"]
     assert packed.without_daemon["service"] > 0
+
+
+@pytest.mark.parametrize("by_webhook", [False, True], ids=["policy", "webhook"])
+def test_a_service_is_packed_on_distinct_nodes(gated: GatedCluster, by_webhook: bool, tmp_path: Path) -> None:
+    """Jobs use three nodes, of which e0 is the fullest. Each zone also has an empty node."""
+    used, empty = ["e0", "e1", "e2"], ["e3", "e4", "e5"]
+    recipe = re.findall(r"## Services.*?```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)[0]
+
+    def place(kind: str, *parts_of_recipe: str) -> tuple[list[str], list[str]]:
+        """Return the nodes of three replicas, and the nodes that ``assess`` names."""
+        name = unique("chat")
+        spec = _spec(kind, name, 3, {NVIDIA: 1}, "")
+        for part in parts_of_recipe:
+            spec["template"][part] |= yaml.safe_load(recipe.replace("chat", name))[part]
+        if kind == "StatefulSet":
+            # No pod becomes ready here.
+            spec["podManagementPolicy"] = "Parallel"
+        workload = waves.create(kind, name, spec, pods=3, gpus=1)
+        found = sorted(nodes.placed[pod].node for pod in workload.pods), _assessed(nodes, tmp_path)
+        waves.delete([workload])
+        return found
+
+    with (
+        emulated_nodes(gated, 6, resource=NVIDIA, policy=PolicyName.NONE, goal="pack") as nodes,
+        policies(gated, "pack", by_webhook=by_webhook),
+    ):
+        nodes.set_labels(on=True)
+        waves, jobs = Waves(gated, nodes, labels=True), []
+        for node, gpus in zip(used, (5, 2, 2), strict=True):
+            job = _spec("Job", node, 1, {NVIDIA: gpus}, "")
+            job["template"]["spec"]["nodeName"] = node
+            jobs.append(waves.create("Job", node, job, pods=1, gpus=gpus))
+        assert place("Deployment") == (empty, empty)
+        assert place("Deployment", "metadata", "spec") == (used, [])
+        (first, *others), named = place("StatefulSet")
+        assert first in used
+        assert others == named
+        waves.delete(jobs)
+
+
+def _assessed(nodes: EmulatedNodes, directory: Path) -> list[str]:
+    """Return the nodes that only replicas keep from being empty, once the daemons have listed all pods."""
+    states: dict[str, Json] = {}
+
+    def are_current() -> bool:
+        states.update({name: daemon.page("/state") for name, daemon in nodes.daemons.items()})
+        return {pod["name"] for one in states.values() for pod in one.get("pods", ())} == set(nodes.running)
+
+    until(are_current, "the daemons to list the pods")
+    file = directory / "daemons"
+    file.write_text("".join(f"{name} {json.dumps(state)}\n" for name, state in states.items()))
+    return json.loads(run_command("assess", f"--daemons={file}", "--sample=1", "-o", "json"))["replicaNodes"]

@@ -106,6 +106,7 @@ def test_json_names_the_workloads_with_devices(affinity):
         (workload("PyTorchJob"), True),
         (workload("Deployment"), False),
         (workload("StatefulSet"), False),
+        (workload("Notebook"), True),
         (workload("Rollout"), False),
         (workload("Deployment", {"numaplace.io/affinity": "pack"}), True),
         (workload("Job", {"numaplace.io/affinity": "avoid"}), False),

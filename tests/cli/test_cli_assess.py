@@ -6,6 +6,7 @@ import io
 import json
 import re
 import shlex
+import textwrap
 from dataclasses import replace
 from pathlib import Path
 
@@ -79,6 +80,26 @@ def assess(monkeypatch):
 
 def estimates(group, measure):
     return {f"{one['enforcement']} {one['strategy']}": one[measure] for one in group["estimates"]}
+
+
+def test_the_nodes_that_only_replicas_keep_from_being_empty(assess):
+    chat = {"spread_replicas": (("default", "chat"),)}
+    states = {
+        "kept": state([pod("chat", ["0a", "0b"])], **chat),
+        "one-numa-node": state([pod("chat", ["0a"])], numa_nodes=1, **chat),
+        "beside-a-job": state([pod("chat", ["0a"]), pod("job", ["0b"])], **chat),
+        "full": state([pod("chat", [f"{n}{i}" for n in "01" for i in "abcd"])], **chat),
+        "claimed": state([pod("chat", ["0a"])], claimed=(GPU,), **chat),
+        "no-gpus": state([pod("chat", ["0a"], resource=VF)], resource=VF, **chat),
+        "empty": state([]),
+    }
+    assert assess(states, "--sample=1", "-o", "json")["replicaNodes"] == ["kept", "one-numa-node"]
+    text = assess(states, "--sample=1")
+    assert re.search(r"keep 2 nodes .* 3 of 12 GPUs .*namespaces: default", " ".join(text.split()))
+    manual = (Path(__file__).resolve().parents[2] / "docs/scheduler.md").read_text()
+    recipe = re.findall(r"## Services.*?```yaml\n(.*?)```", manual, re.DOTALL)[0]
+    assert textwrap.indent(recipe.replace("chat", "NAME"), "  ") in text
+    assert "replicas" not in assess({"kept": states["kept"]}, "--strategy=least-allocated")
 
 
 def test_packing_would_keep_the_large_job_on_one_numa_node(assess):

@@ -81,6 +81,21 @@ def test_a_replicas_label_comes_before_its_namespaces(of_namespace, of_pod, adde
 
 
 @pytest.mark.parametrize(
+    ("owner", "index", "added"),
+    [
+        ("StatefulSet", "0", "pack"),
+        ("StatefulSet", "1", "avoid"),
+        ("StatefulSet", None, "avoid"),
+        ("ReplicaSet", "0", "avoid"),
+    ],
+)
+def test_only_a_stateful_sets_first_pod_is_packed(owner, index, added):
+    labels = {"apps.kubernetes.io/pod-index": index} if index else {}
+    pod = pod_of(metadata={"labels": labels, "ownerReferences": [{"kind": owner}]})
+    assert mutated(pod)["metadata"]["labels"][ADDED_LABEL] == added
+
+
+@pytest.mark.parametrize(
     "pod",
     [
         pod_of(nodeName="n1"),

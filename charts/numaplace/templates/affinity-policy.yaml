@@ -52,9 +52,13 @@ spec:
     - name: hasOwnPreference
       expression: >-
         {{- include "numaplace.cel.hasOwnPreference" . | nindent 8 }}
+    - name: mayHaveSiblings
+      expression: >-
+        variables.owners.exists(kind, kind in ["ReplicaSet", "ReplicationController"] ||
+          kind == "StatefulSet" && object.metadata.?labels[?"apps.kubernetes.io/pod-index"].orValue("") != "0")
     - name: isDistributedByOthers
       expression: >-
-        variables.owners.exists(kind, kind in ["ReplicaSet", "StatefulSet", "ReplicationController"]) ||
+        variables.mayHaveSiblings ||
         size(variables.spreadConstraints) > 0 ||
         object.spec.?schedulerName.orValue("default-scheduler") != "default-scheduler"
     - name: defaultChoice

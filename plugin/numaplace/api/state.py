@@ -169,6 +169,7 @@ class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
     ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
+    ``spread_replicas`` are the ``pods`` that the API server shows as replicas, and as not packed.
     ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
     ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
     resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
@@ -193,6 +194,7 @@ class State(Endpoint, frozen=True):
     devices: tuple[DeviceGroup, ...] = ()
     pods: tuple[Pod, ...] = ()
     unpinned: tuple[UnpinnedPod, ...] = ()
+    spread_replicas: tuple[PodKey, ...] = ()
     claimed: tuple[ResourceName, ...] = ()
     scope: Scope = Scope.CONTAINER
     nri: bool = False

@@ -16,15 +16,16 @@ from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferre
 from numaplace.core.scheduling.choice import (
     CHOICE_LABEL,
     DEFAULT_SCHEDULER,
-    REPLICA_OWNERS,
+    INDEX_LABEL,
     Choice,
     default_choice,
+    may_have_siblings,
 )
 from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
-_BATCH_KINDS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster")
-"""Kinds with such an ending create no replicas. Any other kind may create one of ``REPLICA_OWNERS``."""
+_KINDS_WITHOUT_REPLICAS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster", "Notebook")
+"""Kinds with such an ending create no replicas. Any other kind may, and all share a pasted affinity."""
 
 
 def parser() -> ArgumentParser:
@@ -91,8 +92,10 @@ def _choice(workload: Workload) -> Choice:
             )
         return Choice(label)
     owners = {text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")}
+    index = text_at(template, "metadata", "labels", INDEX_LABEL)
     return default_choice(
-        is_replica=not workload.kind.endswith(_BATCH_KINDS) or not owners.isdisjoint(REPLICA_OWNERS),
+        is_replica=not workload.kind.endswith(_KINDS_WITHOUT_REPLICAS)
+        or may_have_siblings(owners, index=index),
         has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
         scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
     )

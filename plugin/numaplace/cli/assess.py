@@ -18,6 +18,7 @@ from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
+from numaplace.cli.replicas import ReplicaNodes
 from numaplace.cli.table import BOLD, filled, paint
 from numaplace.cli.unknowns import Unknowns, gaps_of
 from numaplace.cli.upgrade_command import upgrade_lines
@@ -213,12 +214,14 @@ def main(argv: Sequence[str], console: Console) -> int:
         raise InputError(f'invalid --timeout "{arguments.timeout:g}": must be more than 0 seconds')
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
+    replicas = ReplicaNodes()
     mixed = gated = needs_gate = has_policies = False
     for node in read_fleet(arguments, console):
         mixed |= node.state is not None and plugins_of(node.state).attachable
         gated |= node.state is not None and node.state.gated
         has_policies |= node.state is not None and node.state.kubelet_minor >= MUTATING_POLICIES_FROM_MINOR
         needs_gate |= _may_need_gate(node.state)
+        replicas.add(node)
         if node.state is None or node.view is None:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
@@ -251,12 +254,18 @@ def main(argv: Sequence[str], console: Console) -> int:
     optional = WITHOUT_GATE if gets_gate and has_policies and not needs_gate and not vendors else {}
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in skipped]
-        document = {"groups": list(map(_document, assessed)), "problems": problems}
+        document = {
+            "groups": list(map(_document, assessed)),
+            "problems": problems,
+            "replicaNodes": replicas.names,
+        }
         console.say_result({**document, "optionalValues": optional}, arguments.output)
     else:
         parts = [part for one in assessed for part in _text(one, colour=console.colour)]
         if len({_release_wide(one.advice) for one in assessed if one.advice}) > 1:
             parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
+        if replicas.names and Strategy.MOST_ALLOCATED in strategies:
+            parts.append(_prose(replicas.text()))
         if optional:
             parts.append(_prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  "))))
         if any(one.results for one in assessed):

@@ -123,10 +123,12 @@ class NodeEndpoints:
                 UnpinnedPod(*key, created[key], cpus)
                 for key, cpus in unpinned_containers(view.snapshot, running).items()
             )
+            replicas = {key for key, pod in specs.pods.items() if pod.is_spread_replica}
             complete = msgspec.structs.replace(
                 state,
                 admission=admission,
                 unpinned=unpinned,
+                spread_replicas=tuple(p.key for p in view.pods if p.holds_resources and p.key in replicas),
                 flat_bus=is_flat(roots_of(config.host), view.located),
                 plugins=_plugins(config, view, kubelet_version=kubelet_version),
             )

@@ -16,7 +16,7 @@ from functools import partial
 
 from numaplace.core.model.names import MARKER
 from numaplace.core.scheduling.affinity import PREFERRED, Term, for_pod_spec, preferred_terms
-from numaplace.core.scheduling.choice import ADDED_LABEL, REPLICA_OWNERS, Choice, default_choice
+from numaplace.core.scheduling.choice import ADDED_LABEL, Choice, default_choice, may_have_siblings
 from numaplace.core.scheduling.keys import is_fit_label
 from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.scheduling.request import request_of
@@ -86,7 +86,7 @@ def _is_exempt(pod: NewPod) -> bool:
     """Return whether the pod has its node already, or has preferences that the terms could outvote."""
     return bool(
         pod.spec.node_name
-        or any(owner.kind == "DaemonSet" for owner in pod.metadata.owner_references)
+        or "DaemonSet" in pod.owner_kinds
         or pod.affinity.pod_affinity.preferred
         or pod.affinity.pod_anti_affinity.preferred
         or any(one.when_unsatisfiable == "ScheduleAnyway" for one in pod.spec.topology_spread_constraints)
@@ -98,7 +98,7 @@ def _choice(pod: NewPod, of_namespace: Choice | None) -> Choice:
     if (label := pod.labels.choice) is not None:
         return Choice(label) if label in tuple(Choice) else Choice.NONE
     return of_namespace or default_choice(
-        is_replica=any(owner.kind in REPLICA_OWNERS for owner in pod.metadata.owner_references),
+        is_replica=may_have_siblings(pod.owner_kinds, index=pod.labels.index),
         has_spread_constraints=bool(pod.spec.topology_spread_constraints),
         scheduler=pod.spec.scheduler_name,
     )

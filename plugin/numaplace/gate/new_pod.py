@@ -11,10 +11,10 @@ import msgspec
 from msgspec import field
 
 from numaplace.adapters.apiserver.decode import decode
-from numaplace.adapters.apiserver.objects import KnownPod
+from numaplace.adapters.apiserver.objects import ChoiceLabels, KnownPod
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.scheduling.affinity import PREFERRED
-from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL, DEFAULT_SCHEDULER
+from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Uid
 
 
@@ -22,19 +22,12 @@ class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
     """On its own, an object of which only the presence matters."""
 
 
-class Labels(_Record, frozen=True):
-    """numaplace's labels on a pod."""
-
-    choice: str | None = field(default=None, name=CHOICE_LABEL)
-    added: str | None = field(default=None, name=ADDED_LABEL)
-
-
 class _Owner(_Record, frozen=True):
     kind: str = ""
 
 
 class _Metadata(_Record, frozen=True):
-    labels: Labels | None = None
+    labels: ChoiceLabels | None = None
     owner_references: tuple[_Owner, ...] = ()
 
 
@@ -113,8 +106,12 @@ class NewPod:
     model: Pod
 
     @property
-    def labels(self) -> Labels:
-        return self.metadata.labels or Labels()
+    def labels(self) -> ChoiceLabels:
+        return self.metadata.labels or ChoiceLabels()
+
+    @property
+    def owner_kinds(self) -> list[str]:
+        return [owner.kind for owner in self.metadata.owner_references]
 
     @property
     def affinity(self) -> _Affinity:

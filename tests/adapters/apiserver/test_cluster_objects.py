@@ -53,6 +53,23 @@ def test_amounts_and_kinds_of_containers() -> None:
     assert main.limits == {"cpu": 2000, "memory": 1 << 30, "hugepages-2Mi": 4 << 20, "a.com/x": 3}
 
 
+@pytest.mark.parametrize(
+    ("owner", "labels", "expected"),
+    [
+        ("ReplicaSet", None, True),
+        ("ReplicaSet", {"numaplace.io/affinity": "pack"}, False),
+        ("ReplicaSet", {"numaplace.io/affinity-added": "pack"}, False),
+        ("StatefulSet", {"apps.kubernetes.io/pod-index": "1"}, True),
+        ("StatefulSet", {"apps.kubernetes.io/pod-index": "0"}, False),
+        ("Job", None, False),
+    ],
+)
+def test_a_spread_replica(owner: str, labels: dict[str, str] | None, expected: bool) -> None:
+    pod = pod_json("p", {"a.com/x": "1"})
+    pod["metadata"] |= {"labels": labels, "ownerReferences": [{"kind": owner}]}
+    assert specs(*POD.read_page(text(pod)).items)["p"].is_spread_replica == expected
+
+
 def test_overhead_and_pod_level_requests_count() -> None:
     spec = {"overhead": {"cpu": "2"}, "resources": {"requests": {"cpu": "8"}, "limits": {"cpu": "9"}}}
     page = POD.read_page(text(pod_json("p", {"memory": "1Gi"}, **spec)))

@@ -36,6 +36,7 @@ from numaplace.core.model.pod import (
     parse_amounts,
 )
 from numaplace.core.model.pod_size import MAX_CONTAINERS, is_oversized
+from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL, INDEX_LABEL, Choice, may_have_siblings
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """Limit for the JSON of a container's resources, a pod's resources or its overhead."""
@@ -61,6 +62,15 @@ class _ListMeta(msgspec.Struct, rename="camel"):
 
 class _Owner(msgspec.Struct):
     uid: str = ""
+    kind: str = ""
+
+
+class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
+    """The labels of a pod that decide and show which node affinity it gets."""
+
+    choice: str | None = msgspec.field(default=None, name=CHOICE_LABEL)
+    added: str | None = msgspec.field(default=None, name=ADDED_LABEL)
+    index: str | None = msgspec.field(default=None, name=INDEX_LABEL)
 
 
 _Annotations = msgspec.defstruct(
@@ -78,6 +88,7 @@ class _Meta(msgspec.Struct, rename="camel"):
     namespace: str = ""
     uid: str = ""
     annotations: _Annotations | None = None  # type: ignore[valid-type]
+    labels: ChoiceLabels | None = None
     creation_timestamp: str | None = None
     owner_references: list[_Owner] | None = None
 
@@ -230,6 +241,7 @@ class KnownPod:
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
+    is_spread_replica: bool = False
 
     @property
     def key(self) -> PodKey:
@@ -279,6 +291,7 @@ class KnownPod:
                 overhead=_amounts(spec.overhead),
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
+                is_spread_replica=self.is_spread_replica,
                 claims=self._claims(spec),
                 host_network=bool(spec.host_network),
                 privileged=tuple(
@@ -395,7 +408,13 @@ def _known(item: _Pod) -> KnownPod | None:
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
         resizing=status if status.resize_pending else None,
+        is_spread_replica=_is_spread_replica(meta),
     )
+
+
+def _is_spread_replica(meta: _Meta) -> bool:
+    labels, kinds = meta.labels or ChoiceLabels(), (owner.kind for owner in meta.owner_references or ())
+    return Choice.PACK not in (labels.choice, labels.added) and may_have_siblings(kinds, index=labels.index)
 
 
 def _as_allocated(pod: Pod, status: _Status) -> Pod:

@@ -89,7 +89,7 @@ class Pod:
     what its runtime needs beside the containers. ``annotations`` are those of numaplace only.
     ``created_seconds`` is Unix time, 0 if not known. ``qos`` follows from the containers' CPU and memory,
     pod-level resources aside; managers look at it for each container. ``privileged`` names the privileged
-    containers.
+    containers. ``is_spread_replica``: the API server shows it as a replica that is not packed.
     """
 
     uid: PodUid
@@ -105,6 +105,7 @@ class Pod:
     claims: tuple[ClaimRef, ...] = ()
     host_network: bool = False
     privileged: tuple[str, ...] = ()
+    is_spread_replica: bool = field(default=False, compare=False)
     qos: QosClass = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:

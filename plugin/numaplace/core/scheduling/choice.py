@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 
 CHOICE_LABEL = "numaplace.io/affinity"
@@ -9,7 +10,8 @@ CHOICE_LABEL = "numaplace.io/affinity"
 ADDED_LABEL = "numaplace.io/affinity-added"
 """On a pod that got terms at its creation: ``avoid`` or ``pack``."""
 DEFAULT_SCHEDULER = "default-scheduler"
-REPLICA_OWNERS = ("ReplicaSet", "StatefulSet", "ReplicationController")
+INDEX_LABEL = "apps.kubernetes.io/pod-index"
+"""A StatefulSet gives each pod its ordinal in this label."""
 
 
 class Choice(StrEnum):
@@ -18,6 +20,18 @@ class Choice(StrEnum):
     NONE = "none"
     AVOID = "avoid"
     PACK = "pack"
+
+
+def may_have_siblings(owner_kinds: Iterable[str], *, index: str | None) -> bool:
+    """Return whether the pod is a replica that must keep away from others. ``index`` is its ``INDEX_LABEL``.
+
+    A pod does not show how many replicas its owner has. But a StatefulSet's pod 0 comes first, so the others
+    keep away from it, and for a notebook it is the only one.
+    """
+    return any(
+        kind in ("ReplicaSet", "ReplicationController") or (kind == "StatefulSet" and index != "0")
+        for kind in owner_kinds
+    )
 
 
 def default_choice(*, is_replica: bool, has_spread_constraints: bool, scheduler: str) -> Choice:
