@@ -189,7 +189,7 @@ class DeviceManager:
                 self._in_use.setdefault(resource, set()).update(call.must_include)
                 reply = yield call
         except StopIteration as end:
-            chosen = end.value
+            chosen = frozenset(end.value)
         self._in_use.setdefault(resource, set()).update(chosen)
         return chosen
 
