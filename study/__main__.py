@@ -15,6 +15,7 @@ from numaplace.util.errors import InputError
 from study import replay
 from study.experiment import QUICK, Effort, run_long, run_short
 from study.plot import svg
+from study.recorded import BURST_GAP_SECONDS
 from study.report import as_json, as_text
 from study.second_look import look_again
 from study.steering import compare
@@ -29,8 +30,8 @@ def main(argv: Sequence[str] | None = None, *, quick: Effort = QUICK) -> int:
         parser.error("--trace cannot be combined with --world, --svg or --quick")
     if arguments.trace:
         return _replay(arguments)
-    if arguments.nodes or arguments.load:
-        parser.error("--nodes and --load need --trace")
+    if arguments.nodes or arguments.load or arguments.burst_gap:
+        parser.error("--nodes, --load and --burst-gap need --trace")
     effort = replace(quick if arguments.quick else Effort(), processes=arguments.processes)
     if arguments.seeds:
         effort = replace(effort, seeds=arguments.seeds)
@@ -55,21 +56,24 @@ def main(argv: Sequence[str] | None = None, *, quick: Effort = QUICK) -> int:
 
 
 def _replay(arguments: argparse.Namespace) -> int:
+    replays = replay.replay(
+        arguments.trace,
+        nodes=arguments.nodes or replay.NODES,
+        load=arguments.load / 100 if arguments.load else replay.LOAD,
+        gap_seconds=arguments.burst_gap or BURST_GAP_SECONDS,
+        seeds=arguments.seeds or replay.SEEDS,
+        processes=arguments.processes,
+    )
     try:
-        replays = replay.replay(
-            arguments.trace,
-            nodes=arguments.nodes or replay.NODES,
-            load=arguments.load / 100 if arguments.load else replay.LOAD,
-            seeds=arguments.seeds or replay.SEEDS,
-            processes=arguments.processes,
-        )
+        if arguments.output == "json":
+            sys.stdout.write(json.dumps({"replays": list(map(asdict, replays))}, indent=2) + "\n")
+        else:
+            for one in replays:
+                sys.stdout.write(replay.as_text(one) + "\n\n")
+                sys.stdout.flush()
     except InputError as error:
         sys.stderr.write(f"study: {error}\n")
         return 2
-    if arguments.output == "json":
-        sys.stdout.write(json.dumps({"replays": list(map(asdict, replays))}, indent=2) + "\n")
-    else:
-        sys.stdout.write("\n\n".join(replay.tables(replays)) + "\n")
     return 0
 
 
@@ -97,7 +101,7 @@ def _parser() -> argparse.ArgumentParser:
         action="extend",
         nargs="+",
         metavar="FILE",
-        help="replay GPU jobs on a cluster instead: CSV with the columns duration_s and gpus",
+        help="replay GPU jobs on a cluster instead: CSV with duration_s, gpus and optionally arrives_s",
     )
     recorded.add_argument("--nodes", type=positive, help=f"nodes with 2 x 4 GPUs ({replay.NODES})")
     recorded.add_argument(
@@ -105,6 +109,12 @@ def _parser() -> argparse.ArgumentParser:
         type=positive,
         metavar="PERCENT",
         help=f"GPUs that the jobs would use ({100 * replay.LOAD:.0f})",
+    )
+    recorded.add_argument(
+        "--burst-gap",
+        type=positive,
+        metavar="SECONDS",
+        help=f"jobs that follow each other within this time are replayed together ({BURST_GAP_SECONDS:g})",
     )
     return parser
 

@@ -16,6 +16,7 @@ from numaplace.core.model.names import Strategy
 from numaplace.core.scheduling.choice import Choice
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.gate.denials import LIMIT_SECONDS
+from numaplace.gate.waiting import IDLE_SECONDS, MAX_WAITING_PODS
 from numaplace.simulate.scenario.records import Enforcement
 
 from study.arms import Arm
@@ -34,7 +35,6 @@ LABEL_DELAY, LABEL_INTERVAL = 0.1 * SECOND, SECOND
 """From a change on a node until the scheduler sees its labels, and the least time between two writes."""
 BACKOFF_SECONDS = (1, 2, 4, 8, 10)
 """The scheduler's pause after each failed attempt of a pod. The last one repeats."""
-IDLE_SECONDS, MAX_WAITING_PODS = 30.0, 50
 
 
 @dataclass(frozen=True, slots=True)

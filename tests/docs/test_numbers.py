@@ -21,14 +21,19 @@ def row(text: str, name: str) -> list[float]:
 
 
 def test_the_production_traces() -> None:
-    rows = re.findall(
-        r"^\| (\w+) \| (\S+) ±\S+ \| (\S+) ±\S+ \| (\S+) ±", section("Production"), re.MULTILINE
-    )
-    split, wait, _ = (means for name, *means in rows if name == "itp07")
-    assert "| {} %, or {} % with the scheduler's bin packing | **{} %**".format(*split) in README
-    assert "| {} min, or {} min with bin packing | **{} min**".format(*wait) in README
-    others = [float(packed) for name, *_, packed in rows[:5] if name != "itp07"]
-    assert f"splits {min(others)} to {max(others)} % of the pods" in README
+    text = section("Production")
+    table = text.partition("| itp07 |")[2].partition("\n\n")[0]
+    rows = re.findall(r"^\| [^|]+ \| (\S+) ±.* \| (\S+) ±\S+ \|$", table, re.MULTILINE)
+    split, wait = ([means[column] for means in rows] for column in (0, 1))
+    for means, template in (
+        (split, "Jobs | {0} %, or {1} % with the scheduler's bin packing | **{2} %** with `pack`, or {3} %"),
+        (split, "Deployments | {0} % | **{4} %**, or {5} %"),
+        (wait, "Jobs | {0} min, or {1} min with bin packing | **{2} min**"),
+        (wait, "Deployments | {0} min | **{4} min**, or {5} min"),
+    ):
+        assert template.format(*means) in README
+    _, *others = map(float, re.findall(r"^\| `goal: pack` \| (\S+) ±", text, re.MULTILINE))
+    assert f"splits {min(others)} to {max(others)} % of the Jobs' pods" in README
 
 
 def test_split_gpu_jobs_in_clusters() -> None:

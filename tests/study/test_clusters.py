@@ -6,8 +6,9 @@ import random
 
 import pytest
 from numaplace.core.scheduling.choice import Choice
+from numaplace.gate.waiting import MAX_WAITING_PODS
 
-from study.cluster import MAX_WAITING_PODS, SECOND, Scoring, Setup, play_cluster
+from study.cluster import SECOND, Scoring, Setup, play_cluster
 from study.cluster_node import RememberingNode, SimulatedNode
 from study.clusters import COLUMNS, ROWS, Row, main, measure
 from study.traces import Job
