@@ -47,6 +47,14 @@ class Advance:
 
         return request.pod is not None and key(request) == key(self.request)
 
+    def stands_for(self, predicted: DeviceRequest) -> bool:
+        """Return whether to keep it. A resource of one NUMA node does not reveal the kubelet's affinity."""
+        if self.request.affinity and not predicted.affinity:
+            predicted = replace(
+                predicted, offered=self.request.offered, must_include=self.request.must_include
+            )
+        return self.answers(predicted)
+
 
 @dataclass(frozen=True, slots=True)
 class Decided:
@@ -69,7 +77,7 @@ def decide(
     request = with_reused(with_heirs(with_team(request, node), node), node)
     leading = upcoming_request(request, node, vendors_leader(request, node))
     if leading and _is_one_containers(leading):
-        if advance is None or not advance.answers(leading):
+        if advance is None or not advance.stands_for(leading):
             advance = Advance(leading, (yield from _choose(leading, node)))
         request = beside(request, leading.resource, advance.placement.ids, node)
     return Decided((yield from _choose(request, node)), advance)
