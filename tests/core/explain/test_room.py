@@ -128,6 +128,14 @@ def test_under_the_policy_none_the_managers_choose_alone(pods, request_, mask, g
     assert ("aligning policy" in found.problem + found.alternative) == names_remedy
 
 
+def test_under_the_policy_none_a_nic_follows_from_its_only_numa_node() -> None:
+    nic = ResourceName("example.com/nic")
+    devices = {**node().devices, nic: {DeviceId("n"): Device(DeviceId("n"), (0,))}}
+    view = NodeView.of(TOPOLOGY, Allocatable(), [pod("a", *GPUS[:4])], devices=devices)
+    found = find_room(replace(view, policy=AlignmentPolicy(PolicyName.NONE)), {GPU: 1, nic: 1})
+    assert (found.mask, found.leaving) == (0b11, ())
+
+
 def test_tied_memory_blocks_exclusive_cpus_although_the_request_names_no_memory() -> None:
     tied = pod("wide", memory=(MemoryBlock(MEMORY, 2 * GIB, (0, 1)),))
     assert leaving(find_room(node(tied), {GPU: 1, CPU: 1}).leaving) == {"wide"}

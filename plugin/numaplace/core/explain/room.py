@@ -83,7 +83,9 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
     if not total:
         return Room(now.topology.mask, uncounted=uncounted)
     try:
-        if model.policy is PolicyName.NONE and not node.nri and any(map(is_compute, total)):
+        with_nodes = [name for name in total if now.usage(name, now.topology.mask).allocatable]
+        is_one_choice = len(with_nodes) < 2 and not any(map(is_compute, total))
+        if model.policy is PolicyName.NONE and not node.nri and not is_one_choice:
             room = _unaligned_room(node, model, wanted=wanted, but=but)
         else:
             room = _room(node, _Judge(model, wanted), now, but=but)
@@ -127,8 +129,8 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
 
 
 def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
-    """Return the room in which the static managers' own choices happen to meet the devices."""
-    # Placement would add a seventh to the start of each command, and few nodes need it.
+    """Return the room in which the separate choices of the managers and of numaplace meet."""
+    # Placement would add a seventh to the start of each command, and many requests do not need it.
     from numaplace.core.explain.unaligned import landing_mask
 
     def landing(snapshot: Snapshot) -> int:
@@ -140,11 +142,14 @@ def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but
         return Room(mask)
     judge = _Judge(model, wanted)
     if_aligning = _room(node, judge, now, but=but)
-    has_room = if_aligning.mask and not if_aligning.leaving
-    for leaving in evictions(now, judge.total, spread=False)[:MAX_TRIES]:
+    policy_helps = if_aligning.mask and any(map(is_compute, wanted.total))
+    alternative = f"there is room now, but {_UNALIGNED}" if policy_helps and not if_aligning.leaving else ""
+    for leaving in filter(
+        None, (*evictions(now, judge.total, spread=False)[:MAX_TRIES], if_aligning.leaving)
+    ):
         if mask := landing(node.without({*but, *leaving})):
-            return Room(mask, leaving, alternative=f"there is room now, but {_UNALIGNED}" if has_room else "")
-    return Room(0, problem=_UNALIGNED if if_aligning.mask else _NO_EVICTION)
+            return Room(mask, leaving, alternative=alternative)
+    return Room(0, problem=_UNALIGNED if policy_helps else _NO_EVICTION)
 
 
 class _UnknownError(Exception):

@@ -1,4 +1,4 @@
-"""Where a container lands under the policy ``none``, if the kubelet pins its CPUs or memory.
+"""Where a container lands under the policy ``none``, where each of its resources is chosen separately.
 
 Room on one NUMA node is not enough there. The static CPU manager and the memory manager each choose without
 regard to the other resources, and numaplace can only put the devices beside them. For example, a pod holds
