@@ -110,6 +110,19 @@ async def test_after_a_handover_on_an_old_kubelet_it_registers_again_without_a_p
             await until(lambda: new.registrar.registrations == 2)
 
 
+async def test_a_repair_that_the_old_kubelet_drops_before_its_stream_is_repeated(short_dir, kubelet):
+    kubelet.confuses_servers = True
+    old, new = Plugin(short_dir), Plugin(short_dir, times=RegistrationTimes(stream_start_seconds=3600))
+    async with AsyncExitStack() as first:
+        await first.enter_async_context(running(old))
+        await settled(kubelet, old, registrations=1)
+        async with running(new):
+            await until(lambda: len(kubelet.accepted) == 2 and kubelet.last.lists)
+            kubelet.abandon_streams = True
+            await first.aclose()
+            await until(lambda: new.registrar.registrations == 3)
+
+
 async def test_a_retired_registrar_leaves_a_restarted_kubelet_to_its_successor(short_dir, kubelet):
     old, new = Plugin(short_dir), Plugin(short_dir)
     async with running(old), running(new):

@@ -13,7 +13,8 @@ Why in this way:
 - The kubelet never reopens a stream that has ended, and a stopped former server must not be the reason for a
   gap. So a lost stream, too, leads to a new start, and the former server stops after the new one is accepted.
   Kubelets before 1.37 take the end of a former server, also another daemon's, for the new one's: one more
-  start, without a pause, repairs that.
+  start, without a pause, repairs that. If that start overtakes the kubelet's cleanup, the kubelet drops it
+  too, before it opens a stream. Nothing tells the server, so it waits only briefly for that stream.
 - A kubelet that starts deletes all sockets here, ours included, and grpcio does not notice that.
 - The kubelet asks for the options once per registration.
 - A late notice about a kubelet.sock that the last registration has already used is no restart: identities
@@ -71,6 +72,8 @@ class RegistrationTimes:
     longest_retry_seconds: float = 10.0
     stream_start_seconds: float = 10.0
     """How long the kubelet may take to open its stream before the registration counts as lost."""
+    repair_stream_seconds: float = 0.5
+    """The same for a registration that follows the end of a former server without a pause."""
     handover_seconds: float = 2.0
     """How long the former server waits for the kubelet's stream to the new one before it stops."""
     stable_seconds: float = 10.0
@@ -252,8 +255,13 @@ class Registrar:
         if server is None:
             return False
         accepted_at = self._clock()
+        stream_due_at = accepted_at + self._times.stream_start_seconds
+        if self._hurried and not self._silent:
+            seconds = self._times.repair_stream_seconds
+            await self._watch_until(lambda: server.had_stream or None, seconds=seconds)
+            stream_due_at = accepted_at
         reason = await self._watch.until(
-            lambda: self._loss(server, kubelet, accepted_at),
+            lambda: self._loss(server, kubelet, stream_due_at),
             # All other losses show in the directory, or wake the watch.
             due=lambda: not server.streams or server.options != self._handler.options,
         )
@@ -320,7 +328,9 @@ class Registrar:
 
     async def _hand_over(self, former: PluginServer, server: PluginServer) -> None:
         try:
-            await self._watch_until(lambda: server.had_stream or None, seconds=self._times.handover_seconds)
+            # Before a repair, the kubelet has already left the former server.
+            seconds = 0 if self._hurried else self._times.handover_seconds
+            await self._watch_until(lambda: server.had_stream or None, seconds=seconds)
         finally:
             await former.stop(self._times.stop_grace_seconds)
 
@@ -355,7 +365,7 @@ class Registrar:
             )
             await answer_of(call, what=f"Register {self._handler.resource} at {self._watch.kubelet_path}")
 
-    def _loss(self, server: PluginServer, kubelet: SocketIdentity, accepted_at: float) -> str | None:
+    def _loss(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
         if self._watch.kubelet() not in (None, kubelet):
             return "the kubelet's socket was replaced"
         if outdated := self._outdated(server):
@@ -366,8 +376,7 @@ class Registrar:
             return None
         if server.had_stream:
             return STREAM_ENDED
-        late = self._clock() - accepted_at > self._times.stream_start_seconds
-        return "the kubelet opened no stream" if late else None
+        return "the kubelet opened no stream" if self._clock() >= stream_due_at else None
 
     def _outdated(self, server: PluginServer) -> str:
         if server.path.parent != self._watch.directory:
