@@ -1,0 +1,78 @@
+"""A generated node and its pods as plain values. The judge knows nothing else."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+CPUS_PER_NODE = 8
+RESERVED_CPU = 0
+
+
+@dataclass(frozen=True)
+class Hardware:
+    """The hardware behind a device id: a GPU, or the port of a VF.
+
+    ``address`` is that of the GPU or the VF. ``switch`` is ``None`` on a flat bus, and ``bridge`` numbers
+    the GPU's NVLink bridge.
+    """
+
+    card: str
+    numa: int
+    address: str
+    switch: str | None
+    bridge: int | None = None
+    rdma_name: str = ""
+
+
+@dataclass(frozen=True)
+class Pool:
+    """A resource. ``way`` is ``own``, ``attached``, ``redirected``, or ``direct`` without numaplace."""
+
+    name: str
+    way: str
+    devices: Mapping[str, Hardware]
+    is_gpu: bool = False
+    has_shares: bool = False
+    is_locatable: bool = True
+    has_preference: bool = False
+    is_booked: bool = False
+    """A scheduler chooses the card, whichever id the kubelet allocates."""
+    has_tickets: bool = False
+    """Its ids are not those of ``devices``: each gives a container all of them."""
+
+
+@dataclass(frozen=True)
+class Container:
+    """``role`` is ``app``, ``init`` or ``sidecar``. With ``cpus``, the pod is Guaranteed."""
+
+    name: str
+    devices: Mapping[str, int]
+    cpus: int = 0
+    role: str = "app"
+
+
+@dataclass(frozen=True)
+class Pod:
+    """``containers`` are in the order of their admission."""
+
+    name: str
+    containers: tuple[Container, ...]
+
+    @property
+    def lasting(self) -> list[Container]:
+        return [one for one in self.containers if one.role != "init"]
+
+
+@dataclass(frozen=True)
+class Holding:
+    """The resources of one container. ``memory`` has the NUMA nodes of its pinned memory."""
+
+    devices: Mapping[str, list[str]]
+    cpus: frozenset[int] = frozenset()
+    memory: frozenset[int] = frozenset()
+    env: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+
+Outcome = Mapping[str, Holding]
+"""The holdings of a pod's containers by name; empty if the pod was rejected."""

@@ -1,0 +1,200 @@
+"""Judges outcomes by the manual and the true hardware. It must import nothing of numaplace.
+
+Each check yields a sentence for each fault. Each exception names the page that states it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from itertools import combinations, islice
+
+from ground_truth import CPUS_PER_NODE, RESERVED_CPU, Hardware, Holding, Outcome, Pod, Pool
+
+TWIN_RUNS, TOLERATED_RUNS = 40, 10
+"""The kubelet alone chooses at random, and can be lucky. So a pod counts as worse off if the twin does better
+in three runs of four."""
+
+GPU_COSTS = ("rejections", "NUMA nodes of GPUs", "GPUs without an NVLink", "other users of its cards")
+
+
+class Judge:
+    """A node just before an admission. ``others`` are the outcomes of its running pods."""
+
+    def __init__(self, pools: Mapping[str, Pool], others: Collection[Outcome]) -> None:
+        self._pools = pools
+        [self._gpus] = (pool for pool in pools.values() if pool.is_gpu)
+        held = (holding.devices.get(self._gpus.name, ()) for pod in others for holding in pod.values())
+        self._users = Counter(self._gpus.devices[id_].card for id_ in set().union(*held))
+
+    def guarantee(
+        self, pod: Pod, outcome: Outcome, twin: Iterator[Outcome], *, steered: bool
+    ) -> Iterator[str]:
+        """No pod is worse off than with the kubelet and the vendors' plugins alone."""
+        costs = self._costs(pod, outcome)
+        if steered:
+            del costs["GPUs without an NVLink"]  # concepts.md: "may have had better-linked GPUs"
+        if outcome and self._gpus.way == "direct" and self._requested_gpus(pod):
+            return  # The GPUs are random. gpudirect.md: a VF follows "only if the GPU is allocated first"
+        suspects, no_better = {name for name in costs if costs[name]}, Counter()
+        for alone in islice(twin, TWIN_RUNS):
+            theirs = self._costs(pod, alone)
+            no_better.update(name for name in suspects if not alone or theirs[name] >= costs[name])
+            suspects = {name for name in suspects if no_better[name] <= TOLERATED_RUNS}
+            if not suspects:
+                return
+        for name in sorted(suspects):
+            yield f"worse off in {name}: {costs[name]}; without numaplace, for example {self.text(alone)}"
+
+    def simulation(self, pod: Pod, outcome: Outcome, simulated: Outcome) -> Iterator[str]:
+        """``simulate`` predicts the verdict, the NUMA nodes and the costs."""
+        gpus = self._requested_gpus(pod)
+        if gpus and self._gpus.way == "direct":
+            return  # simulate.md: the kubelet "takes random ones"
+        real, model = self._costs(pod, outcome), self._costs(pod, simulated)
+        if gpus > 1 and self._gpus.has_preference:
+            # The stand-ins break ties between sets in their own way, and the other resources follow.
+            agrees = all(real[name] == model[name] for name in GPU_COSTS)
+        else:
+            agrees = real == model and all(
+                self._nodes(outcome[c]) == self._nodes(simulated[c]) for c in outcome
+            )
+        if not agrees:
+            yield f"simulate predicted otherwise: {self.text(simulated)}"
+
+    def promise(self, command: str, holding: Holding | None) -> Iterator[str]:
+        """A container is aligned if ``fit`` or ``report`` said so without a caveat."""
+        pairs = combinations(self._own_gpus(holding) if holding else (), 2)
+        if any(a.bridge is not None and a.bridge == b.bridge and a.numa != b.numa for a, b in pairs):
+            return  # cli.md: "a linked pair that spans two NUMA nodes"
+        if holding is None or self.is_split(holding):
+            yield f"{command} promised alignment"
+
+    def refusal(self, holding: Holding | None) -> Iterator[str]:
+        """A container is split or rejected if ``fit`` found no room for it."""
+        if holding is not None and not self.is_split(holding):
+            yield "fit found no room for an aligned container"
+
+    def is_split(self, holding: Holding) -> bool:
+        """As concepts.md defines it. NICs that follow their GPUs do not count."""
+        devices, gpus = self._devices(holding), {one.numa for one in self._own_gpus(holding)}
+        nics = {name: some for name, some in devices.items() if name != self._gpus.name}
+        follow = all(
+            nic.numa in gpus or gpus - {one.numa for one in self._pools[name].devices.values()}
+            for name in nics
+            for nic in nics[name]
+        )
+        return self._is_too_wide(holding) and (not follow or self._is_too_wide(self._leading(holding)))
+
+    def _is_too_wide(self, holding: Holding) -> bool:
+        def holds(nodes):
+            cpus = CPUS_PER_NODE * len(nodes) - (RESERVED_CPU // CPUS_PER_NODE in nodes)
+            return cpus >= len(holding.cpus) and all(
+                sum(one.numa in nodes for one in self._pools[name].devices.values()) >= len(some)
+                for name, some in self._devices(holding).items()
+            )
+
+        machine, used = {one.numa for one in self._gpus.devices.values()}, len(self._nodes(holding))
+        return used > 1 and any(map(holds, combinations(machine, used - 1)))
+
+    def _costs(self, pod: Pod, outcome: Outcome) -> Counter[str]:
+        """Return the ways in which a pod can be badly off. Each is 0 at best."""
+        if not outcome:
+            return Counter(rejections=1)
+        costs = Counter()
+        for holding in (outcome[one.name] for one in pod.lasting):
+            gpus = self._own_gpus(holding)
+            costs["NUMA nodes of GPUs"] += max(len({one.numa for one in gpus}) - 1, 0)
+            costs["NUMA nodes"] += max(len(self._nodes(self._leading(holding))) - 1, 0)
+            bridges = Counter(one.bridge for one in gpus if one.bridge is not None and len(gpus) > 1)
+            costs["GPUs without an NVLink"] += sum(count == 1 for count in bridges.values())
+            if self._gpus.has_shares:
+                costs["other users of its cards"] += sum(self._users[one.card] for one in gpus)
+            for name, nics in self._devices(holding).items():
+                if name != self._gpus.name:
+                    far = (not any(self._is_near(gpu, nic) for nic in nics) for gpu in gpus)
+                    costs["GPUs without a near NIC"] += sum(far)
+        return costs
+
+    def _is_near(self, gpu: Hardware, nic: Hardware) -> bool:
+        # gpudirect.md: of ids without a PCI address, "only their NUMA nodes are matched"
+        return gpu.numa == nic.numa and (gpu.switch == nic.switch or not self._gpus.is_locatable)
+
+    def variables(self, holding: Holding) -> Iterator[str]:
+        """Each entry is true, and none is missing that variables.md promises."""
+        prefix, ids = "NUMAPLACE_GPU_", holding.devices.get(self._gpus.name, [])
+        env = {key.removeprefix(prefix): text.split() for key, text in holding.env.items() if prefix in key}
+        networks = [
+            list(pool.devices.values()) if pool.has_tickets else self._devices(holding)[name]
+            for name, pool in self._pools.items()
+            if name in holding.devices and not pool.is_gpu
+        ]
+        if not ids or self._gpus.is_booked:
+            yield from [f"variables without a known GPU: {env}"] * bool(env)
+            return
+        if self._gpus.way == "direct" and not env:
+            return
+        promised = {"IDS", "NUMA", "CPUS"}
+        if self._gpus.is_locatable:
+            promised |= {"PCI", "NIC_PCI", "NIC_RDMA"} if networks else {"PCI"}
+        if env.keys() != promised or sorted(",".join(env["IDS"]).split(",")) != sorted(ids):
+            yield f"variables are missing or surplus: {env}"
+            return
+        if env.get("PCI", []) != sorted(env.get("PCI", [])):
+            yield f"variables are out of order: {env}"
+        for values in zip(*env.values(), strict=True):
+            entry = dict(zip(env, values, strict=True))
+            for id_ in entry["IDS"].split(","):
+                yield from self._entry(entry, self._gpus.devices[id_], networks)
+
+    def _entry(
+        self, entry: Mapping[str, str], gpu: Hardware, networks: list[list[Hardware]]
+    ) -> Iterator[str]:
+        own = {nic.address: nic for network in networks for nic in network}
+        listed = [own[address] for address in entry.get("NIC_PCI", "").split(",") if address in own]
+        truth = {
+            "IDS": entry["IDS"],
+            "PCI": gpu.address,
+            "NUMA": str(gpu.numa),
+            "CPUS": f"{gpu.numa * CPUS_PER_NODE}-{(gpu.numa + 1) * CPUS_PER_NODE - 1}",
+            "NIC_PCI": ",".join(nic.address for nic in listed),
+            "NIC_RDMA": ",".join(nic.rdma_name for nic in listed),
+        }
+        if not entry.items() <= truth.items():
+            yield f"variables are false: {entry}"
+        for network in networks if "NIC_PCI" in entry else ():
+            best = [nic for nic in network if gpu.switch and self._is_near(gpu, nic)] or network
+            if not set(listed).intersection(best):
+                yield f"variables lack the nearest NIC of a network: {entry}"
+
+    def text(self, outcome: Outcome) -> str:
+        """Return such as ``main: G2@1 N2@1, CPUs [8, 9], memory [1]``, with NUMA nodes after the @."""
+
+        def container(name, holding):
+            cards = sorted(
+                f"{one.card}@{one.numa}" for some in self._devices(holding).values() for one in some
+            )
+            cpus = f", CPUs {sorted(holding.cpus)}" if holding.cpus else ""
+            memory = f", memory {sorted(holding.memory)}" if holding.memory else ""
+            return f"{name}: {' '.join(cards)}{cpus}{memory}"
+
+        return "; ".join(container(*item) for item in outcome.items()) or "rejected"
+
+    def _devices(self, holding: Holding) -> dict[str, list[Hardware]]:
+        pools = [self._pools[name] for name in holding.devices if not self._pools[name].has_tickets]
+        return {pool.name: [pool.devices[id_] for id_ in holding.devices[pool.name]] for pool in pools}
+
+    def _requested_gpus(self, pod: Pod) -> int:
+        return sum(one.devices.get(self._gpus.name, 0) for one in pod.lasting)
+
+    def _own_gpus(self, holding: Holding) -> list[Hardware]:
+        return self._devices(holding).get(self._gpus.name, [])
+
+    def _leading(self, holding: Holding) -> Holding:
+        """Return a container with GPUs without its NICs."""
+        gpus = holding.devices.get(self._gpus.name)
+        return Holding({self._gpus.name: gpus}, holding.cpus, holding.memory) if gpus else holding
+
+    def _nodes(self, holding: Holding) -> set[int]:
+        devices = {one.numa for some in self._devices(holding).values() for one in some}
+        return devices | {cpu // CPUS_PER_NODE for cpu in holding.cpus} | holding.memory

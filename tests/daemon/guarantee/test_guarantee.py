@@ -1,0 +1,47 @@
+"""The guarantee of docs/concepts.md, on drawn combinations of machines, plugins, policies and pods.
+
+``drawn_cases`` draws a node, ``drawn_node`` runs the daemon on it, and ``drawn_history`` sends its pods. Each
+pod is also admitted by ``kubelet_twin``, in the same state without numaplace. ``guarantee_judge`` compares
+both, and checks the variables and the predictions of ``simulate``, ``fit`` and ``report``.
+
+A seed fixes everything, including the kubelet's random order. NUMAPLACE_TEST_SEEDS=20 tries many more.
+"""
+
+from __future__ import annotations
+
+import pytest
+import stand_ins
+from drawn_cases import MACHINES, POLICIES, draw_case
+from drawn_history import History
+from drawn_node import drawn_node
+from effort import part
+from numaplace.adapters.kubelet.plugin import service
+from numaplace.core.model.vendors import KNOWN_PLUGINS
+
+SEEDS = 28
+
+
+@pytest.mark.parametrize("seed", range(part(SEEDS)))
+async def test_no_pod_is_worse_off_and_all_predictions_hold(root, api, monkeypatch, seed):
+    # The daemon would wait for further pods before it exits.
+    monkeypatch.setattr(service, "NO_PODS_SECONDS", 0)
+    monkeypatch.setattr(service, "QUIET_SECONDS", 0.01)
+    case = draw_case(seed)
+    async with drawn_node(case, root, api) as node:
+        history = History(node)
+        await history.play()
+    assert not history.faults, "\n".join((str(case), *history.faults))
+
+
+def test_each_row_of_the_table_of_vendors_has_a_stand_in():
+    assert {one.row for one in stand_ins.ALL} == {row.title for row in KNOWN_PLUGINS}
+
+
+def test_the_seeds_draw_each_value():
+    cases = [draw_case(seed) for seed in range(SEEDS)]
+    ways = {"own", "attached", "redirected", "direct"}
+    assert {case.gpus for case in cases} == set(stand_ins.GPUS)
+    assert {case.machine for case in cases} == set(MACHINES)
+    assert {case.gpu_way for case in cases} == {case.nic_way for case in cases} == ways
+    assert {case.misleading for case in cases} == {case.marker for case in cases} == {False, True}
+    assert len({(case.policy, bool(case.pinned)) for case in cases}) == 2 * len(POLICIES)
