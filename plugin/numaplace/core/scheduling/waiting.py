@@ -67,7 +67,7 @@ def outlook_of(
     """Judge the pod after the ``arrivals``. ``assigned`` are the resources that are ``kept_together``."""
     if view.policy and view.policy.name in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE):
         return Outlook()  # These policies reject a pod instead of splitting it.
-    empty = _Space(NodeView.of(view.topology, view.allocatable, devices=view.devices))
+    empty = _Space(NodeView.of(view.topology, view.allocatable, devices=view.devices, located=view.located))
     rule = _Rule(view, {*assigned, *(empty.room.compute if view.nri else ())})
     requests = dict(_requests(pod, empty.room.stocks))
     if len(requests) > MAX_CONTAINERS:
