@@ -108,7 +108,9 @@ def printed_affinity(pod: Json, goal: str) -> Json | None:
     file.write_text(json.dumps(pod))
     result = Runner()("affinity", "-f", str(file), "--goal", goal)
     assert result.code in (0, 1), result.err
-    return yaml.safe_load(result.out)["affinity"] if result.out else None
+    # The API server drops the empty term's list.
+    stored = result.out.replace("matchExpressions: []", "{}")
+    return yaml.safe_load(stored)["affinity"] if stored else None
 
 
 def _terms(cluster: GatedCluster) -> int:

@@ -26,7 +26,7 @@ def affinity(monkeypatch):
 def terms_of(result):
     assert result.code == 0, result.err
     terms = yaml.safe_load(result.out)["affinity"]["nodeAffinity"][PREFERRED]
-    return [(term["weight"], term["preference"].get("matchExpressions", [])) for term in terms]
+    return [(term["weight"], term["preference"]["matchExpressions"]) for term in terms]
 
 
 def request_in(result):

@@ -99,7 +99,8 @@ def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
     Karpenter's sort can reorder equal weights unless the list is sorted already. So the weights fall, and a
     term of ``MAX_WEIGHT`` that a user puts in front stays there.
     """
-    written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {}}]
+    # The API server drops the empty list, but scripts read this key of each printed term.
+    written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {"matchExpressions": []}}]
     for term in sorted(terms, key=lambda term: -term.weight):
         expressions = list(map(_expression, term.requirements))
         written.append({"weight": term.weight, "preference": {"matchExpressions": expressions}})
