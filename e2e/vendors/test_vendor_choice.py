@@ -9,6 +9,7 @@ from itertools import combinations
 import pytest
 from harness.flows import run_one_by_one
 from harness.pods import Pod, unique
+from harness.waiters import until
 from vendors.gpus import BRIDGES, card_of, start
 from vendors.host import nvidia_gpus
 from vendors.site import vendor_site
@@ -84,3 +85,13 @@ def test_whole_gpus_follow_the_strategy(site, size):
     landed = [{node_of[gpu] for gpu in run_pod(site, plugin, size)[1]} for _ in range(8 // size)]
     packed = [{0}] * (4 // size) + [{1}] * (4 // size)
     assert landed == (packed if site.daemon.strategy == "most-allocated" else [{0}, {1}] * (4 // size))
+
+
+@pytest.mark.parametrize("devices", [name for name, pairs in BRIDGES.items() if pairs])
+@pytest.mark.parametrize("site", ["most-allocated"], indirect=True)
+def test_single_gpus_fill_one_bridge_after_the_other(site, devices):
+    plugin = start(site, devices)
+    until(lambda: "linked GPUs" in site.daemon.log.read_text(), "the bridges", detail=site.daemon.tail)
+    index = list(nvidia_gpus(site.installed)).index
+    for _ in range(3):
+        assert tuple(sorted(index(*run_pod(site, plugin, 1)[1]) for _ in range(2))) in BRIDGES[devices]
