@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from itertools import count
+from itertools import combinations, count
 from random import Random
 
 from drawn_cases import SHAPES, draw_pod
@@ -58,7 +58,11 @@ class History:
         if len(pod.containers) > 1 or not pod.containers[0].devices:
             return await self._admit(pod, simulate=simulate)
         fit = await self._node.fit(pod)
-        assert fit["aligns"] != "unknown", fit
+        if fit["aligns"] == "unknown":
+            # cli.md: "pinned memory on overlapping sets of NUMA nodes"
+            sets = {one.memory for _, outcome in self._node.running.values() for one in outcome.values()}
+            assert any(one & other for one, other in combinations(sets, 2)), fit
+            return await self._admit(pod)
         if fit["aligns"] == "after" and self._random.random() < 0.5:
             await self._node.delete(*(one["name"] for one in fit["leaving"]))
             fit = await self._node.fit(pod)

@@ -88,7 +88,12 @@ class DrawnNode(VendorServer):
             return serves and served.count("numaplace_cluster_watch_connected") and self._has_learned()
 
         await until(is_ready, "the daemon to be ready")
-        await self._rest()
+
+        async def may_steer():
+            await self._rest()
+            return "kubelet-just-started" not in (await served.page("/steering"))[1]
+
+        await until(may_steer, "steering to begin")
 
     def _has_learned(self) -> bool:
         served = self.relay.served

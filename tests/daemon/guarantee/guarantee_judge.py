@@ -52,8 +52,9 @@ class Judge:
         if gpus and self._gpus.way == "direct":
             return  # simulate.md: the kubelet "takes random ones"
         real, model = self._costs(pod, outcome), self._costs(pod, simulated)
-        if gpus > 1 and self._gpus.has_preference:
+        if gpus > 1 and (self._gpus.has_preference or self._gpus.has_shares):
             # The stand-ins break ties between sets in their own way, and the other resources follow.
+            # gpudirect.md: "several shares of cards may miss their nearest NICs", by the kubelet's order
             agrees = all(real[name] == model[name] for name in GPU_COSTS)
         else:
             agrees = real == model and all(
@@ -112,8 +113,9 @@ class Judge:
                 costs["other users of its cards"] += sum(self._users[one.card] for one in gpus)
             for name, nics in self._devices(holding).items():
                 if name != self._gpus.name:
-                    far = (not any(self._is_near(gpu, nic) for nic in nics) for gpu in gpus)
-                    costs["GPUs without a near NIC"] += sum(far)
+                    # gpudirect.md counts "at most one per NIC"
+                    near = sum(any(self._is_near(gpu, nic) for nic in nics) for gpu in gpus)
+                    costs["GPUs without a near NIC"] += max(min(len(gpus), len(nics)) - near, 0)
         return costs
 
     def _is_near(self, gpu: Hardware, nic: Hardware) -> bool:
