@@ -15,6 +15,7 @@ from numaplace.daemon.feature import Feature, NodeServices
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.dra.claims import ClaimTracker
+    from numaplace.daemon.features.pairs.feature import PairsFeature
     from numaplace.daemon.features.pinning.feature import PinningFeature
     from numaplace.daemon.features.relay.feature import RelayFeature
     from numaplace.daemon.features.steering.feature import SteeringFeature
@@ -43,7 +44,7 @@ class Row(Generic[_F]):
 
 
 CLAIMS: Row[ClaimTracker] = Row(f"{_IN}.dra.claims:ClaimTracker", api_server=True)
-PAIRS: Row[Any] = Row(f"{_IN}.pairs.feature:PairsFeature")
+PAIRS: Row[PairsFeature] = Row(f"{_IN}.pairs.feature:PairsFeature")
 VARIABLES: Row[VariablesFeature] = Row(
     f"{_IN}.variables.feature:VariablesFeature",
     lambda config: config.variables,

@@ -19,7 +19,7 @@ from numaplace.daemon.device_plugins import Attachment, DevicePlugins, check
 from numaplace.daemon.endpoints import NodeEndpoints
 from numaplace.daemon.explainer import Explainer, NodeAtMoment
 from numaplace.daemon.feature import NodeServices, Tasks
-from numaplace.daemon.feature_table import CLAIMS, PINNING, RELAY, STEERING, VARIABLES, Features
+from numaplace.daemon.feature_table import CLAIMS, PAIRS, PINNING, RELAY, STEERING, VARIABLES, Features
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.features.steering.times import Times
@@ -142,6 +142,7 @@ class Node:
             kubelet=lambda: probe.model,
             pods=self._pods,
             claims=self.features.get(CLAIMS),
+            classifier=self.features.get(PAIRS),
             decided=self._decided,
             planner=lambda: None if pinning is None else pinning.planner,
             live_list=config.kubelet.live_list,

@@ -117,6 +117,13 @@ class Planner(Protocol):
         """Return why ``plan_for`` would reject the pod now; empty if it would not. Reserves nothing."""
 
 
+class Classifier(Protocol):
+    """Reads from the host what the resources of vendors' plugins are."""
+
+    async def classified(self) -> None:
+        """Return when that is done for all known devices. The caller limits the time."""
+
+
 class Decider:
     """Answers for all resources.
 
@@ -137,6 +144,7 @@ class Decider:
         kubelet: Callable[[], KubeletModel],
         pods: Pods,
         claims: ClaimSource | None = None,
+        classifier: Classifier | None = None,
         decided: Callable[[ResourceName, Placement], None],
         planner: Callable[[], Planner | None] = lambda: None,
         live_list: bool = True,
@@ -145,6 +153,7 @@ class Decider:
         self._kubelet = kubelet
         self._pods = pods
         self._claims = claims
+        self._classifier = classifier
         self._decided = decided
         self._planner = planner
         self._poller = poller
@@ -221,6 +230,7 @@ class Decider:
             degraded = await self._refresh(ask, deadline_seconds)
             fresh = degraded is None and ask.call.listed is not None
             specs = await self._specs(ask, waited, deadline_seconds) if fresh else self._pods.specs
+            await self._classified(seconds=deadline_seconds * LIVE_SHARE - waited.seconds)
             plan_seconds = deadline_seconds * PLAN_SHARE - waited.seconds
         state = self._node_state.offered(ask.resource, offered)
         question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
@@ -229,8 +239,11 @@ class Decider:
             pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
         )
         served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
-        resources = {name: other.facts for name, other in served.items()} | {ask.resource: facts}
         served[ask.resource] = ask.served
+        resources = {name: other.facts for name, other in served.items()}
+        if resources[ask.resource].index is not facts.index:
+            # The devices have changed meanwhile, but the offer and ``fitting`` are of the former ones.
+            resources[ask.resource] = facts
         request = self._request(
             ask, facts.settings, question, offered=offered, fitting=fitting, plan_seconds=plan_seconds
         )
@@ -291,6 +304,14 @@ class Decider:
             left_seconds = deadline_seconds * CLAIMS_SHARE - waited.seconds
             await self._claims.arrived(candidates, timeout_seconds=left_seconds)
         return self._pods.specs
+
+    async def _classified(self, *, seconds: float) -> None:
+        """Wait a moment if a plugin has just registered. Its vGPUs would look like whole GPUs to pack."""
+        located = self._node_state.now.located.values()
+        if self._classifier and any(there.ports and not there.is_final for there in located):
+            with suppress(TimeoutError):
+                async with patient_timeout(max(0.0, seconds)):
+                    await self._classifier.classified()
 
     def _request(
         self,

@@ -101,13 +101,28 @@ async def test_a_late_lookup_still_locates_the_devices(root, api, monkeypatch, f
                 release.set()
 
 
-async def test_vgpus_are_not_stacked_on_one_card(root, api):
+async def test_vgpus_are_not_stacked_on_one_card(root, api, monkeypatch):
+    """The host is read only once a pod waits for that, as if the pod had come with the plugin."""
+    is_awaited, classify, classified = threading.Event(), feature.classify, feature.PairsFeature.classified
+
+    def late(*arguments, **options):
+        is_awaited.wait(60)
+        return classify(*arguments, **options)
+
+    def awaited(self):
+        is_awaited.set()
+        return classified(self)
+
+    monkeypatch.setattr(feature, "classify", late)
+    monkeypatch.setattr(feature.PairsFeature, "classified", awaited)
     async with vendor_server(root, api, LAYOUT) as server, server.serving(strategy="most-allocated"):
         tree = server.site.host.tree
         card_of = {f"{number:08d}-0000-4000-8000-00000000000a": CARDS[number // 4] for number in range(16)}
         for uuid, card in card_of.items():
             tree.link(f"sys/bus/mdev/devices/{uuid}", tree.directory(f"{tree.pci(card.path[-1])}/{uuid}"))
-        await attach(server, NVIDIAS, [Device(uuid, (card.numa,)) for uuid, card in card_of.items()])
+        await attach(
+            server, NVIDIAS, [Device(uuid, (card.numa,)) for uuid, card in card_of.items()], located=False
+        )
         given = [(await server.site.admit(name, {MODEL: 1})).containers["main"][MODEL] for name in "abcd"]
         served = server.relay.served
         assert not [key for key in fit_labels(served.node.services.view()) if ".pack." in key]

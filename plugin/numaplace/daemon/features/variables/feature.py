@@ -15,7 +15,6 @@ import asyncio
 from collections.abc import Awaitable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.config.schema import NriMode
@@ -36,7 +35,7 @@ from numaplace.daemon.feature import Feature, NodeServices
 from numaplace.daemon.features.variables.hardware import Hardware, Held
 from numaplace.daemon.features.variables.omission import OmittedError
 from numaplace.daemon.features.variables.recipients import Recipients
-from numaplace.daemon.preference.decider import ClaimSource
+from numaplace.daemon.preference.decider import ClaimSource, Classifier
 from numaplace.metrics.labels import Omission
 from numaplace.util.errors import PeerError
 from numaplace.util.patience import patient_timeout
@@ -49,12 +48,6 @@ _OMITTED = "a container may lack NUMAPLACE_GPU_* variables"
 
 Found = dict[str, str]
 """The variables that are certain so far. A search adds to them, so that they outlast its failure."""
-
-
-class Classifier(Protocol):
-    """The feature that classifies the resources of vendors' plugins."""
-
-    async def classified(self) -> None: ...
 
 
 class VariablesFeature(Feature):
