@@ -60,7 +60,14 @@ def _amd_prefers(request: _Request, devices: Mapping[str, Device]) -> list[str]:
         raise CrashError(2, f"unknown ids in GetPreferredAllocation: {sorted(unknown)}")
     _enough(request)
     must = list(request.must_include_deviceIDs)
-    others = sorted(set(request.available_deviceIDs) - set(must))
+    # filterPartitions: the cards with the fewest free partitions first, then by address. A card's further
+    # partitions follow its address in the list.
+    free, card = {}, ""
+    for device in devices:
+        card = card if device.startswith("amdgpu_xcp_") else device
+        if device in request.available_deviceIDs and device not in must:
+            free.setdefault(card, []).append(device)
+    others = [device for card in sorted(free, key=lambda one: (len(free[one]), one)) for device in free[card]]
     return [*must, *others][: request.allocation_size]
 
 
