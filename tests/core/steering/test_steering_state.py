@@ -106,6 +106,11 @@ def test_what_cannot_be_is_unknown(pods, allocatable):
     assert isinstance(read(pods, allocatable=allocatable), StateUnknown)
 
 
+def test_overlapping_memory_is_not_called_too_much():
+    pods = [pod("a", memory=[block(1, 0)]), pod("b", memory=[block(1, 0, 1)])]
+    assert read(pods).what == "memory is held on NUMA nodes [0, 1], and on a set that overlaps them"
+
+
 def test_exclusive_cpus_without_a_static_manager_are_unknown():
     assert isinstance(read([pod("a", cpus=[1])], hardware=Hardware(2, (), (16, 16))), StateUnknown)
     assert isinstance(read([pod("a", memory=[block(1, 0)])], hardware=Hardware(2, (8, 8), ())), StateUnknown)

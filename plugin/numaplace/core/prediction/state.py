@@ -213,9 +213,11 @@ def _with_block(machine: MachineMemory, block: MemoryBlock, *, count: int) -> Ma
     nodes = tuple(sorted(block.nodes))
     if not nodes or any(node not in machine.nodes for node in nodes):
         raise _UnknownError(f"{block.type} is held on NUMA nodes {list(nodes)}, which are not all known")
-    if machine.violates_groups(mask_of(nodes)) or not machine.satisfies(
-        mask_of(nodes), {block.type: block.size_bytes}
-    ):
+    if machine.violates_groups(mask_of(nodes)):
+        raise _UnknownError(
+            f"{block.type} is held on NUMA nodes {list(nodes)}, and on a set that overlaps them"
+        )
+    if not machine.satisfies(mask_of(nodes), {block.type: block.size_bytes}):
         raise _UnknownError(f"more {block.type} is held on NUMA nodes {list(nodes)} than they have")
     return machine.assign(nodes, block.type, size_bytes=block.size_bytes, blocks=count)
 
