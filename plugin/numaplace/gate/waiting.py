@@ -24,8 +24,8 @@ from numaplace.util.recent import Recent
 MAX_SECONDS = 24 * 3600
 """A longer wait counts as this."""
 
-MAX_WAITING_PODS = 16
-"""The scheduler sends at most 50 requests a second, and a waiting pod can take three of them.
+MAX_WAITING_PODS = 32
+"""The scheduler sends at most 50 requests a second, and a waiting pod can take about one of them.
 
 While one pod's binding is reviewed, its room counts as taken, so its rivals are marked as unschedulable. That
 resets their backoff for errors to one second (``getBackoffTime``). Each round then costs each rival that
