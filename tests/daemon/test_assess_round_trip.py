@@ -12,14 +12,28 @@ import yaml
 from daemon_site import until
 from effort import part
 from numaplace.config.load import load_each_config
+from numaplace.core.model.pci import Level, level_between, site_of
+from numaplace.simulate.plugins.nvidia import best_linked
 from personas import NVIDIA, SRIOV
 from vendor_server import OBSERVE, vendor_server
 
 LAYOUTS = ("(GN) (GN) (GN) (GN)", "(GGNN) (GGNN)", "((GG)(NN)) ((GG)(NN))", "G G G G N N N N")
 NIC_RESOURCES = ("nvidia.com/rdma-vf", "rdma/ib", "intel.com/sriov_vf")
-GPUS = replace(NVIDIA, prefer=None)
-"""All GPUs are linked alike, as by an NVSwitch."""
 COUNTS = ("gpusWithoutNearNic", "gpusSharingPort", "farNics")
+
+
+def nvidias_plugin(server):
+    """All GPUs have the same NVLinks, as with an NVSwitch, so the plugin chooses by the PCI tree."""
+    sites = {id_: site_of(one.path, 1 << one.numa) for id_, one in server.functions.items()}
+
+    def link(one, other):
+        return len(Level) - level_between(sites[one], sites[other])
+
+    def prefer(request, _):
+        offered, required = list(request.available_deviceIDs), list(request.must_include_deviceIDs)
+        return best_linked(offered, required, request.allocation_size, link=link)
+
+    return replace(NVIDIA, prefer=prefer)
 
 
 async def create(server, requests):
@@ -32,7 +46,7 @@ async def round_trip(server, nics, requests, *, relayed):
 
     ``relayed`` are the plugins that numaplace must serve before the pods are recreated.
     """
-    plugins = [(GPUS, server.gpus), (nics, server.nics)]
+    plugins = [(nvidias_plugin(server), server.gpus), (nics, server.nics)]
     running = [await server.vendor(*plugin) for plugin in plugins]
     await create(server, requests)
     async with server.serving(**OBSERVE):
@@ -79,10 +93,10 @@ async def test_the_report_equals_the_estimate(root, api, seed, version):
     sizes = []
     while free := 8 - sum(sizes):
         sizes.append(chance.randint(1, min(free, 3)))
-    requests = [{GPUS.resource: size, resource: chance.choice((1, size))} for size in sizes]
+    requests = [{NVIDIA.resource: size, resource: chance.choice((1, size))} for size in sizes]
     async with vendor_server(root, api, chance.choices(LAYOUTS, k=2)) as server:
         server.set_version(version)
-        promised, reported, text = await round_trip(server, nics, requests, relayed=(GPUS, nics))
+        promised, reported, text = await round_trip(server, nics, requests, relayed=(NVIDIA, nics))
     assert reported == promised
     assert "change nothing" in text
 
@@ -90,8 +104,8 @@ async def test_the_report_equals_the_estimate(root, api, seed, version):
 async def test_only_the_gpus_are_promised_where_numaplace_cannot_attach(root, api):
     async with vendor_server(root, api, [LAYOUTS[0]] * 2) as server:
         server.set_version("v1.30.3")
-        requests = [{GPUS.resource: 1, SRIOV.resource: 1}] * 8
-        promised, _, text = await round_trip(server, SRIOV, requests, relayed=[GPUS])
+        requests = [{NVIDIA.resource: 1, SRIOV.resource: 1}] * 8
+        promised, _, text = await round_trip(server, SRIOV, requests, relayed=[NVIDIA])
     assert promised["gpusWithoutNearNic"] > 2
     assert f"does not choose {SRIOV.resource}" in text
 
@@ -102,7 +116,7 @@ async def test_the_nics_of_an_unknown_plugin_stay_random(root, api, resource):
     nics = replace(SRIOV, name="other", resource=resource, socket="other.sock")
     async with vendor_server(root, api, [LAYOUTS[0]] * 2) as server:
         promised, _, text = await round_trip(
-            server, nics, [{GPUS.resource: 1, resource: 1}] * 8, relayed=[GPUS]
+            server, nics, [{NVIDIA.resource: 1, resource: 1}] * 8, relayed=[NVIDIA]
         )
     assert promised["gpusWithoutNearNic"] > 2
     assert f"does not choose {resource}" in text

@@ -26,6 +26,7 @@ class VendorServer(AttachSite):
 
     def __init__(self, relay, api, functions):
         super().__init__(relay, api)
+        self.functions = functions
         self.gpus, self.nics = (
             [Device(id_, (one.numa,)) for id_, one in functions.items() if one.letter == letter]
             for letter in "GN"
