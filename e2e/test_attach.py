@@ -113,7 +113,11 @@ def test_a_newer_plugin_keeps_the_kubelets_calls(site):
         site.daemon.terminate()
         site.daemon.start()
         wait_unattached(site, "socket-uncertain")
+        # The kubelet may call the older plugin until it has noticed the kill.
+        log, message = site.node.kubelet.log, "Device plugin disconnected"
+        before = log.read_text().count(message)
         site.personas[NVIDIA.name].kill()
+        until(lambda: log.read_text().count(message) > before, "the kubelet to drop the older plugin")
         assert not failed(site, run(site))
     finally:
         newer.kill()

@@ -75,7 +75,8 @@ class Api:
         try:
             self.get(path)
         except ApiError as error:
-            if error.code == 404:
+            # The list of a new kind responds with 429 until its cache is ready.
+            if error.code == 404 or "storage is (re)initializing" in str(error):
                 return False
             raise
         return True
