@@ -25,7 +25,7 @@ from numaplace.config.schema import (
     SteeringMode,
 )
 from numaplace.config.settings import setting_names
-from numaplace.core.model.names import Strategy
+from numaplace.core.model.names import GOALS, Strategy
 from numaplace.util.errors import ConfigError
 from yaml_text import read_yaml
 
@@ -71,11 +71,8 @@ def test_every_key_of_the_model_is_in_the_schema_and_the_reverse() -> None:
 def test_closed_lists_are_the_tables(key: str, table: Any) -> None:
     leaf = LEAVES[key]
     offered = {value for value in leaf.get("items", leaf)["enum"] if isinstance(value, str)}
-    assert (
-        {member.value for member in table}
-        <= offered
-        <= {member.value for member in table} | {"", "on", "off", "false"}
-    )
+    named = {member.value for member in table}.union(GOALS if table is Strategy else ())
+    assert named <= offered <= named | {"", "on", "off", "false"}
 
 
 def test_schema_of_values_is_a_schema() -> None:

@@ -380,14 +380,14 @@ async def test_missing_permissions_fail_no_pod(dra, mode, denied):
 
 async def test_a_late_claim_fails_no_pod_and_is_read_later(dra, monkeypatch):
     monkeypatch.setattr("numaplace.daemon.features.pinning.device_nodes.LIST_SECONDS", 0.2)
-    answer, released = fake._Handler._get_dra, []
+    answer, released = fake._Handler._get_kind, []
 
     def slowly(handler, kind, *rest):
         while kind == "ResourceClaim" and not released:
             time.sleep(0.01)
         answer(handler, kind, *rest)
 
-    monkeypatch.setattr(fake._Handler, "_get_dra", slowly)
+    monkeypatch.setattr(fake._Handler, "_get_kind", slowly)
     async with dra.serving("follow", deadline="200ms") as served:
         dra.api.put(claim("p", {"gpu": "gpu-4"}))
         dra.announce("p", {"main": ""}, limits={VF: 1})
