@@ -5,7 +5,7 @@ import warnings
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as numaplace_dot_adapters_dot_kubelet_dot_api_dot_deviceplugin__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
