@@ -7,8 +7,12 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-LIMIT_SECONDS = 60.0
-"""Only a hang takes this long, even on a busy machine."""
+LIMIT_SECONDS = 50.0
+"""Only a hang takes this long, even on a busy machine.
+
+The daemon repeats some work every minute, such as reading other plugins' devices. The limit is clearly below
+that, so that a test which waits for such a period by mistake always fails, instead of racing with it.
+"""
 
 
 async def until(

@@ -375,6 +375,7 @@ async def test_a_word_in_a_name_makes_no_entry(site):
     ):
         await plugin.register()
         await site.kubelet.wait_registered(name, count=1)
+        served.poller.refresh_allocatable()
         await until(lambda: name in served.node.services.state.now.located)
         admission = await site.admit("p", {GPU: 1, name: 1}, resource_order=(name, GPU))
         assert given(admission) == {}
