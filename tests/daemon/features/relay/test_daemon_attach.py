@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
@@ -307,6 +308,20 @@ async def test_a_failed_registration_is_reported_and_repeated_after_a_pause(node
         obstruction.unlink()
         served.clock.skip(attacher.REFUSED_SECONDS)
         await node.attached(GPU)
+
+
+async def test_the_pause_doubles_after_each_failed_registration(node):
+    await node.vendor(NVIDIA)
+    (node.kubelet.device_plugins_dir / OWN_FOLDER).touch()
+    started = time.monotonic()
+    async with node.serving() as served:
+
+        def has_failed_four_times():
+            served.clock.skip(0.5)
+            return len(reasons(served)) >= 4
+
+        await until(has_failed_four_times)
+        assert served.clock() - started >= (1 + 2 + 4) * attacher.REFUSED_SECONDS
 
 
 async def test_no_socket_is_called_whose_resource_is_uncertain(node):
