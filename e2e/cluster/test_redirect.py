@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from cluster.api import Api, ApiError, Json
+from cluster.api import Api, Json
 from cluster.testsite import Site
 from harness.waiters import until
 
@@ -35,6 +35,8 @@ def api(site: Site) -> Iterator[Api]:
     }
     documents = list(yaml.safe_load_all(EXAMPLE.read_text()))
     site.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
+    # After an outage of the API server, the controller manager can take a minute to add the default account.
+    site.api.create(f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts", {"metadata": {"name": "plugin"}})
     for one in documents:
         site.api.create(policies[one["kind"]], one)
     node = f"/api/v1/nodes/{site.node.name}"
@@ -57,6 +59,7 @@ def folders(api: Api, app: str, node: str) -> dict[str, str | None]:
         "metadata": {"name": "plugin", "labels": {"app": app}},
         "spec": {
             "nodeName": node,
+            "serviceAccountName": "plugin",
             "containers": [{"name": "main", "image": "example.com/x"}],
             "volumes": volumes,
         },
@@ -73,10 +76,7 @@ def test_the_folders_of_a_device_plugin(api: Api, site: Site) -> None:
     }
 
     def redirected() -> bool:
-        try:
-            return folders(api, "sriov-device-plugin", site.node.name) == wanted
-        except ApiError:  # The namespace's service account comes a moment later.
-            return False
+        return folders(api, "sriov-device-plugin", site.node.name) == wanted
 
     until(redirected, "the policy to be in force", limit_seconds=30)
     assert folders(api, "another", site.node.name) == FOLDERS
