@@ -42,6 +42,7 @@ ZONE, ZONES = "topology.kubernetes.io/zone", 3
 POOL = {"example.com/pool": "emulated"}
 RESERVED = frozenset({0, CPUS_EACH})
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
 
 class Kind(Enum):
@@ -155,7 +156,7 @@ class EmulatedNodes:
 
     def _register(self, name: str, devices: Mapping[str, str]) -> None:
         amounts = {"cpu": str(2 * EACH["cpu"]), "memory": "64Gi", "pods": "110", **devices}
-        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": amounts}
+        status = {**_READY, "allocatable": amounts}
         status |= {"capacity": amounts, "nodeInfo": {"kubeletVersion": "v1.37.2"}}
         labels = {"kubernetes.io/hostname": name, ZONE: f"zone-{len(self.kubelets) % ZONES}", **POOL}
         self._api.create("/api/v1/nodes", {"metadata": {"name": name, "labels": labels}, "status": status})
@@ -279,7 +280,7 @@ class EmulatedNodes:
         """Do the kubelets' part at the API server until ``api`` is closed."""
         self._session = api
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._renew_leases())
+            tasks.create_task(self._send_heartbeats())
             version = ""
             # The API server closes the watches of slow readers.
             while True:
@@ -301,11 +302,18 @@ class EmulatedNodes:
         elif any(one.get("reason") == "Unschedulable" for one in pod["status"].get("conditions", ())):
             self.unschedulable.add(name)
 
-    async def _renew_leases(self) -> None:
+    async def _send_heartbeats(self) -> None:
+        """Renew the leases. If a burst has delayed them, report the Nodes ready again, as kubelets do."""
         while True:
             await asyncio.sleep(10)
             for name in list(self.kubelets):
                 await self._patch(f"{_LEASES}/{name}", _renewal())
+            async with self._session.get("/api/v1/nodes") as response:
+                nodes = (await response.json())["items"] if response.ok else []
+            for node in nodes:
+                name, conditions = node["metadata"]["name"], node["status"].get("conditions", ())
+                if name in self.kubelets and any(one["status"] == "Unknown" for one in conditions):
+                    await self._patch(f"/api/v1/nodes/{name}/status", {"status": _READY})
 
     async def _patch(self, path: str, changes: Json) -> None:
         merge = {"Content-Type": "application/merge-patch+json"}
