@@ -125,7 +125,7 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     until(lambda: not node.daemon_pods(), "the daemon to be gone")
     until(lambda: fresh.site.api.get(path)["status"]["allocatable"][NVIDIA] == "0", "the Node's status")
     assert "not-handed-back" in fresh.shell("kubectl numaplace doctor --all-nodes -o json", fails=1).out
-    fresh.shell("helm uninstall numaplace --namespace numaplace --cascade foreground --wait")
+    Section(fresh, "docs/upgrade.md", "Remove").run("--for=delete")
     print(said := fresh.shell("kubectl numaplace doctor", fails=1).err)
     assert f"{node.name}: {GPU_OPERATOR.namespace}/" in said
     print(fresh.shell("kubectl numaplace cleanup").out)

@@ -124,7 +124,8 @@
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml, cluster: literally}
 - {command: kubectl numaplace cleanup, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
 - {command: kubectl numaplace restart-plugins worker-1 --vendor nvidia, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
-- {command: helm uninstall numaplace --namespace numaplace --cascade foreground --wait, test: "e2e/cluster/test_attached.py::test_a_redirection_is_left_without_a_loss"}
+- {command: helm uninstall numaplace --namespace numaplace, test: "e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal"}
+- {command: kubectl -n numaplace wait --for=delete pod -l app.kubernetes.io/instance=numaplace --timeout=5m, test: "e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal"}
 
 - {command: kind create cluster --config docs/examples/kind/cluster.yaml, test: "e2e/cluster/test_offline.py::test_kind_mounts_the_numa_nodes_of_the_quickstart"}
 - {command: "docker build -t numaplace:try .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
