@@ -137,8 +137,8 @@ class Fresh:
     def reset(self) -> None:
         """Remove the pods, the operators and numaplace, with its labels and files."""
         self.shell("kubectl delete pods --all --grace-period=1")
-        # In one request: kubectl would delete a stream's thousand Events one by one.
-        self.site.api.delete("/api/v1/namespaces/default/events")
+        # In one request, which can outlast the API client's timeout: a stream leaves thousands of Events.
+        self.shell("kubectl delete --raw /api/v1/namespaces/default/events")
         if self.site.api.exists("/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"):
             self.shell(f"kubectl delete --ignore-not-found -f {REDIRECTION}")
         self.shell(f"helm uninstall numaplace --namespace {NAMESPACE} --ignore-not-found")
