@@ -9,12 +9,12 @@ import os
 import random
 import time
 from collections import Counter
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import pytest
-from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, Kind, emulated_nodes
-from cluster.emulated_slices import gpus_without_nic
+from cluster.emulated_nodes import EACH, POOL, EmulatedNodes, Kind, Placed, emulated_nodes
+from cluster.emulated_slices import Claimed, gpus_without_nic, next_gpus_on_one_numa_node
 from cluster.fit_chart import apply_roles, fit_labels, policies
 from cluster.gated import PODS, GatedCluster
 from harness.hardware import NVIDIA, VF
@@ -43,6 +43,8 @@ class Result:
     pods: int = 0
     bound: int = 0
     split: int = 0
+    split_despite_room: int = 0
+    """Split pods whose claimed GPUs would have been aligned on another node."""
     denied: int = 0
     retried: int = 0
     rejected: int = 0
@@ -76,7 +78,7 @@ class Waves:
             nodes.delete(self._victims.sample(running, len(running) // 4))
             if labels:
                 nodes.wait_for_labels()
-            requests = self.refill()
+            requests, earlier = self.refill(), list(nodes.running.values())
             pods, seconds = (self.at_once if at_once or not wave else self.in_a_row)(requests)
             if labels and at_once and self._scarce == "cpu":
                 self._wait_for_retries(dict(zip(pods, requests, strict=True)))
@@ -86,6 +88,7 @@ class Waves:
                 result.pods += len(pods)
                 result.bound += len(nodes.bound.keys() & pods)
                 result.split += sum(pod in nodes.placed and nodes.placed[pod].split for pod in pods)
+                result.split_despite_room += self._split_despite_room(pods, earlier)
                 result.denied += len(nodes.denied.intersection(pods))
                 result.retried += len(nodes.denied.intersection(pods, nodes.placed))
                 result.rejected += len(nodes.rejected.intersection(pods))
@@ -127,6 +130,19 @@ class Waves:
         seconds = time.monotonic() - began
         self._wait(names, self._nodes.placed, self._nodes.rejected)
         return names, seconds
+
+    def _split_despite_room(self, pods: Sequence[str], earlier: Iterable[Placed]) -> int:
+        """Replay a wave's claims in the order of ``pods``, on nodes that run the ``earlier`` pods."""
+        claimed: dict[str, Claimed] = dict.fromkeys(self._nodes.kubelets, frozenset())
+        for pod in earlier:
+            claimed[pod.node] |= pod.claimed
+        count = 0
+        for pod in filter(None, map(self._nodes.placed.get, pods)):
+            if pod.claimed and pod.split:
+                gpus = sum(resource == NVIDIA for resource, _ in pod.claimed)
+                count += any(next_gpus_on_one_numa_node(node, held) >= gpus for node, held in claimed.items())
+            claimed[pod.node] |= pod.claimed
+        return count
 
     def _wait(self, names: Sequence[str], *done: Container[str]) -> None:
         """Wait until each pod is in one of ``done``, denied or unschedulable."""
@@ -252,16 +268,22 @@ def test_a_rejected_pod_leaves_its_room_to_the_next_pod(gated: GatedCluster) -> 
         assert nodes.running[pod].node == "e1"
 
 
-@pytest.mark.parametrize(("at_once", "share"), [(True, 0.9), (False, 1 / 3)], ids=["at-once", "in-a-row"])
+@pytest.mark.parametrize(("at_once", "share"), [(True, 0.9), (False, 0.6)], ids=["at-once", "in-a-row"])
 def test_first_fit_splits_fewer_pods_with_claimed_gpus(
     gated: GatedCluster, at_once: bool, share: float
 ) -> None:
     """Half of the pods claim a NIC for each GPU. The labels know their NUMA nodes, but not their switches.
 
     At once, each pod changes what first fit takes next before a label does, so about half of the splits stay.
+
+    In a row, a pod is split almost only if no node would align it. How often that happens depends on the
+    scheduler's random choice among equal nodes: for the same pods, from a seventh to two fifths of the twin's
+    splits. So the total has a wide bound, and the splits despite room have the narrow one.
     """
     on, off = _compared(gated, CLAIMING_PODS, PolicyName.NONE, "pack", at_once=at_once, kind=Kind.DRA)
     assert on.split <= share * off.split > 0
+    if not at_once:
+        assert 4 * on.split_despite_room <= off.split_despite_room > 0
     far, far_in_twin = (one.far_nics["NUMA node"] / one.far_nics["of"] for one in (on, off))
     assert far <= far_in_twin
 
