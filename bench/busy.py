@@ -25,7 +25,7 @@ def measure_busy() -> Iterator[Row]:
     if os.geteuid():
         print("bench: skipped the saturated node, which needs root", file=sys.stderr)
         return
-    command = [str(ROOT / "e2e/run.sh"), "--capture=no", "test_busy_node.py::test_figures"]
+    command = [str(ROOT / "e2e/run.sh"), "--capture=no", "test_busy_node.py", "-k", "test_figures"]
     figures = printed_figures(command, {"NUMAPLACE_E2E_BUSY_ROUNDS": str(ROUNDS), **os.environ})
     for key, values in figures.items():
         kind, request = key.split("_")

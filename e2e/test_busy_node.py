@@ -20,6 +20,9 @@ SATURATED_START = os.environ.get("NUMAPLACE_E2E_BUSY_START") == "1"
 """That adds two minutes, so by default it is left to the cluster's ``test_daemon_pod.py``."""
 CORES = {max(os.sched_getaffinity(0))}
 """The node has one core, so that other tests keep theirs. More cores with a job each give the same share."""
+MEASURED_SIZES = (1, 2, 2, 1, 1, 1)
+
+measurement = pytest.mark.skipif(not ROUNDS, reason="a measurement for `python -m bench --only busy`")
 
 
 @pytest.fixture(autouse=True)
@@ -60,14 +63,14 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
     )
 
 
-@pytest.mark.skipif(not ROUNDS, reason="a measurement for `python -m bench --only busy`")
+@measurement
 @pytest.mark.timeout(300 + 240 * ROUNDS)
-def test_figures(tools, scratch, logs):
+def test_figures_of_starts(tools, scratch, logs):
     """The twin and the requests alternate, because a machine's speed drifts by more than the daemon costs."""
-    sizes, waves_of_round = (1, 2, 2, 1, 1, 1), 2
+    sizes, waves_of_round = MEASURED_SIZES, 2
     # The slow default comes last, so that the others run within seconds of their twin.
     requests = {"500m": 500, "250m": 250, "default": DEFAULT_MILLICORES}
-    twin, waves_with, with_bare_relay = [], defaultdict(list), []
+    twin, waves_with = [], defaultdict(list)
     weighted_twin, weighted = [], []
 
     def saturated_waves():
@@ -76,10 +79,6 @@ def test_figures(tools, scratch, logs):
     with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
         node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
         for _ in range(ROUNDS):
-            with node.bare_relay():
-                node.weights.request(DAEMON, requests["500m"])
-                node.wave(sizes, saturated=False)
-                with_bare_relay += saturated_waves()
             twin += saturated_waves()
             with node.real_plugin_weights():
                 weighted_twin += saturated_waves()
@@ -96,9 +95,6 @@ def test_figures(tools, scratch, logs):
     def pod_ms(waves):
         return 1000 * sum(one.seconds for one in waves) / (len(waves) * len(sizes))
 
-    def cpu_ms(waves):
-        return 1000 * sum(one.cpu_seconds for one in waves) / (len(waves) * len(sizes))
-
     def misplaced_percent(waves):
         differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
         return 100 * sum(differs) / len(differs)
@@ -108,4 +104,34 @@ def test_figures(tools, scratch, logs):
         print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
         print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
     print(f"figure weighted_500m: {pod_ms(weighted):.1f} ms (alone {pod_ms(weighted_twin):.1f})")
-    print(f"figure cpu_500m: {cpu_ms(waves_with['500m']):.1f} ms (alone {cpu_ms(with_bare_relay):.1f})")
+
+
+@measurement
+@pytest.mark.timeout(300 + 120 * ROUNDS)
+def test_figures_of_cpu_time(tools, scratch, logs):
+    """The daemon and the bare relay each have a node on the same core, and alternate after every wave.
+
+    On a shared machine, the CPU time for the same wave changes by a third within seconds. Replacing the
+    daemon with the relay on one node takes longer than that.
+    """
+    waves_of_round, with_daemon, with_relay = 8, [], []
+
+    def pod_cpu_ms(waves):
+        return 1000 * sum(one.cpu_seconds for one in waves) / sum(len(one.pods) for one in waves)
+
+    with (
+        busy_node(tools, scratch, logs=logs, cores=CORES) as node,
+        busy_node(tools, scratch, logs=logs, cores=CORES) as twin,
+    ):
+        for _ in range(ROUNDS):
+            with node.daemon() as daemon, twin.bare_relay():
+                for one in (node, twin):
+                    one.weights.request(DAEMON, 500)
+                    one.wave(MEASURED_SIZES, saturated=False)  # A process's first calls are slower.
+                for _ in range(waves_of_round):
+                    with_daemon.append(node.wave(MEASURED_SIZES, saturated=True))
+                    with_relay.append(twin.wave(MEASURED_SIZES, saturated=True))
+                assert daemon.terminate() == 0
+            ratio = pod_cpu_ms(with_daemon[-waves_of_round:]) / pod_cpu_ms(with_relay[-waves_of_round:])
+            print(f"\nthis round's ratio: {ratio:.2f}")
+    print(f"figure cpu_500m: {pod_cpu_ms(with_daemon):.2f} ms (alone {pod_cpu_ms(with_relay):.2f})")

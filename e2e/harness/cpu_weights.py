@@ -18,6 +18,7 @@ import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
+from harness.pods import unique
 from harness.process import Process
 from harness.waiters import until
 
@@ -105,7 +106,7 @@ def _job(core: int) -> str:
 @contextlib.contextmanager
 def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
     """Create the cgroups, and remove them after the block. Their processes must have been killed by then."""
-    directory = _ROOT / f"numaplace-e2e-{os.getpid()}"
+    directory = _ROOT / unique(f"numaplace-e2e-{os.getpid()}")
     with contextlib.ExitStack() as stack:
         for group in ("", SYSTEM, "kubepods", DAEMON, *PLUGINS, *map(_job, cores)):
             path = directory / group
