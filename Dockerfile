@@ -1,6 +1,6 @@
 # The image of the daemon. From a checkout:
 #
-#   docker build -t registry.example.com/numaplace:0.5.0 .
+#   docker build -t registry.example.com/numaplace:0.6.0 .
 #
 # Another base, by digest or from a mirror, needs Python 3.11 with venv in both stages:
 #
@@ -52,7 +52,7 @@ RUN find / -xdev -type f -perm /6002 -exec chmod a-s,o-w {} + \
 
 FROM base
 ARG BASE
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="numaplace" \
       org.opencontainers.image.description="A Kubernetes device plugin that puts SR-IOV VFs and GPUs on the right NUMA node" \
