@@ -46,7 +46,7 @@ declare -A needs=(
     [test_kubectl.py]="$site shellcheck"
     [test_offline.py]="kind helm shellcheck"
     [test_oldest.py]="etcd helm servers_30 servers_34"
-    [test_releases.py]="$site image_7a669cb image_a8285d8 image_aa6d7bc4 image_551b3428 image_13a86839 image_2682a6b4"
+    [test_releases.py]="$site image_7a669cb image_a8285d8 image_aa6d7bc4 image_551b3428 image_13a86839 image_2682a6b4 image_f0d1629e"
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
 )

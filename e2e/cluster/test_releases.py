@@ -30,6 +30,7 @@ _REPORTED_VERSIONS = {
     "551b3428": "0.3.0",
     "13a86839": "0.4.0",
     "2682a6b4": "0.5.0",
+    "f0d1629e": "0.6.0",
 }
 FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
 PACK_GPUS = "leftover.pack.nvidia.com.numaplace.io/gpu"
@@ -238,16 +239,26 @@ def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> No
 
 
 @pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
-def test_0_5_0_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, flags: str) -> None:
-    """That release attaches only on the first node, and hands no resource back."""
-    commit, nodes, operators = "2682a6b4", fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+@pytest.mark.parametrize(
+    ("commit", "attached_nodes"), [("2682a6b4", 1), ("f0d1629e", 2)], ids=["0.5.0", "0.6.0"]
+)
+def test_with_attached_plugins_and_an_older_kubelet(
+    fresh: Fresh, commit: str, attached_nodes: int, flags: str
+) -> None:
+    """The second node has the older kubelet. 0.5.0 does not attach there, and hands no resource back."""
+    nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+
+    def wait_until_the_release_is_attached() -> None:
+        for node in nodes[:attached_nodes]:
+            wait_until_attached(fresh, *operators, node=node)
+
     for operator in operators:
         fresh.deploy(operator)
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     # The checkout may report the same version, so the release's image gets another tag.
     install(fresh, commit, {}, tag=commit, goal="pack")
-    wait_until_attached(fresh, *operators)
+    wait_until_the_release_is_attached()
     running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1})]
     until(
         lambda: fresh.fit_labels()[0].get("leftover.nvidia.com.numaplace.io/gpu") == "3", "the pod to count"
@@ -263,9 +274,9 @@ def test_0_5_0_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, flags: s
         assert fresh.numa_nodes(paired) == fresh.numa_nodes(pod)
 
     fresh.shell("helm rollback numaplace -n numaplace")
-    wait_for_daemons(fresh, "0.5.0")
+    wait_for_daemons(fresh, _REPORTED_VERSIONS[commit])
     fresh.wait_for_devices(NVIDIA, VF)
-    wait_until_attached(fresh, *operators)
+    wait_until_the_release_is_attached()
     for node in nodes:
         fresh.run(node, {NVIDIA: 1, VF: 1})
     assert fresh.plugin_containers(*operators) == plugins
