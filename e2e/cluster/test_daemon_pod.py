@@ -170,7 +170,7 @@ def is_evicted(fresh: Fresh, pod: str) -> bool:
 
 
 @pytest.mark.parametrize("command", [HELM, APPLY], ids=["helm", "kubectl-apply"])
-def test_an_upgrade_needs_no_more_room_than_the_last_release(fresh: Fresh, command: str) -> None:
+def test_an_upgrade_needs_no_more_room_than_a_released_chart(fresh: Fresh, command: str) -> None:
     prepare(fresh)
     fresh.shell(f"git -C {REPOSITORY} archive --prefix={RELEASED}/ {RELEASED} charts | tar -x")
     try:
