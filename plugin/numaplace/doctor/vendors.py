@@ -11,7 +11,7 @@ from numaplace.doctor.facts import Facts
 
 EXAMPLE_POLICY = "numaplace-redirect-vendor-plugins"
 """The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the nodes with a label."""
-WITHOUT_REDIRECTION = "use the marker or nri.mode instead (docs/relay.md, Limits)"
+WITHOUT_REDIRECTION = "let the kubelet align these devices with topologyManagerPolicy: best-effort"
 
 _MOUNT = "/var/lib/kubelet/device-plugins"
 _VOLUME = "in its DaemonSet, give the volume that is mounted at " + _MOUNT + " the hostPath {directory}"

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
+from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.relay import NotAttached, RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.config.accept import accepted
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import ids_by_resource
-from numaplace.core.model.vendors import plugin_at, title_at
+from numaplace.core.model.vendors import own_plugin_at, plugin_at, title_at
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
@@ -170,8 +172,10 @@ def _at_the_kubelet(facts: Facts, page: RelayStatus) -> Iterator[Finding]:
     known = {one.resource for one in page.resources if one.endpoint} | (_named(facts) - unattached.keys())
     blocks = () if facts.pod_resources.capacity is None else facts.pod_resources.capacity.devices
     with_numa = {block.resource for block in blocks if block.nodes}
+    # An entry with a socket is meant for attaching, so it does not call for a redirection.
+    to_attach = {one.name for one in config.resources if one.relay and one.relay.socket}
     for resource in sorted((_kubelets_resources(facts) | unattached.keys()) - known):
-        expected = accepted(config.relay.accept, resource) or resource in _named(facts)
+        expected = accepted(config.relay.accept, resource) or resource in _named(facts) - to_attach
         if expected and (resource not in unattached or unattached[resource].code.startswith("kubelet-")):
             yield _not_redirected(facts, resource)
         elif resource in unattached:
@@ -202,16 +206,6 @@ def _not_redirected(facts: Facts, resource: ResourceName) -> Finding:
 
 
 def _not_attached(facts: Facts, one: UnattachedResource) -> Finding:
-    plugin = plugin_at(one.endpoint, one.resource)
-    name_it = f"name its socket: resources: [{{name: {one.resource}, relay: {{socket: NAME}}}}]"
-    redirect = f"add {plugin and plugin.vendor} to the chart's relay.vendors, and follow Helm's notes"
-    advice: dict[str, str] = {
-        NotAttached.KUBELET_TOO_OLD: redirect if plugin and plugin.vendor else WITHOUT_REDIRECTION,
-        NotAttached.KUBELET_UNKNOWN: "let the daemon read its Node (cluster.enabled), or run it as a service",
-        NotAttached.SOCKET_UNKNOWN: name_it,
-        NotAttached.SOCKET_UNCERTAIN: f"stop the second plugin, or {name_it}",
-        NotAttached.NEEDS_REDIRECTION: "redirect the plugin (docs/relay.md)",
-    }
     summary = f"{one.resource}: numaplace is not attached to its plugin, and does not choose these devices"
     # These causes can fail pods, so they are warnings under every policy.
     faults: dict[str, str] = {
@@ -224,8 +218,35 @@ def _not_attached(facts: Facts, one: UnattachedResource) -> Finding:
         return Finding.warning("not-attached", summary, one.reason, faults[one.code])
     if facts.policy not in ("", PolicyName.NONE):
         return Finding.ok("not-attached", f"{summary}; the kubelet aligns them", one.reason)
-    remedy = advice.get(one.code, "see the plugin's log")
-    return Finding.warning("not-attached", summary, one.reason, f"{remedy}; or add it to relay.exclude")
+    # An excluded resource that keeps its entry would wait for a redirected plugin.
+    remove = "remove its entry from resources, and " if one.resource in _named(facts) else ""
+    advice = f"{_how_to_attach(facts, one)}; or {remove}add it to relay.exclude"
+    return Finding.warning("not-attached", summary, one.reason, advice)
+
+
+def _how_to_attach(facts: Facts, one: UnattachedResource) -> str:
+    plugin = own_plugin_at(one.endpoint, one.resource)
+    name_it = f"name its socket: resources: [{{name: {one.resource}, relay: {{socket: NAME}}}}]"
+    if minor_number(facts.kubelet_version) < FALLS_BACK_FROM_MINOR:
+        for_unknown_socket = (
+            f"attaching to an unknown plugin needs kubelet 1.{FALLS_BACK_FROM_MINOR}. On an older one, "
+            + WITHOUT_REDIRECTION
+        )
+    else:
+        for_unknown_socket = name_it
+    # An API server with mutating policies supports no kubelet that is too old for the SR-IOV plugin.
+    if plugin and plugin.redirection and not plugin.redirection.needs_policy:
+        for_old_kubelet = f"add {plugin.vendor} to the chart's relay.vendors, and follow Helm's notes"
+    else:
+        for_old_kubelet = f"upgrade the kubelet; or {WITHOUT_REDIRECTION}"
+    advice: dict[str, str] = {
+        NotAttached.KUBELET_TOO_OLD: for_old_kubelet,
+        NotAttached.KUBELET_UNKNOWN: "let the daemon read its Node (cluster.enabled), or run it as a service",
+        NotAttached.SOCKET_UNKNOWN: for_unknown_socket,
+        NotAttached.SOCKET_UNCERTAIN: f"stop the second plugin, or {name_it}",
+        NotAttached.NEEDS_REDIRECTION: "redirect the plugin (docs/relay.md)",
+    }
+    return advice.get(one.code, "see the plugin's log")
 
 
 def _kubelets_resources(facts: Facts) -> set[ResourceName]:
