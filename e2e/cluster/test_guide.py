@@ -244,9 +244,10 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
 
     assessment = careful.run("assess")
     assert sorted(node.sockets()) == sockets
-    assert "Topology Manager policy none" in assessment
-    assert f"Split over NUMA nodes: {len(fresh.numa_nodes(large)) - 1} of 2 containers" in assessment
-    ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", assessment, re.MULTILINE)
+    figures = fresh.shell("kubectl numaplace assess --verbose").out
+    assert "Topology Manager policy none" in figures
+    assert f"Split over NUMA nodes: {len(fresh.numa_nodes(large)) - 1} of 2 containers" in figures
+    ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", figures, re.MULTILINE)
     assert float(alone) >= float(packed) == 0
     run_printed_command(fresh, assessment)
     careful.run()

@@ -249,8 +249,45 @@ def test_claimed_devices_are_counted_but_neither_replayed_nor_relayed(assess):
     found = assess({"dra": state(SCATTERED, claimed=(GPU,))}, "-o", "json")
     (group,) = found["groups"]
     assert (group["now"]["splitContainers"], group["estimates"], group["resources"]) == (1, [], [])
-    assert group["recommended"]["enforcement"] == "nri"
+    assert group["recommended"]["values"] == {"goal": "pack"}
     assert [problem["node"] for problem in found["problems"]] == ["dra"]
+
+
+@pytest.mark.parametrize("policy", ["none", "best-effort"])
+def test_the_goal_pack_is_all_that_claimed_gpus_need(assess, policy):
+    node = {"running": SCATTERED, "claimed": (GPU,), "policy": policy}
+    assert settings(assess({"n": state(**node)})) == ["goal=pack"]
+    packed = assess({"n": state(**node, strategy=Strategy.MOST_ALLOCATED, served=(MARKER,), gated=True)})
+    assert packed.startswith("Node n: change nothing.")
+    assert "helm upgrade" not in packed
+
+
+@pytest.mark.parametrize("resource", [GPU, None])
+@pytest.mark.parametrize(("claimed", "advised"), [((), True), (("dra.cpu",), False)])
+def test_nri_is_not_advised_beside_the_dra_driver_for_cpus(assess, resource, claimed, advised):
+    node = state([], resource=resource, claimed=claimed, unpinned=[UnpinnedPod("a", "db", 1, {"main": 4})])
+    assert ("nri.mode" in assess({"n": node}, "--verbose")) == advised
+
+
+@pytest.mark.parametrize("manager", [{"claimed": ("dra.cpu",)}, {"kubelet": STATIC}])
+def test_no_command_turns_nri_on_for_a_node_with_another_cpu_manager(assess, manager):
+    text = assess({"plain": state([], resource=None), "managed": state([], resource=None, **manager)})
+    assert "helm upgrade" not in text
+    assert "nodeConfigs" in text
+
+
+def test_one_node_gets_the_gain_and_the_command_on_one_screen(assess):
+    states = {"n": state(SCATTERED, minor=37, strict=False)}
+    brief, verbose = assess(states), assess(states, "--verbose")
+    assert len(brief.splitlines()) <= 20 < len(verbose.splitlines())
+    assert last_command(brief) == last_command(verbose)
+
+
+@pytest.mark.parametrize("resource", [GPU, VF])
+def test_only_gpus_get_the_notes_on_nvlink_and_whole_nodes(assess, resource):
+    running = [pod("a", ["0a", "1a"], resource=resource)]
+    text = assess({"n": state(running, resource=resource, minor=37)}, "--strategy=pack")
+    assert ("NVLink" in text) == ("whole nodes" in text) == (resource == GPU)
 
 
 @pytest.mark.parametrize(("option", "value"), [("--sample", "0"), ("--timeout", "0"), ("--timeout", "nan")])
@@ -271,7 +308,7 @@ def test_the_baseline_of_nvidias_gpus_is_its_plugin_and_of_other_devices_chance(
     def baseline(resource):
         node = state([pod("train", ["0a", "0b", "0c", "0d"], resource=resource)], resource=resource)
         (group,) = assess({"n": node}, "-o", "json")["groups"]
-        return estimates(group, "splitContainers")["off none"], assess({"n": node})
+        return estimates(group, "splitContainers")["off none"], assess({"n": node}, "--verbose")
 
     (linked, gpu_text), (at_random, _) = baseline(GPU), baseline(VF)
     assert (linked, at_random) == (0, 1)
@@ -404,7 +441,7 @@ def test_the_text_fits_100_columns(assess):
     states = {f"worker-{n}.cluster.example.com": state(running, resource=name) for n in range(2)}
     states |= {f"small-{n}.cluster.example.com": state([], numa_nodes=1, resource=VF) for n in range(5)}
     states |= {"gpu": state(SCATTERED, unpinned=[UnpinnedPod("default", "train", 1002, {"main": 8})])}
-    text = assess(states)
+    text = assess(states, "--verbose")
     assert name in text
     assert max(map(len, text.splitlines())) <= 100
 
@@ -432,7 +469,7 @@ def test_values_without_a_replay_are_marked_as_such(assess):
 
 
 def test_a_replay_is_called_an_estimate(assess):
-    assert "The replay is an estimate." in assess({"n": state(SCATTERED[:1])})
+    assert "The replay is an estimate." in assess({"n": state(SCATTERED[:1])}, "--verbose")
 
 
 @pytest.mark.parametrize(
@@ -453,13 +490,13 @@ def test_the_gate_is_optional_only_if_no_node_needs_it(assess, other, optional):
     assert assess(states, "-o", "json")["optionalValues"] == (
         {"gate": {"enabled": False}} if optional else {}
     )
-    assert ("enabled: false" in assess(states)) == optional
+    assert ("enabled: false" in assess(states, "--verbose")) == optional
 
 
 @pytest.mark.parametrize("gated", [True, False])
 def test_a_gate_that_is_off_is_not_mentioned(assess, gated):
     node = state([], minor=37, strict=False, gated=gated, **PACKING)
-    assert ("binding gate" in assess({"n": node})) == gated
+    assert ("binding gate" in assess({"n": node}, "--verbose")) == gated
 
 
 def last_command(text):

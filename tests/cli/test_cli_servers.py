@@ -95,7 +95,8 @@ def test_assess_replays_with_the_positions(tmp_path, server):
         (now["gpusWithNics"], 0, 0)
     }
     line = f"Without a near NIC: {now['gpusWithoutNearNic']:g}. Sharing a port: {now['gpusSharingPort']:g}."
-    assert line in on_node(tmp_path, state, "assess")
+    assert line in on_node(tmp_path, state, "assess", "--verbose")
+    assert "GPUs without a near NIC" in on_node(tmp_path, state, "assess").splitlines()[0]
     assert line in on_node(tmp_path, state, "report")
 
 
@@ -118,7 +119,7 @@ def test_an_older_daemon_has_no_positions(tmp_path):
     assert new.pop("unknown") == []
     assert [one["code"] for one in old.pop("unknown")] == ["pci-path-unknown"]
     assert old == new | {"gpus": []}
-    text = on_node(tmp_path, older(state), "assess")
+    text = on_node(tmp_path, older(state), "assess", "--verbose")
     assert "Estimate" in text
     assert "near nic" not in text.lower()
 

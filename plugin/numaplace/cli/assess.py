@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import State
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
@@ -58,17 +59,24 @@ POLICY_UNKNOWN = (
     "  kubectl numaplace doctor {node}"
 )
 NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
-ONE_NUMA_NODE = (
-    "With one NUMA node no container is split, but packing keeps linked GPUs and whole nodes free for large "
-    "pods. The replay does not measure that."
+ONE_NUMA_NODE = "With one NUMA node no container is split, but packing keeps linked GPUs together."
+WHOLE_NODES = "Packing also keeps whole nodes free for large pods, which this estimate does not cover."
+SPLIT_ALONE = "If NVLink or XGMI joins all GPUs of a node, a split alone matters little: docs/gains.md."
+CLAIMED_GPUS = (
+    "The scheduler chooses the GPUs of a DRA driver, so the goal only chooses their node. Pods with a claim "
+    "template need the affinity of kubectl numaplace affinity: docs/dra.md."
 )
+CPU_DRIVER_PLACES = "A DRA driver assigns the CPUs, and there are no devices that numaplace could choose."
+NRI_OPTIONAL = "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+MORE = "--verbose adds the figures of each setting, and optional values."
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
 GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 OLD_KUBELET = (
     "The kubelet is too old for attaching to the plugin of {resources}, or its version is unknown. "
-    "numaplace cannot attach to that plugin on {nodes}."
+    "numaplace cannot attach to that plugin on {nodes}. "
+    f"Kubelet 1.{FALLS_BACK_FROM_MINOR} allows it for every plugin."
 )
 REDIRECT_ALL = "Then follow Helm's notes to redirect the plugins of relay.vendors: docs/older-clusters.md."
 REDIRECT_SOME = (
@@ -110,13 +118,15 @@ class Group:
     """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable.
 
     ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks,
-    and could take. ``vendors`` are the plugins that have to be redirected, or are so already.
+    and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
+    is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
     """
 
     kind: NodeKind
     names: list[str] = field(default_factory=list)
     now: list[Measures] = field(default_factory=list)
     containers: int = 0
+    whole_gpus: bool = False
     sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
@@ -178,9 +188,9 @@ class Pace:
 def parser() -> ArgumentParser:
     made = command_parser(
         "assess",
-        "Shows how many containers are split over NUMA nodes and how unevenly the NUMA nodes are used.\n"
-        "Then replays the running pods under each setting that the nodes allow, and prints the helm\n"
-        "command for the best one. It changes nothing, and works with daemons that only observe.",
+        "Replays the running pods under each setting that the nodes allow. Prints the gain of the best\n"
+        "one, and the helm command that applies it. It changes nothing, and works with daemons that\n"
+        "only observe.",
         epilog="example: numaplace assess --strategy spread",
     )
     add_fleet_options(made)
@@ -202,6 +212,9 @@ def parser() -> ArgumentParser:
         type=float,
         default=TIMEOUT_SECONDS,
         help=f"stop replaying after this time, and name the nodes that are left (default: {TIMEOUT_SECONDS})",
+    )
+    made.add_argument(
+        "--verbose", action="store_true", help="also show the figures of each setting, and optional values"
     )
     return made
 
@@ -261,16 +274,20 @@ def main(argv: Sequence[str], console: Console) -> int:
         }
         console.say_result({**document, "optionalValues": optional}, arguments.output)
     else:
-        parts = [part for one in assessed for part in _text(one, colour=console.colour)]
-        if len({_release_wide(one.advice) for one in assessed if one.advice}) > 1:
+        parts = []
+        for one in assessed:
+            parts.append(_verdict_text(one, colour=console.colour))
+            if arguments.verbose:
+                parts += _figures(one, colour=console.colour)
+        if _advice_differs(assessed):
             parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
         if replicas.names and Strategy.MOST_ALLOCATED in strategies:
             parts.append(_prose(replicas.text()))
-        if optional:
-            parts.append(_prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  "))))
-        if any(one.results for one in assessed):
-            parts += [LEGEND, _prose(ESTIMATE)]
         parts.append(_prose(problems_text(skipped)))
+        if arguments.verbose:
+            parts += _footnotes(assessed, optional)
+        elif assessed:
+            parts.append(MORE)
         if values := _common_values(assessed):
             parts.append(_prose(with_installed_paths("\n".join(upgrade_lines(values, rollouts)))))
         console.say("\n\n".join(filter(None, parts)))
@@ -310,6 +327,7 @@ def _add(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
     group.names.append(name)
     group.now.append(now)
     group.containers += len(containers)
+    group.whole_gpus |= bool(packable_gpus(node.view.located))
     if containers and sampled:
         insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
 
@@ -329,10 +347,12 @@ def _add_active(group: Group, state: State) -> None:
     off = {feature.part for feature in state.off}
     if state.nri:
         enforcement = Enforcement.NRI
-    elif kind.aligns and state.gated and state.served and "steering" not in off:
+    elif kind.goal_enforcement is Enforcement.GATE:
+        if not (state.gated and state.served) or "steering" in off:
+            return
         enforcement = Enforcement.GATE
         strategies.discard(Strategy.NONE)
-    elif not kind.aligns and served:
+    elif served or (kind.claimed_gpus and state.strategy is not Strategy.NONE):
         enforcement = Enforcement.PREFERRED
     else:
         return
@@ -382,6 +402,17 @@ def _release_wide(advice: Setting) -> tuple[bool, Strategy]:
     return advice.enforcement is Enforcement.NRI, advice.strategy
 
 
+def _advice_differs(assessed: Sequence[Assessed]) -> bool:
+    """Return whether no single set of chart values suits all groups."""
+    choices = {_release_wide(one.advice) for one in assessed if one.advice}
+    some_need_nri = any(needs_nri for needs_nri, _ in choices)
+    return len(choices) > 1 or (some_need_nri and not _all_need_nri(assessed))
+
+
+def _all_need_nri(assessed: Sequence[Assessed]) -> bool:
+    return all(one.advice and one.advice.enforcement is Enforcement.NRI for one in assessed)
+
+
 def _common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     """Return the values of the advice that most nodes share; none if those nodes already follow it.
 
@@ -389,8 +420,9 @@ def _common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     """
     advised = [(one, one.advice) for one in assessed if one.advice]
     nodes = Counter(_release_wide(advice) for one, advice in advised for _ in one.group.names)
-    without_nri = [(needs_nri, strategy) for needs_nri, strategy in nodes if not needs_nri]
-    chosen = max(without_nri or nodes, key=lambda choice: nodes[choice], default=None)
+    with_nri = _all_need_nri(assessed)
+    allowed = [(needs_nri, strategy) for needs_nri, strategy in nodes if needs_nri == with_nri]
+    chosen = max(allowed, key=lambda choice: nodes[choice], default=None)
     values: dict[str, Any] = {}
     for one, advice in advised:
         if _release_wide(advice) == chosen and not one.settled:
@@ -398,12 +430,18 @@ def _common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     return values
 
 
-def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
-    group, kind, names = assessed.group, assessed.group.kind, assessed.group.names
+def _verdict_text(assessed: Assessed, *, colour: bool) -> str:
+    """Return a group's gain, its values, and the warnings that apply."""
+    group, names = assessed.group, assessed.group.names
     title = f"{len(names)} nodes such as {names[0]}" if len(names) > 1 else f"Node {names[0]}"
     verdict, *advice = _advice(assessed)
     advice += [*_limits(group), *group.unknowns.lines()]
-    yield "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
+    return "\n".join((paint(_prose(f"{title}: {verdict}"), BOLD, colour=colour), *map(_prose, advice)))
+
+
+def _figures(assessed: Assessed, *, colour: bool) -> Iterator[str]:
+    """Yield a group's paragraphs for ``--verbose``."""
+    group, kind, advice = assessed.group, assessed.group.kind, assessed.advice
     facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
     facts += ["static CPU manager"] if kind.static_cpus else []
     now, containers = combined(group.now), counted(group.containers, "container")
@@ -421,6 +459,17 @@ def _text(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         columns |= {_title(one): found for one, found in assessed.results.items()}
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
         yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
+    if advice and advice.enforcement is Enforcement.PREFERRED and now.unpinned and kind.allows_nri:
+        yield NRI_OPTIONAL
+
+
+def _footnotes(assessed: Sequence[Assessed], optional: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the paragraphs for ``--verbose`` that concern all groups."""
+    if any(one.results for one in assessed):
+        yield LEGEND
+        yield _prose(ESTIMATE)
+    if optional:
+        yield _prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  ")))
 
 
 def _advice(assessed: Assessed) -> Iterator[str]:
@@ -431,11 +480,13 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         if not kind.policy:
             yield POLICY_UNKNOWN.format(node=group.names[0])
         elif not (kind.unlocated_gpus or kind.foreign):
-            yield with_installed_paths(NO_SETTING)
+            yield CPU_DRIVER_PLACES if kind.cpu_driver else with_installed_paths(NO_SETTING)
         return
     settled = assessed.settled
     if not settled:
-        yield f'use "{_title(advice)}". {_gain(assessed, advice)}'
+        first, *others = _gains(assessed, advice)
+        yield f'use "{_title(advice)}". {first}'
+        yield from others
     elif group.unknowns:
         yield "the placement is partly unknown."
     elif kind.foreign and not kind.aligns:
@@ -456,9 +507,10 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         yield f"Recommended chart values:\n{values}{OVERRIDDEN if switches else step}"
     elif any(one.split or one.far or one.far_nics for one in group.now):
         yield "Running pods are not moved. To see which to recreate, run: kubectl numaplace report"
-    unpinned = any(one.unpinned for one in group.now)
-    if advice.enforcement is Enforcement.PREFERRED and unpinned and not kind.unlocated_gpus:
-        yield "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+        if group.whole_gpus and any(one.split for one in group.now):
+            yield with_installed_paths(SPLIT_ALONE)
+    if kind.claimed_gpus:
+        yield with_installed_paths(CLAIMED_GPUS)
 
 
 def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:
@@ -497,29 +549,50 @@ def _limits(group: Group) -> Iterator[str]:
         yield with_installed_paths(FOREIGN.format(resources=listed(kind.foreign), reason=reason))
 
 
-def _gain(assessed: Assessed, advice: Setting) -> str:
-    """Return the first count that differs from the replay's baseline, else an imbalance that falls."""
-    kind = assessed.group.kind
-    packs_nodes = kind.one_numa_node and kind.has_gpus and advice.strategy is Strategy.MOST_ALLOCATED
-    if not (results := assessed.results):
-        return ONE_NUMA_NODE if packs_nodes else NO_REPLAY
-    alone, placed = next(found for one, found in results.items() if one.by_chance), results[advice]
-    gaps = ((name, gap, placed.imbalance.get(name, 0)) for name, gap in alone.imbalance.items())
-    for measured, before, after in (
+def _gains(assessed: Assessed, advice: Setting) -> Iterator[str]:
+    """Yield at least one sentence on what the advice changes, and then what the figures do not tell."""
+    group, results = assessed.group, assessed.results
+    packs_gpus = group.whole_gpus and advice.strategy is Strategy.MOST_ALLOCATED
+    alone = next((found for one, found in results.items() if one.by_chance), Measures())
+    if changes := _changes(alone, results.get(advice, alone)):
+        yield from changes
+    elif packs_gpus and group.kind.one_numa_node:
+        yield ONE_NUMA_NODE
+    elif not results:
+        yield NO_REPLAY
+    elif group.unknowns:
+        yield "The gain is unknown."
+    else:
+        yield "It would not improve the pods that run now."
+    if packs_gpus:
+        yield WHOLE_NODES
+    if group.whole_gpus and (alone.split or any(one.split for one in group.now)):
+        yield with_installed_paths(SPLIT_ALONE)
+
+
+def _changes(alone: Measures, placed: Measures) -> list[str]:
+    """Return the counts that differ, the most important first. Without any, the imbalances that fall."""
+    counts = [
         ("Rejected pods", alone.rejected, placed.rejected),
-        ("Split containers", alone.split, placed.split),
         ("GPUs without a near NIC", alone.far, placed.far),
         ("Far NICs", alone.far_nics, placed.far_nics),
+        ("Split containers", alone.split, placed.split),
         ("Unpinned containers", alone.unpinned, placed.unpinned),
-        *((f"Imbalance of {name} in %", before, after) for name, before, after in gaps if after < before),
-    ):
-        if round(after, 1) != round(before, 1):
-            return f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
-    if packs_nodes:
-        return ONE_NUMA_NODE
-    return (
-        "The gain is unknown." if assessed.group.unknowns else "It would not improve the pods that run now."
-    )
+    ]
+    imbalances = [
+        (f"Imbalance of {name} in %", before, after)
+        for name, before in alone.imbalance.items()
+        if (after := placed.imbalance.get(name, 0)) < before
+    ]
+    return _differences(counts) or _differences(imbalances)
+
+
+def _differences(figures: Sequence[tuple[str, float, float]]) -> list[str]:
+    return [
+        f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
+        for measured, before, after in figures
+        if round(after, 1) != round(before, 1)
+    ]
 
 
 def _title(setting: Setting) -> str:

@@ -22,6 +22,7 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse
 from numaplace.core.model.vendors import KNOWN_PLUGINS, redirections
+from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView
@@ -44,7 +45,8 @@ class NodeKind:
 
     ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
     device plugins with NUMA topology. ``has_gpus`` is true if some of them are GPUs, and ``unlocated_gpus``
-    if there are GPUs without topology.
+    if there are GPUs without topology. ``claimed_gpus`` is true if a DRA driver has GPUs, and ``cpu_driver``
+    if a DRA driver assigns the CPUs.
 
     ``unattachable`` are the resources for whose plugins the kubelet is not known to allow the attached relay.
     ``foreign`` are the resources whose devices numaplace would not choose with the recommended values.
@@ -57,6 +59,8 @@ class NodeKind:
     unlocated_gpus: bool
     unattachable: tuple[ResourceName, ...]
     one_numa_node: bool
+    claimed_gpus: bool
+    cpu_driver: bool
     foreign: tuple[ResourceName, ...] = ()
 
     @classmethod
@@ -75,14 +79,17 @@ class NodeKind:
         unlocated = without_numa_node(view.located, view.topology)
         plugins = plugins_of(state)
         attachable = resources if plugins.attachable else plugins.attachable_resources
+        kinds = kinds_of(view.located)
         kind = cls(
             policy=str(PolicyName.NONE) if view.nri else policy,
             static_cpus=bool(view.allocatable.cpus) and not view.nri,
             resources=resources,
-            has_gpus=any(kind_of(name, kinds_of(view.located)) is DeviceKind.GPU for name in resources),
+            has_gpus=any(kind_of(name, kinds) is DeviceKind.GPU for name in resources),
             unlocated_gpus=any(view.located[name].kind is DeviceKind.GPU for name in unlocated),
             unattachable=tuple(name for name in resources if name not in attachable),
             one_numa_node=one_numa_node,
+            claimed_gpus=any(kind_of(name, kinds) is DeviceKind.GPU for name in state.claimed),
+            cpu_driver=CPU_DRIVER in state.claimed,
         )
         chosen = {*state.served, *(plugins.vendors.keys() & attachable), *kind.redirected(state)}
         return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
@@ -108,6 +115,25 @@ class NodeKind:
         return self.policy not in ("", PolicyName.NONE)
 
     @property
+    def allows_nri(self) -> bool:
+        """Whether ``nri.mode: exclusive`` may be advised.
+
+        No other program may assign the CPUs. And beside unlocated GPUs, NRI could pin containers to far CPUs.
+        """
+        has_cpu_manager = self.static_cpus or self.cpu_driver
+        return self.policy == PolicyName.NONE and not has_cpu_manager and not self.unlocated_gpus
+
+    @property
+    def goal_enforcement(self) -> Enforcement | None:
+        """How a goal acts without NRI; ``None`` if it has nothing to place."""
+        if self.aligns and (self.resources or self.static_cpus):
+            return Enforcement.GATE
+        # The scheduler chooses claimed GPUs, but the goal's fit labels choose their node.
+        if self.resources != self.foreign or self.claimed_gpus:
+            return Enforcement.PREFERRED
+        return None
+
+    @property
     def settings(self) -> tuple[Setting, ...]:
         """The kubelet alone, then the settings that need no change of it, the least invasive first.
 
@@ -115,12 +141,9 @@ class NodeKind:
         """
         if not self.policy:
             return ()
-        if self.aligns:
-            ways = [Enforcement.GATE] if self.resources or self.static_cpus else []
-        else:
-            ways = [Enforcement.PREFERRED] if self.resources != self.foreign else []
-            # NRI would pin containers to CPUs that may be far from their unlocated GPUs.
-            ways += [] if self.static_cpus or self.unlocated_gpus else [Enforcement.NRI]
+        ways = [self.goal_enforcement] if self.goal_enforcement else []
+        if self.allows_nri:
+            ways.append(Enforcement.NRI)
         return Setting(Enforcement.OFF), *(Setting(way, strategy) for way in ways for strategy in STRATEGIES)
 
 
@@ -241,7 +264,7 @@ def recommended(
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:
         return None
-    packs = kind.unlocated_gpus or kind.has_gpus
+    packs = kind.has_gpus or kind.unlocated_gpus or kind.claimed_gpus
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 

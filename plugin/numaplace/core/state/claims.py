@@ -18,6 +18,8 @@ from numaplace.core.state.pod_totals import ContributionCache, ResourceState
 from numaplace.core.state.snapshot import Snapshot
 
 NO_API_SERVER = "the pod is not known from the API server"
+CPU_DRIVER = ResourceName("dra.cpu")
+"""dra-driver-cpu, and the resource of its devices. It sets all containers' CPUs, so it excludes NRI."""
 
 ClaimedDevice = tuple[ResourceName, DeviceId]
 """The keys of a device in ``Claims.devices``."""

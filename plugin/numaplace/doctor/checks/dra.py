@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 from numaplace.api.claims import ClaimsStatus
 from numaplace.config.schema import NriMode
+from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
 
-CPU_DRIVER = "dra.cpu"
 _PERMISSIONS = {
     "resourceslices": "list and watch of resourceslices",
     "resourceclaims": "get of resourceclaims",
