@@ -302,6 +302,7 @@ RELAY = "relay: {accept: [a.io/*]}\n"
         ("gate: {marker: true}", "gate.marker", "", None),
         ("nri: {memory: true}", "nri.memory", "", None),
         ("nri: {mode: follow, requireExclusiveCPUs: true}", "nri.requireExclusiveCPUs", RELAY, None),
+        ("cluster: {nodeResourceTopologyPolicy: effective}", "cluster.nodeResourceTopologyPolicy", "", None),
         ("cluster: {podsFingerprint: all}", "cluster.podsFingerprint", "", None),
         ("cluster: {enabled: false, nodeResourceTopology: true}", "cluster.nodeResourceTopology", "", None),
         (

@@ -52,6 +52,7 @@ OTHER_VALUES = {
     "cluster.fitLabels": "true",
     "cluster.legacyFitLabels": "false",
     "cluster.nodeResourceTopology": "true",
+    "cluster.nodeResourceTopologyPolicy": "effective",
     "cluster.podsFingerprint": "all",
     "kubelet.devicePluginDirectory": "/d",
     "kubelet.podResourcesSocket": "/p",

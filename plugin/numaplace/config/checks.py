@@ -225,7 +225,7 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
         (
             not config.cluster.node_resource_topology,
             "without cluster.nodeResourceTopology",
-            ["cluster.podsFingerprint"],
+            ["cluster.nodeResourceTopologyPolicy", "cluster.podsFingerprint"],
         ),
     )
     given, defaults = as_document(config), as_document(Config())

@@ -101,6 +101,13 @@ class ClusterMode(StrEnum):
     OFF = "false"
 
 
+class PublishedPolicy(StrEnum):
+    """The policy in a NodeResourceTopology object. ``effective`` includes numaplace's choice of devices."""
+
+    KUBELET = "kubelet"
+    EFFECTIVE = "effective"
+
+
 _STRATEGY = choice(Strategy, also={"": Strategy.NONE, **GOALS}, note=", pack, spread (empty is none)")
 _PCI_ID = matching(r"[0-9a-fA-F]{4}", "four hexadecimal digits, such as 8086")
 _ACPI_INDEX = matching(r"[0-9]{1,10}", "a whole number, such as 101")
@@ -335,6 +342,10 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         bool,
         Leaf(BOOL, "whether free resources per NUMA node are published to schedulers (NodeResourceTopology)"),
     ] = msgspec.field(default=False, name="nodeResourceTopology")
+    node_resource_topology_policy: Annotated[
+        PublishedPolicy,
+        Leaf(choice(PublishedPolicy), "which Topology Manager policy the NodeResourceTopology has"),
+    ] = msgspec.field(default=PublishedPolicy.KUBELET, name="nodeResourceTopologyPolicy")
     pods_fingerprint: Annotated[
         FingerprintMethod,
         Leaf(choice(FingerprintMethod), "which pods are in the fingerprint of the NodeResourceTopology"),

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
 
+import pytest
 from cluster_site import NODE, PATH, attributes, created, env_of, free, known
 from daemon_site import GPU, GPUS_PER_NODE, VF, Served, Site, http_anywhere, until
 from doubles.apiserver import FakeApiServer
@@ -18,11 +19,14 @@ from numaplace.util.slices import at_once
 
 FINGERPRINT = "nodeTopologyPodsFingerprint"
 ON = {"nodeResourceTopology": True}
+EFFECTIVE = {"cluster": {**ON, "nodeResourceTopologyPolicy": "effective"}}
 
 
 @asynccontextmanager
-async def publishing(site: Site, api: FakeApiServer, **changes: Any) -> AsyncIterator[Served]:
-    file = site.kubelet_file(topologyManagerPolicy="single-numa-node", topologyManagerScope="pod")
+async def publishing(
+    site: Site, api: FakeApiServer, policy: str = "single-numa-node", **changes: Any
+) -> AsyncIterator[Served]:
+    file = site.kubelet_file(topologyManagerPolicy=policy, topologyManagerScope="pod")
     kubelet = {**site.document()["kubelet"], "configFile": str(file)}
     changes = {"cluster": ON, "kubelet": kubelet, "http": http_anywhere(), **changes}
     async with site.serving(env=env_of(site, api), **changes) as served:
@@ -57,6 +61,26 @@ async def test_a_grant_is_in_the_zones_at_once(site: Site, api: FakeApiServer) -
         _, page = await served.page("/node-resource-topology")
         assert json.loads(page) == {"problem": "", "advice": "", "otherProducer": ""}
         assert served.count("numaplace_node_resource_topology_writes_total", result="written") >= 3
+
+
+@pytest.mark.parametrize(
+    ("policy", "changes", "published"),
+    [
+        ("none", {}, ("none", "pod")),
+        ("none", EFFECTIVE, ("best-effort", "container")),
+        ("none", {**EFFECTIVE, "resources": [], "wait": False}, ("none", "pod")),
+        ("restricted", EFFECTIVE, ("restricted", "pod")),
+    ],
+)
+async def test_the_effective_policy_differs_where_only_numaplace_aligns(
+    site, api, policy, changes, published
+):
+    async with publishing(site, api, policy, **changes):
+        await until(lambda: shows(api))
+        created(api, "causes-another-write", {VF: 1})
+        await until(lambda: not shows(api))
+        found = attributes(api)
+        assert (found["topologyManagerPolicy"], found["topologyManagerScope"]) == published
 
 
 async def test_pods_that_have_ended_count_as_long_as_they_exist(site: Site, api: FakeApiServer) -> None:

@@ -21,12 +21,17 @@ from numaplace.adapters.apiserver.watch import NOT_PERMITTED
 from numaplace.adapters.host.memory import read_memory
 from numaplace.adapters.kubelet.config.model import KnownKubelet
 from numaplace.api.node_resource_topology import PublisherStatus
+from numaplace.config.placement import placement_settings
+from numaplace.config.schema import PublishedPolicy
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import Amounts
+from numaplace.core.scheduling.waiting import kept_together
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.pods_fingerprint import counted_pods, fingerprint
 from numaplace.core.state.unaccounted import is_unaccounted
 from numaplace.core.state.view import AlignmentPolicy, NodeView
 from numaplace.core.state.zones import zones_of
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
 from numaplace.daemon.features.nrt.objects import (
@@ -170,7 +175,7 @@ class TopologyPublisher(Feature):
         if view is None:
             return False
         settled = not is_unaccounted(state, self._cluster.specs)
-        attributes = _attributes(view.policy)
+        attributes = _attributes(self._policy(view))
         zones = zones_of(replace(view, machine_memory=self._memory))
         bound = self._cluster.counted if settled else None
         if bound is not None:
@@ -180,6 +185,22 @@ class TopologyPublisher(Feature):
         await self._write(Content(state.topology, zones, attributes))
         self._succeeded(view)
         return settled
+
+    def _policy(self, view: NodeView) -> AlignmentPolicy | None:
+        """Return the policy to publish.
+
+        Under ``none``, KAI assumes that a pod spans all NUMA nodes (``assumedSpan``). But numaplace keeps
+        each container's devices together if it can, as ``best-effort`` would. That policy excludes no node.
+        """
+        config, policy = self.services.config(), view.policy
+        is_effective = config.cluster.node_resource_topology_policy is PublishedPolicy.EFFECTIVE
+        if not is_effective or policy is None or policy.name is not PolicyName.NONE:
+            return policy
+        relayed = placement_settings(config).vendor_chooses
+        assigned = kept_together(self.services.resources.topologies, view, vendor_chooses=relayed)
+        if not any(view.snapshot.usage(name, view.topology.mask).allocatable for name in assigned):
+            return policy
+        return replace(policy, name=PolicyName.BEST_EFFORT, scope=Scope.CONTAINER)
 
     async def _ask(self) -> None:
         """Read what the zones are measured by: memory, and the kubelet's configuration since its start."""
