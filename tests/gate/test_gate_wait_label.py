@@ -13,6 +13,7 @@ from waiting import until
 LABEL = "numaplace.io/wait-for-alignment"
 SPLIT = {"verdict": "split", "alignment": "later", "cause": "container main would be split"}
 HELD = "waits for alignment"
+NO_ROOM = "0/8 nodes are available: 8 Insufficient nvidia.com/gpu."
 
 
 @pytest.fixture
@@ -83,6 +84,53 @@ async def test_gangs_claims_preemptors_and_other_schedulers_are_not_held(site):
         assert await site.bind(name) == ""
         assert sent(site)["exempt"]
     assert await site.metric("ignored_waits_total") == {"excluded": len(pods)}
+
+
+async def test_a_gang_is_recognized_by_its_controllers_labels_and_annotations(site):
+    kueue, workers = "kueue.x-k8s.io/pod-group", "leaderworkerset.sigs.k8s.io"
+    index = {"batch.kubernetes.io/job-completion-index": "0"}
+    # Labels, annotations, subdomain, and whether the pod is held.
+    pods = [
+        ({f"{kueue}-name": "g"}, {f"{kueue}-total-count": "4"}, "", False),
+        ({}, {f"{kueue}-name": "g"}, "", False),
+        ({f"{kueue}-name": "g"}, {f"{kueue}-total-count": "1"}, "", True),
+        ({"kueue.x-k8s.io/podset": "main"}, {}, "", True),
+        ({"jobset.sigs.k8s.io/jobset-name": "g"}, {}, "", False),
+        ({"training.kubeflow.org/job-name": "g"}, {}, "", False),
+        ({"ray.io/cluster": "g"}, {}, "", False),
+        ({f"{workers}/group-key": "g"}, {f"{workers}/size": "2"}, "g", False),
+        ({f"{workers}/group-key": "g"}, {f"{workers}/size": "1"}, "g", True),
+        (index, index, "workers", False),
+        (index, index, "", True),
+    ]
+    for number, (labels, annotations, subdomain, held) in enumerate(pods):
+        site.pod(
+            f"p{number}", metadata=metadata(**labels) | {"annotations": annotations}, subdomain=subdomain
+        )
+        assert (HELD in await site.bind(f"p{number}")) == held, pods[number]
+        assert ("gang" in sent(site)["exempt"]) != held
+
+
+async def test_a_deadline_that_expired_in_the_queue_is_reported_if_the_pod_is_split(site):
+    for name, response in (("split", SPLIT), ("aligned", {"alignment": "now"})):
+        site.daemons["n1"].response = response
+        site.pod(name, metadata=metadata("20m", age_seconds=1500), status=denied(NO_ROOM))
+        assert await site.bind(name) == ""
+        assert "its 20m ran out" in sent(site)["exempt"]
+    assert await site.metric("ignored_waits_total") == {"expired": 1}
+    site.daemons["n1"].response = SPLIT
+    site.pod("longer", metadata=metadata("1h", age_seconds=1500), status=denied(NO_ROOM))
+    assert HELD in await site.bind("longer")
+
+
+async def test_a_pod_that_was_held_until_its_deadline_is_not_reported(site):
+    site.pod(metadata=metadata())
+    assert HELD in await site.bind()
+    site.api.objects.by_path["/api/v1/namespaces/default/pods/p"]["metadata"] |= metadata("5s")
+    site.status().update(denied(NO_ROOM))  # A rival's attempt had the room.
+    site.pod("before-a-restart", metadata=metadata("5s"), status=denied(waiting.WAITS))
+    assert await site.bind() == await site.bind("before-a-restart") == ""
+    assert not await site.metric("ignored_waits_total")
 
 
 async def test_a_namespaces_label_covers_its_pods_with_devices_and_without_their_own(site):

@@ -49,7 +49,7 @@ class Alignment(StrEnum):
 
 
 class AlignmentWait(Record, frozen=True):
-    """Says that ``WAIT_LABEL`` is in use. At most one field is set, and none after the pod's deadline.
+    """Says that ``WAIT_LABEL`` is in use. At most one field is set, and none once the pod's wait is over.
 
     With ``hold``, the gate denies a pod that would be split. ``exempt`` says why it binds such a pod all the
     same, and ``invalid`` describes a wrong value; the daemon reports both. Daemons before 0.6.0 ignore it.

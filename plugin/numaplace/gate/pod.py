@@ -11,9 +11,10 @@ import msgspec
 from msgspec import field
 
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.adapters.apiserver.objects import POD, KnownPod
 from numaplace.api.turn import WAIT_LABEL
+from numaplace.core.scheduling.batch import GANG_METADATA_KEYS, is_in_gang
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
@@ -30,18 +31,18 @@ class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
     """On its own, an object of which only the presence matters."""
 
 
-class _Labels(_Record):
-    """The pod groups are those of scheduler-plugins' coscheduling."""
+_COSCHEDULING_LABELS = ("scheduling.x-k8s.io/pod-group", "pod-group.scheduling.sigs.k8s.io/name")
+"""They name a pod group of scheduler-plugins."""
 
-    wait: str | None = field(default=None, name=WAIT_LABEL)
-    group: str = field(default="", name="scheduling.x-k8s.io/pod-group")
-    older_group: str = field(default="", name="pod-group.scheduling.sigs.k8s.io/name")
+_Labels = only_keys((WAIT_LABEL, *_COSCHEDULING_LABELS, *GANG_METADATA_KEYS))
+_Annotations = only_keys(GANG_METADATA_KEYS)
 
 
 class _Metadata(_Record):
     resource_version: str = ""
     deletion_timestamp: str | None = None
-    labels: _Labels = field(default_factory=_Labels)
+    labels: _Labels | None = None  # type: ignore[valid-type]
+    annotations: _Annotations | None = None  # type: ignore[valid-type]
 
 
 class _Container(_Record):
@@ -66,6 +67,7 @@ class _Demand(_Record):
 
 class _Spec(_Demand):
     node_name: str = ""
+    subdomain: str = ""
     scheduler_name: str = DEFAULT_SCHEDULER
     preemption_policy: str = ""
     volumes: tuple[_Volume, ...] = ()
@@ -101,6 +103,7 @@ class PendingPod:
     ``for_daemon`` is the JSON for a turn. It is sent unencrypted, so it has only the fields that are needed.
     ``takes_numa_resources``: it may get devices, exclusive CPUs or pinned memory.
     ``holds_reservation``: it is better rejected by the kubelet than denied.
+    ``is_in_gang``: other pods can work only once it runs.
     """
 
     uid: str
@@ -109,6 +112,7 @@ class PendingPod:
     extended_resources: frozenset[str]
     takes_numa_resources: bool
     holds_reservation: bool
+    is_in_gang: bool
     scheduler: str
     never_preempts: bool
     nominated_node: str
@@ -157,6 +161,7 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         "spec": _Demand(spec.containers, spec.init_containers, spec.resources, spec.overhead),
         "status": _Status(status.phase, status.qos_class),
     }
+    labels, annotations = entries_of(pod.metadata.labels), entries_of(pod.metadata.annotations)
     return PendingPod(
         uid=known.uid,
         resource_version=pod.metadata.resource_version,
@@ -164,24 +169,25 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         extended_resources=extended,
         takes_numa_resources=bool(known.guaranteed or extended),
         holds_reservation=_holds_reservation(pod, message),
+        is_in_gang=is_in_gang(annotations | labels, has_subdomain=bool(spec.subdomain)),
         scheduler=cut(spec.scheduler_name, 253),
         never_preempts=spec.preemption_policy == "Never",
         nominated_node=status.nominated_node_name,
         scheduling_message=cut(message, 2048),
         created_seconds=read.created_seconds,
-        wait_label=pod.metadata.labels.wait,
+        wait_label=labels.get(WAIT_LABEL),
     )
 
 
 def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     """Return whether a denial would free room made for the pod, split its group, or tie it to the node."""
-    spec, status, labels = pod.spec, pod.status, pod.metadata.labels
+    spec, status, labels = pod.spec, pod.status, entries_of(pod.metadata.labels)
     # The scheduler also nominates a pod while it binds its volumes. A preemptor was unschedulable before.
     binds_volumes = not scheduling_message and any(one.persistent_volume_claim for one in spec.volumes)
     preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
     # Any other scheduler is covered only by the operator's choice, which includes its groups.
     grouped = spec.scheduler_name == DEFAULT_SCHEDULER and (
-        spec.scheduling_group or spec.workload_ref or labels.group or labels.older_group
+        spec.scheduling_group or spec.workload_ref or any(map(labels.get, _COSCHEDULING_LABELS))
     )
     # These claims end with the pod, so its replacement may go elsewhere. A volume claim would tie that too.
     claims = spec.resource_claims or status.extended_resource_claim_status

@@ -103,18 +103,37 @@ class Waiting:
             problem = f'{owner} has the value "{cut(value, 63)}": must be 0, or such as 90s, 10m or 1h30m'
             return Wait(AlignmentWait(invalid=problem), exemption=IgnoredWait.INVALID)
         until_seconds = pod.created_seconds + seconds
-        if not seconds or time.time() >= until_seconds:
+        has_expired = time.time() >= until_seconds
+        if not seconds or (has_expired and not self._comes_from_queue(pod)):
             return Wait(AlignmentWait())
         if cause := self._exclusion(pod):
             return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.EXCLUDED)
+        if has_expired:
+            cause = (
+                f"its {value} ran out while the pod was unschedulable or had a scheduling gate. "
+                "Use a value above the time that pods spend in the queue, up to 24h"
+            )
+            return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.EXPIRED)
         if not self._has_place(pod):
             cause = f"{MAX_WAITING_PODS} other pods are waiting, and more would slow the scheduler"
             return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.TOO_MANY)
         return Wait(AlignmentWait(hold=True), until_seconds)
 
+    def _comes_from_queue(self, pod: PendingPod) -> bool:
+        """Return whether the scheduler has kept the pod pending until now, rather than the gate.
+
+        A pod that the gate holds is also unschedulable for a moment, while a rival's attempt has its room.
+        """
+        history = self._pods.get(pod.uid)
+        if history is not None and self._clock() - history.last_at <= IDLE_SECONDS:
+            return False
+        return bool(pod.scheduling_message) and DENIAL_PREFIX not in pod.scheduling_message
+
     def _exclusion(self, pod: PendingPod) -> str:
         if pod.scheduler not in self._schedulers:
             return f"the gate does not hold pods of the scheduler {pod.scheduler}"
+        if pod.is_in_gang:
+            return "the pod belongs to a gang, whose other pods would hold their devices while it waits"
         if pod.holds_reservation:
             return "the pod has preempted others, or has a pod group, a resource claim or an ephemeral volume"
         return ""

@@ -38,6 +38,7 @@ class IgnoredWait(StrEnum):
 
     INVALID = "invalid"
     EXCLUDED = "excluded"
+    EXPIRED = "expired"
     TOO_MANY = "too_many"
     NODE = "node"
 

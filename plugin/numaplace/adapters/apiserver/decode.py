@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TypeVar
 
 import msgspec
@@ -15,3 +16,18 @@ def decode(text: bytes | bytearray | msgspec.Raw, into: type[T]) -> T:
         return msgspec.json.decode(text, type=into)
     except RecursionError:
         raise ValueError("nested too deeply") from None
+
+
+def only_keys(keys: Iterable[str]) -> type[msgspec.Struct]:
+    """Return a type for labels or annotations that decodes these keys, and skips all others.
+
+    A pod may have 45,000 annotations. ``entries_of`` returns the keys that were found.
+    """
+    names = {f"key{number}": key for number, key in enumerate(keys)}
+    fields = [(name, str | None, None) for name in names]
+    return msgspec.defstruct("Entries", fields, rename=names, omit_defaults=True)
+
+
+def entries_of(decoded: msgspec.Struct | None) -> dict[str, str]:
+    """Return the entries of a value whose type is from ``only_keys``."""
+    return msgspec.to_builtins(decoded) or {}
