@@ -6,6 +6,7 @@ import random
 from pathlib import Path
 
 import yaml
+from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
 
 CASES = yaml.safe_load((Path(__file__).parent / "cases/affinity.yaml").read_text())
 
@@ -75,4 +76,7 @@ def generated(seed):
     pod["spec"] |= {key: value for key, value in rare.items() if chance.random() < 0.08}
     if index := chance.choice(["", "0", "0", "1"]):
         pod["metadata"].setdefault("labels", {})["apps.kubernetes.io/pod-index"] = index
+    if chance.random() < 0.25:
+        key = chance.choice([*KUEUE_TOPOLOGY_ANNOTATIONS, "kueue.x-k8s.io/workload"])
+        pod["metadata"]["annotations"] = {key: "true"}
     return pod

@@ -46,8 +46,9 @@ def packs(result):
     return "leftover.pack" in str(terms_of(result))
 
 
-def workload(kind, labels=None, **spec):
-    template = {"metadata": {"labels": labels or {}}, "spec": manifest(CASES[0])["spec"] | spec}
+def workload(kind, labels=None, annotations=None, **spec):
+    metadata = {"labels": labels or {}, "annotations": annotations or {}}
+    template = {"metadata": metadata, "spec": manifest(CASES[0])["spec"] | spec}
     return {"kind": kind, "metadata": {"name": "w"}, "spec": {"template": template}}
 
 
@@ -111,11 +112,20 @@ def test_json_names_the_workloads_with_devices(affinity):
         (workload("Deployment", {"numaplace.io/affinity": "pack"}), True),
         (workload("Job", {"numaplace.io/affinity": "avoid"}), False),
         (workload("Job", schedulerName="volcano"), False),
+        (workload("Job", annotations={"kueue.x-k8s.io/podset-preferred-topology": "rack"}), False),
+        (workload("Job", annotations={"kueue.x-k8s.io/podset-required-topology": "rack"}), False),
+        (workload("Job", {"kueue.x-k8s.io/queue-name": "team"}), True),
         (workload("Job", topologySpreadConstraints=[{"whenUnsatisfiable": "DoNotSchedule"}]), False),
     ],
 )
 def test_pods_that_something_else_distributes_are_packed_only_on_request(found, expected, affinity):
     assert packs(affinity(found)) == expected
+
+
+def test_a_label_that_would_scatter_a_kueue_gang_gets_a_note(affinity):
+    topology = {"kueue.x-k8s.io/podset-preferred-topology": "rack"}
+    assert "remove its label" in affinity(workload("Job", {"numaplace.io/affinity": "pack"}, topology)).err
+    assert not affinity(workload("Job", {}, topology)).err
 
 
 @pytest.mark.parametrize(

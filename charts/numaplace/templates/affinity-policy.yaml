@@ -56,10 +56,19 @@ spec:
       expression: >-
         variables.owners.exists(kind, kind in ["ReplicaSet", "ReplicationController"] ||
           kind == "StatefulSet" && object.metadata.?labels[?"apps.kubernetes.io/pod-index"].orValue("") != "0")
+    - name: hasKueueTopology
+      expression: >-
+        ["kueue.x-k8s.io/podset-required-topology",
+         "kueue.x-k8s.io/podset-preferred-topology",
+         "kueue.x-k8s.io/podset-unconstrained-topology",
+         "kueue.x-k8s.io/podset-slice-required-topology",
+         "kueue.x-k8s.io/podset-slice-required-topology-constraints"
+        ].exists(key, object.metadata.?annotations[?key].orValue("") != "")
     - name: isDistributedByOthers
       expression: >-
         variables.mayHaveSiblings ||
         size(variables.spreadConstraints) > 0 ||
+        variables.hasKueueTopology ||
         object.spec.?schedulerName.orValue("default-scheduler") != "default-scheduler"
     - name: defaultChoice
       expression: >-

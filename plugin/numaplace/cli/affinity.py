@@ -13,6 +13,7 @@ from numaplace.cli.console import Console, add_output_option, command_parser, fi
 from numaplace.cli.manifest import manifest_text
 from numaplace.config.yamlfile.document import items_at, text_at
 from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferred_terms
+from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
 from numaplace.core.scheduling.choice import (
     CHOICE_LABEL,
     DEFAULT_SCHEDULER,
@@ -97,8 +98,14 @@ def _choice(workload: Workload) -> Choice:
         is_replica=not workload.kind.endswith(_KINDS_WITHOUT_REPLICAS)
         or may_have_siblings(owners, index=index),
         has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
+        has_kueue_topology=_has_kueue_topology(workload),
         scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
     )
+
+
+def _has_kueue_topology(workload: Workload) -> bool:
+    template = workload.template_section
+    return any(text_at(template, "metadata", "annotations", key) for key in KUEUE_TOPOLOGY_ANNOTATIONS)
 
 
 def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str]:
@@ -107,6 +114,8 @@ def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str
         return
     if request.uncounted:
         yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
+    if choice is Choice.PACK and _has_kueue_topology(workload):
+        yield f"remove its label {CHOICE_LABEL}: Kueue can rank the terms that pack above its topology"
     if _has_own_preference(workload):
         yield "these terms can outvote its own preferences, or hide them from Karpenter, so a goal adds none"
 

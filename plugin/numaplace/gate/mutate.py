@@ -100,6 +100,7 @@ def _choice(pod: NewPod, of_namespace: Choice | None) -> Choice:
     return of_namespace or default_choice(
         is_replica=may_have_siblings(pod.owner_kinds, index=pod.labels.index),
         has_spread_constraints=bool(pod.spec.topology_spread_constraints),
+        has_kueue_topology=pod.has_kueue_topology,
         scheduler=pod.spec.scheduler_name,
     )
 

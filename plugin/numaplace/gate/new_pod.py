@@ -10,10 +10,11 @@ from dataclasses import dataclass
 import msgspec
 from msgspec import field
 
-from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.adapters.apiserver.objects import ChoiceLabels, KnownPod
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.scheduling.affinity import PREFERRED
+from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Uid
 
@@ -26,8 +27,12 @@ class _Owner(_Record, frozen=True):
     kind: str = ""
 
 
+_TopologyAnnotations = only_keys(KUEUE_TOPOLOGY_ANNOTATIONS)
+
+
 class _Metadata(_Record, frozen=True):
     labels: ChoiceLabels | None = None
+    annotations: _TopologyAnnotations | None = None  # type: ignore[valid-type]
     owner_references: tuple[_Owner, ...] = ()
 
 
@@ -108,6 +113,10 @@ class NewPod:
     @property
     def labels(self) -> ChoiceLabels:
         return self.metadata.labels or ChoiceLabels()
+
+    @property
+    def has_kueue_topology(self) -> bool:
+        return any(entries_of(self.metadata.annotations).values())
 
     @property
     def owner_kinds(self) -> list[str]:

@@ -34,12 +34,19 @@ def may_have_siblings(owner_kinds: Iterable[str], *, index: str | None) -> bool:
     )
 
 
-def default_choice(*, is_replica: bool, has_spread_constraints: bool, scheduler: str) -> Choice:
+def default_choice(
+    *, is_replica: bool, has_spread_constraints: bool, has_kueue_topology: bool, scheduler: str
+) -> Choice:
     """Pack, unless something else distributes the pods.
 
     The scheduler spreads replicas, so that a service survives the failure of a node. No weight packs them
     and keeps that: packing must outvote the preference for idle nodes, which can be stronger than the
     spreading. Another scheduler has its own scores, such as a gang's network topology.
+
+    Kueue's topology-aware scheduling packs by itself, and can rank the terms above a preferred topology
+    (``findLevelWithFitDomains``). Terms that pack would then scatter a gang over the fullest nodes.
     """
-    is_distributed_by_others = is_replica or has_spread_constraints or scheduler != DEFAULT_SCHEDULER
+    is_distributed_by_others = (
+        is_replica or has_spread_constraints or has_kueue_topology or scheduler != DEFAULT_SCHEDULER
+    )
     return Choice.AVOID if is_distributed_by_others else Choice.PACK
