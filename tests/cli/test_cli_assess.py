@@ -82,6 +82,15 @@ def estimates(group, measure):
     return {f"{one['enforcement']} {one['strategy']}": one[measure] for one in group["estimates"]}
 
 
+def test_the_pods_of_a_batch_scheduler_lead_to_its_recipe(assess):
+    states = {"a": state([], batch_schedulers=("KAI", "Volcano")), "b": state([], batch_schedulers=("KAI",))}
+    assert assess(states, "-o", "json")["batchSchedulers"] == ["KAI", "Volcano"]
+    text = assess(states)
+    assert re.findall("KAI|Kueue|Volcano", text) == ["KAI", "Volcano"]
+    assert "docs/scheduler.md#batch-schedulers" in text
+    assert "batch-schedulers" not in assess({"a": state([])})
+
+
 def test_the_nodes_that_only_replicas_keep_from_being_empty(assess):
     chat = {"spread_replicas": (("default", "chat"),)}
     states = {

@@ -16,6 +16,7 @@ from typing import Any
 
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import State
+from numaplace.cli.batch_schedulers import recipes_text
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.measures import LEGEND, gpus_text, measures_document, measures_table
@@ -228,6 +229,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
     replicas = ReplicaNodes()
+    batch_schedulers: set[str] = set()
     mixed = gated = needs_gate = has_policies = False
     for node in read_fleet(arguments, console):
         mixed |= node.state is not None and plugins_of(node.state).attachable
@@ -235,6 +237,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         has_policies |= node.state is not None and node.state.kubelet_minor >= MUTATING_POLICIES_FROM_MINOR
         needs_gate |= _may_need_gate(node.state)
         replicas.add(node)
+        batch_schedulers.update(node.state.batch_schedulers if node.state else ())
         if node.state is None or node.view is None:
             skipped.append(
                 FleetNode(node.name, problem=node.problem or "the daemon has no allocation state yet")
@@ -271,6 +274,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             "groups": list(map(_document, assessed)),
             "problems": problems,
             "replicaNodes": replicas.names,
+            "batchSchedulers": sorted(batch_schedulers),
         }
         console.say_result({**document, "optionalValues": optional}, arguments.output)
     else:
@@ -283,6 +287,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             parts.append(_prose(with_installed_paths(DIFFERENT_ADVICE)))
         if replicas.names and Strategy.MOST_ALLOCATED in strategies:
             parts.append(_prose(replicas.text()))
+        parts.append(_prose(recipes_text(batch_schedulers)))
         parts.append(_prose(problems_text(skipped)))
         if arguments.verbose:
             parts += _footnotes(assessed, optional)

@@ -124,11 +124,14 @@ class NodeEndpoints:
                 for key, cpus in unpinned_containers(view.snapshot, running).items()
             )
             replicas = {key for key, pod in specs.pods.items() if pod.is_spread_replica}
+            holders = (specs.pods[p.key] for p in view.pods if p.holds_resources and p.key in specs.pods)
+            batch_schedulers = {pod.batch_scheduler for pod in holders if pod.batch_scheduler}
             complete = msgspec.structs.replace(
                 state,
                 admission=admission,
                 unpinned=unpinned,
                 spread_replicas=tuple(p.key for p in view.pods if p.holds_resources and p.key in replicas),
+                batch_schedulers=tuple(sorted(batch_schedulers)),
                 flat_bus=is_flat(roots_of(config.host), view.located),
                 plugins=_plugins(config, view, kubelet_version=kubelet_version),
             )

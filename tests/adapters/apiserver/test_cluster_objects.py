@@ -70,6 +70,22 @@ def test_a_spread_replica(owner: str, labels: dict[str, str] | None, expected: b
     assert specs(*POD.read_page(text(pod)).items)["p"].is_spread_replica == expected
 
 
+@pytest.mark.parametrize(
+    ("scheduler", "labels", "expected"),
+    [
+        ("default-scheduler", None, None),
+        ("default-scheduler", {"kueue.x-k8s.io/podset": "main"}, "Kueue"),
+        ("default-scheduler", {"kueue.x-k8s.io/queue-name": "team"}, "Kueue"),
+        ("kai-scheduler", None, "KAI"),
+        ("volcano", {"kueue.x-k8s.io/podset": "main"}, "Volcano"),
+    ],
+)
+def test_a_pods_batch_scheduler(scheduler, labels, expected):
+    pod = pod_json("p", {"a.com/x": "1"}, schedulerName=scheduler)
+    pod["metadata"]["labels"] = labels
+    assert specs(*POD.read_page(text(pod)).items)["p"].batch_scheduler == expected
+
+
 def test_overhead_and_pod_level_requests_count() -> None:
     spec = {"overhead": {"cpu": "2"}, "resources": {"requests": {"cpu": "8"}, "limits": {"cpu": "9"}}}
     page = POD.read_page(text(pod_json("p", {"memory": "1Gi"}, **spec)))

@@ -17,7 +17,7 @@ from typing import Annotated, Generic, TypeVar
 
 import msgspec
 
-from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.core.managers.admission import is_manager_rejection
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.model.pod import (
@@ -36,6 +36,7 @@ from numaplace.core.model.pod import (
     parse_amounts,
 )
 from numaplace.core.model.pod_size import MAX_CONTAINERS, is_oversized
+from numaplace.core.scheduling.batch import KUEUE_POD_SET_LABEL, KUEUE_QUEUE_LABEL, batch_scheduler_of
 from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL, INDEX_LABEL, Choice, may_have_siblings
 
 MAX_RESOURCES_BYTES = 16 * 1024
@@ -73,13 +74,12 @@ class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
     index: str | None = msgspec.field(default=None, name=INDEX_LABEL)
 
 
-_Annotations = msgspec.defstruct(
-    "_Annotations",
-    [(override.name, str | None, None) for override in PodOverride],
-    rename={override.name: override.annotation for override in PodOverride},
-    omit_defaults=True,
-)
-"""Only the overrides: a pod may have 45,000 others."""
+class _Labels(ChoiceLabels, frozen=True):
+    kueue_queue: str | None = msgspec.field(default=None, name=KUEUE_QUEUE_LABEL)
+    kueue_pod_set: str | None = msgspec.field(default=None, name=KUEUE_POD_SET_LABEL)
+
+
+_Annotations = only_keys(override.annotation for override in PodOverride)
 
 
 class _Meta(msgspec.Struct, rename="camel"):
@@ -88,7 +88,7 @@ class _Meta(msgspec.Struct, rename="camel"):
     namespace: str = ""
     uid: str = ""
     annotations: _Annotations | None = None  # type: ignore[valid-type]
-    labels: ChoiceLabels | None = None
+    labels: _Labels | None = None
     creation_timestamp: str | None = None
     owner_references: list[_Owner] | None = None
 
@@ -139,6 +139,7 @@ class _Spec(msgspec.Struct, rename="camel"):
     overhead: msgspec.Raw = _NOTHING
     resource_claims: list[_PodClaim] | None = None
     host_network: bool | None = None
+    scheduler_name: str | None = None
 
 
 class _HostPath(msgspec.Struct):
@@ -242,6 +243,7 @@ class KnownPod:
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
     is_spread_replica: bool = False
+    has_kueue_label: bool = False
 
     @property
     def key(self) -> PodKey:
@@ -292,6 +294,9 @@ class KnownPod:
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
                 is_spread_replica=self.is_spread_replica,
+                batch_scheduler=batch_scheduler_of(
+                    spec.scheduler_name or "", has_kueue_label=self.has_kueue_label
+                ),
                 claims=self._claims(spec),
                 host_network=bool(spec.host_network),
                 privileged=tuple(
@@ -401,7 +406,7 @@ def _known(item: _Pod) -> KnownPod | None:
         rejected=is_manager_rejection(status.reason or "", status.message or ""),
         pending=status.phase in (None, "", "Pending"),
         guaranteed=status.qos_class == QosClass.GUARANTEED if status.qos_class else None,
-        annotations=our_annotations(msgspec.to_builtins(meta.annotations) or {}),
+        annotations=our_annotations(entries_of(meta.annotations)),
         created=meta.creation_timestamp or "",
         address=status.address or "",
         owner=meta.owner_references[0].uid[:253] if meta.owner_references else "",
@@ -409,6 +414,7 @@ def _known(item: _Pod) -> KnownPod | None:
         extended_claim=status.extended_resource_claim_status,
         resizing=status if status.resize_pending else None,
         is_spread_replica=_is_spread_replica(meta),
+        has_kueue_label=bool(meta.labels and (meta.labels.kueue_queue or meta.labels.kueue_pod_set)),
     )
 
 

@@ -90,6 +90,7 @@ class Pod:
     ``created_seconds`` is Unix time, 0 if not known. ``qos`` follows from the containers' CPU and memory,
     pod-level resources aside; managers look at it for each container. ``privileged`` names the privileged
     containers. ``is_spread_replica``: the API server shows it as a replica that is not packed.
+    ``batch_scheduler`` is a ``BatchScheduler``, if the API server shows one.
     """
 
     uid: PodUid
@@ -106,6 +107,7 @@ class Pod:
     host_network: bool = False
     privileged: tuple[str, ...] = ()
     is_spread_replica: bool = field(default=False, compare=False)
+    batch_scheduler: str | None = field(default=None, compare=False)
     qos: QosClass = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:

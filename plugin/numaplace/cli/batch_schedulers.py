@@ -1,0 +1,26 @@
+"""For ``assess``: the settings without which a batch scheduler chooses nodes that split pods."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from numaplace.core.scheduling.batch import BatchScheduler
+from numaplace.core.scheduling.choice import CHOICE_LABEL, Choice
+from numaplace.util.manual import with_installed_paths
+
+_RECIPES = {
+    BatchScheduler.KAI: "KAI schedules pods here. It needs NodeResourceTopology objects and its numa plugin "
+    "to avoid nodes that split a pod.",
+    BatchScheduler.KUEUE: "Kueue admits pods here. If it uses topology-aware scheduling, it needs a feature "
+    "gate, and Jobs need a pasted affinity.",
+    BatchScheduler.VOLCANO: "Volcano schedules pods here. They are packed only with the label "
+    f"{CHOICE_LABEL}: {Choice.PACK}.",
+}
+
+
+def recipes_text(schedulers: Collection[str]) -> str:
+    """Return a line for each known scheduler. Its settings are not visible, so they may be in place."""
+    lines = [text for scheduler, text in _RECIPES.items() if scheduler in schedulers]
+    if lines:
+        lines.append("Unless you have done so, follow docs/scheduler.md#batch-schedulers.")
+    return with_installed_paths("\n".join(lines))
