@@ -84,7 +84,7 @@ def test_wrong_usage(argv, run, capsys):
 def test_without_a_command_there_is_help(run):
     result = run()
     assert (result.code, result.err) == (0, "")
-    assert "commands:" in result.out
+    assert "Set it up:\n  assess " in result.out
 
 
 def test_output_that_cannot_be_written_is_an_error_without_a_traceback():

@@ -36,25 +36,40 @@ class Command:
     help: str
 
 
-COMMANDS = {
-    "run": Command("numaplace.cli.run", "run the daemon: the device plugin of this node"),
-    "gate": Command("numaplace.cli.gate", "run the binding gate: the admission webhook of the cluster"),
-    "demo": Command("numaplace.cli.demo", "show the strategies on a simulated node; no cluster, no root"),
-    "simulate": Command("numaplace.cli.simulate", "run a scenario file on a simulated kubelet"),
-    "explain": Command("numaplace.cli.explain", "show why a pod is admitted or rejected"),
-    "inspect": Command("numaplace.cli.inspection", "show this node's allocations by NUMA node"),
-    "nodes": Command("numaplace.cli.nodes", "list nodes with their free resources and inactive features"),
-    "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
-    "affinity": Command("numaplace.cli.affinity", "print the node affinity for a manifest's pods"),
-    "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
-    "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
-    "state": Command("numaplace.cli.state", "print the node's state as one line of JSON"),
-    "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
-    "doctor": Command("numaplace.cli.doctor", "check this node for problems and suggest fixes"),
-    "config": Command("numaplace.cli.config", "check a configuration file, or convert another plugin's"),
-    "completion": Command("numaplace.cli.completion", "print a script that completes commands in a shell"),
-    "version": Command("numaplace.cli.version", "print the version"),
+BY_TASK = {
+    "Try it without a cluster": {
+        "demo": Command("numaplace.cli.demo", "show the strategies on a simulated node"),
+        "simulate": Command("numaplace.cli.simulate", "run a scenario file on a simulated kubelet"),
+    },
+    "Set it up": {
+        "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
+        "doctor": Command("numaplace.cli.doctor", "check this node for problems and suggest fixes"),
+        "config": Command("numaplace.cli.config", "check a configuration file, or convert another plugin's"),
+    },
+    "Place a pod": {
+        "explain": Command("numaplace.cli.explain", "show why a pod is admitted or rejected"),
+        "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
+        "affinity": Command("numaplace.cli.affinity", "print the node affinity for a manifest's pods"),
+    },
+    "See the placement": {
+        "nodes": Command("numaplace.cli.nodes", "list each node's free resources and inactive features"),
+        "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
+        "inspect": Command("numaplace.cli.inspection", "show this node's allocations by NUMA node"),
+        "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
+        "state": Command("numaplace.cli.state", "print the node's state as one line of JSON"),
+    },
+    "Run a component, as the chart does": {
+        "run": Command("numaplace.cli.run", "run the daemon: the device plugin of this node"),
+        "gate": Command("numaplace.cli.gate", "run the binding gate: the admission webhook of the cluster"),
+    },
+    "Other commands": {
+        "completion": Command(
+            "numaplace.cli.completion", "print a script that completes commands in a shell"
+        ),
+        "version": Command("numaplace.cli.version", "print the version"),
+    },
 }
+COMMANDS = {name: command for group in BY_TASK.values() for name, command in group.items()}
 
 
 def main(
@@ -102,13 +117,20 @@ def _dispatch(argv: Sequence[str], console: Console, *, commands: Mapping[str, C
         return stop.code if isinstance(stop.code, int) else DONE
 
 
+def _commands_text() -> str:
+    width = max(map(len, COMMANDS))
+    paragraphs = []
+    for task, group in BY_TASK.items():
+        rows = (f"  {name:{width}}  {command.help}" for name, command in group.items())
+        paragraphs.append("\n".join((f"{task}:", *rows)))
+    return "\n\n".join(paragraphs)
+
+
 def _parser(commands: Mapping[str, Command]) -> ArgumentParser:
-    width = max(map(len, commands))
-    listed = "\n".join(f"  {name:{width}}  {command.help}" for name, command in commands.items())
     parser = ArgumentParser(
         prog="numaplace",
         description="Puts SR-IOV VFs and GPUs on the right NUMA node of a Kubernetes worker.",
-        epilog=f"commands:\n{listed}\n\n"
+        epilog=f"{_commands_text()}\n\n"
         "exit codes: 0 success, 1 the check failed, 2 bad input or usage\n"
         "example: numaplace demo",
         formatter_class=RawDescriptionHelpFormatter,
