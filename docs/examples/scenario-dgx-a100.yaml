@@ -61,6 +61,8 @@ node:
        pciPath: ["pci01", "01:01.0", "02:00.0"]}
     - {resource: nvidia.com/storage_vf, numa: 4, count: 8, group: storage1,
        pciPath: ["pci1f", "1f:01.0", "20:00.0"]}
+  links:
+    - {resource: nvidia.com/gpu, ids: [gpu0, gpu1, gpu2, gpu3, gpu4, gpu5, gpu6, gpu7], count: 12}
 placement:
   goal: pack
 steps:

@@ -32,6 +32,8 @@ node:
        pciPath: ["pci05", "05:01.0", "06:00.0"]}
     - {resource: nvidia.com/storage_vf, numa: 1, count: 8, group: storage1,
        pciPath: ["pci0f", "0f:01.0", "10:00.0"]}
+  links:
+    - {resource: nvidia.com/gpu, ids: [gpu0, gpu1, gpu2, gpu3], count: 18}
 placement:
   goal: pack
 steps:

@@ -46,6 +46,8 @@ node:
        pciPath: ["pci19", "19:01.0", "1a:00.0", "1f:00.0", "20:00.0"]}
     - {resource: nvidia.com/storage_vf, numa: 1, count: 8, group: storage1,
        pciPath: ["pci19", "19:01.0", "1a:00.0", "1f:00.0", "20:00.1"]}
+  links:
+    - {resource: nvidia.com/gpu, ids: [gpu0, gpu1, gpu2, gpu3, gpu4, gpu5, gpu6, gpu7], count: 18}
 placement:
   goal: pack
 steps:

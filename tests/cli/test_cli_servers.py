@@ -67,6 +67,7 @@ def test_only_the_kubelet_alone_has_faults(server):
     assert "A NEAR NIC" in text
     assert text.count(f" 0 of {gpus} ") >= 2 * len(others)
     assert "(split)" not in text
+    assert "a split alone matters little" in text
 
 
 @SERVERS

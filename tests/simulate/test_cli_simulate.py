@@ -41,6 +41,13 @@ def test_the_page_shows_what_the_commands_print(monkeypatch):
         assert out == output, command
 
 
+@pytest.mark.parametrize("file", sorted(ROOT.glob("docs/examples/scenario*.yaml")), ids=lambda one: one.stem)
+def test_an_example_fits_100_columns(file):
+    code, out, err = call("simulate", str(file))
+    assert code == 0
+    assert max(map(len, (out + err).splitlines())) <= 100
+
+
 def test_json(monkeypatch):
     monkeypatch.chdir(ROOT)
     code, out, _ = call("simulate", EXAMPLE, "-o", "json")
@@ -240,7 +247,7 @@ def unaligned(tmp_path):
 
 def test_what_the_kubelet_leaves_to_chance_is_said(unaligned):
     _, out, _ = call("simulate", unaligned)
-    assert "a.com/gpu: gpu-0-0 gpu-0-1  random" in out
+    assert "a.com/gpu: gpu-0-0 gpu-0-1\n          reason: random" in out
     assert "--runs 100 shows the frequency of each outcome" in out
     first, again = (call("simulate", unaligned, "--seed", "3")[1] for _ in range(2))
     assert first == again

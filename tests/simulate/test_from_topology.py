@@ -220,22 +220,26 @@ def test_pods_take_all_gpus_and_their_share_of_the_near_nics(layout, expected, r
 
 
 GAIN, NO_GAIN = "Gain with goal: pack", "No gain with goal: pack"
-MISSED_LINK = rf"{GAIN}: Containers that miss a link between their GPUs: 0 instead of 0\.[5-8]\. On request"
+MISSED_LINK = (
+    rf"{GAIN}: Containers that miss a link between their GPUs: 0 instead of 0\.[5-8]\. This compares"
+)
 ANSWERS = {
     "rails": (
         lstopo(RAILS),
-        rf"{GAIN}, for GPUs alone: Split containers: 0 instead of (1|0\.9)\. Gain if .* exclusive NICs.*"
-        r"near NIC: 0 instead of [456].*shared RDMA",
+        rf"{GAIN}, if .* exclusive NICs.*near NIC: 0 instead of [456].*shared RDMA.*"
+        r"Gain for GPUs alone: Split containers: 0 instead of (1|0\.9)\..* On request",
     ),
-    "only-nics-gain": (smi(["GN GN GN GN"]), rf"{NO_GAIN}, for GPUs alone.* Gain if .*shared RDMA"),
-    "no-nics": (lstopo(["GG", "GG"]), rf"{GAIN}: Split containers: 0 instead of 0\.\d\. On request"),
+    "only-nics-gain": (smi(["GN GN GN GN"]), rf"{GAIN}, if .*shared RDMA.* No gain for GPUs alone"),
+    "nvswitch": (smi(["GG", "GG"]), rf"{GAIN}: Split containers: .* NVLink or XGMI joins all"),
+    "bridges": (smi(["GG", "GG"], "01 23"), rf"{GAIN}: Split containers: (?!.*joins all)"),
+    "no-nics": (lstopo(["GG", "GG"]), rf"{GAIN}: Split containers: 0 instead of 0\.\d\. This compares"),
     # Packing spares the larger NUMA node, the only one that can hold the last pod.
     "unequal": (lstopo(["GGG", "G"]), rf"{GAIN}: Split containers: 0 instead of 0\."),
     # numaplace does not learn XGMI links, so here that breaks both pairs.
     "loss": (rocm_smi(["GGG", "G"], "01 23"), rf"{GAIN}: Split.* Loss with .* a link .*: 1 instead of 0\."),
     "one-switch": (lstopo(["GGGGNNNN"]), NO_GAIN),
     "amd": (lstopo(["GGGG"] * 2).replace("10de", "1002"), NO_GAIN),
-    "rocm-smi": (rocm_smi(["GGGG"] * 2), NO_GAIN),
+    "rocm-smi": (rocm_smi(["GGGG"] * 2), rf"{NO_GAIN}, on this one node\. .* keeps whole nodes free"),
     "bridges-across-numa": (smi(["G"] * 4, "01 23"), MISSED_LINK),
     "crossed-bridges": (smi(["G G G G"], "02 13"), MISSED_LINK),
     "vfs": (lstopo(["N", "N"]), r"Gain with goal: spread.*example.com/vf: 0 % instead of"),

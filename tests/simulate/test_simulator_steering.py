@@ -318,7 +318,7 @@ def test_a_request_that_is_not_declared_is_refused_only_where_the_declared_ones_
         file.write_text(json.dumps(document))
         out = io.StringIO()
         main(["simulate", str(file)], Console(out=out, err=io.StringIO(), env={}))
-        assert ("without steering it would be admitted" in out.getvalue()) is refused
+        assert ("without steering it would be admitted" in " ".join(out.getvalue().split())) is refused
 
 
 @pytest.mark.parametrize("policy", ["single-numa-node", "restricted", "best-effort"])

@@ -5,18 +5,26 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from math import comb
 
 from numaplace.cli.slots import FREE, Slots, draw
+from numaplace.core.model.located import packable_gpus
 from numaplace.core.model.names import GOALS, ResourceName, Strategy
 from numaplace.core.model.text import counted
 from numaplace.simulate.scenario.records import Create, Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.comparison import Compared, Setting, with_setting
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Run, simulate
+from numaplace.util.manual import with_installed_paths
 
-NIC_CONDITION = "if pods also request exclusive NICs or VFs from one pool"
+NIC_CONDITION = "if pods request exclusive NICs or VFs from one pool"
 SHARED_NICS = (
     "NICs gain nothing if each pod sees all of them, as with shared RDMA devices or the host's network."
+)
+ALL_LINKED = "NVLink or XGMI joins all these GPUs, so a split alone matters little: docs/gains.md."
+BETWEEN_NODES = (
+    "This compares one node. In a cluster, pack also prefers the nodes that can align a pod, and keeps\n"
+    "whole nodes free for large pods: docs/fragmentation.md."
 )
 
 
@@ -44,25 +52,40 @@ def settings_of(goal: str) -> tuple[Setting, Setting, Setting]:
 
 
 def gain_sentences(
-    found: Sequence[Compared], *, without_nics: Sequence[Compared], goal: str
+    found: Sequence[Compared], machine: Machine, *, without_nics: Sequence[Compared], goal: str
 ) -> Iterator[str]:
     """Yield what is better and what is worse than without numaplace, and what NRI adds.
 
-    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. They come
-    first, because they hold with any network.
+    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. They hold
+    with any network, but come second, because a near NIC gains the most.
     """
     alone, placed, pinned = _results(found, goal)
-    first = _changes(*(without_nics or (alone, placed)))
-    subject = f"with goal: {goal}{', for GPUs alone' if without_nics else ''}"
-    yield from list(_verdicts(first, subject)) or [
-        f"No gain {subject}: these pods are placed as well without it."
-    ]
-    if without_nics and (second := _changes(alone, placed)) != first:
-        verdicts = list(_verdicts(second, NIC_CONDITION))
-        yield from (*verdicts, SHARED_NICS) if verdicts else [f"No gain {NIC_CONDITION}."]
+    subject = f"with goal: {goal}"
+    changes = _changes(alone, placed)
+    if without_nics and (for_gpus := _changes(*without_nics)) != changes:
+        yield from _verdicts(changes, f"{subject}, {NIC_CONDITION}")
+        if changes:
+            yield SHARED_NICS
+        yield from _verdicts(for_gpus, "for GPUs alone")
+    else:
+        yield from _verdicts(changes, subject)
+    if note := split_note(machine, found):
+        yield note
+    if GOALS[goal] is Strategy.MOST_ALLOCATED and packable_gpus(machine.located):
+        yield with_installed_paths(BETWEEN_NODES)
     more = round(placed.measures.unpinned - pinned.measures.unpinned)
     if more and not (pinned.problems or pinned.measures.rejected):
         yield f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive)."
+
+
+def split_note(machine: Machine, found: Sequence[Compared]) -> str:
+    """Return a caveat if containers are split, but each two GPUs have a link that bypasses the sockets."""
+    linked = [
+        len(machine.links.get(resource, ())) == comb(len(machine.devices[resource]), 2)
+        for resource in packable_gpus(machine.located)
+    ]
+    has_splits = any(one.measures.split for one in found)
+    return with_installed_paths(ALL_LINKED) if has_splits and linked and all(linked) else ""
 
 
 def _results(found: Sequence[Compared], goal: str) -> list[Compared]:
@@ -71,6 +94,8 @@ def _results(found: Sequence[Compared], goal: str) -> list[Compared]:
 
 
 def _verdicts(changes: Sequence[_Change], subject: str) -> Iterator[str]:
+    if not changes:
+        yield f"No gain {subject}, on this one node."
     if better := [str(change) for change in changes if change.after < change.before]:
         yield "\n  ".join((f"Gain {subject}:", *better))
     if worse := [str(change) for change in changes if change.after > change.before]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, sizes
+from numaplace.cli.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
 from numaplace.core.model.mask import nodes_of, union_of
 from numaplace.core.model.names import CPU, MARKER, ResourceName
 from numaplace.core.model.ranges import ranges
@@ -26,9 +26,10 @@ from numaplace.simulate.simulator.results import (
 )
 
 MOST_SETS = 4
-_HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY", "DEVICES", "REASON")
+_HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
 
-Row = tuple[str, ...]
+Row = tuple[tuple[str, ...], str]
+"""The cells, and the lines below them."""
 
 
 def numa(mask: int | None) -> str:
@@ -37,7 +38,7 @@ def numa(mask: int | None) -> str:
 
 
 def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
-    """Return a row for each step; a pod with several containers has one for each."""
+    """Return a row for each step, or for each of its containers. The devices and the reason follow it."""
     rows: list[Row] = []
     for step in steps:
         match step:
@@ -45,12 +46,16 @@ def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
                 rows.extend(_created(step, colour=colour))
             case Deleted():
                 note = "deleted" if step.held else "deleted (was rejected)"
-                rows.append((str(step.step), step.pod, "", "", "", "", "", "", note))
+                rows.append((_padded(str(step.step), step.pod), note))
             case HealthChanged():
                 health = "healthy" if step.healthy else "unhealthy"
                 what = f"{step.resource}: {' '.join(step.ids)}"
-                rows.append((str(step.step), "", "", "", "", "", "", what, f"became {health}"))
-    return render_table(_HEADINGS, rows, right=("STEP",), colour=colour)
+                rows.append((_padded(str(step.step)), f"{what} became {health}"))
+    return table_with_details(_HEADINGS, rows, right=("STEP",), colour=colour)
+
+
+def _padded(*cells: str) -> tuple[str, ...]:
+    return cells + ("",) * (len(_HEADINGS) - len(cells))
 
 
 def summary(steps: Iterable[StepResult]) -> str:
@@ -66,28 +71,22 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
     if not step.admitted:
         failed = step.containers[-1].name if step.containers else ""
         yield (
-            *first,
-            failed,
-            paint("no", YELLOW, colour=colour),
-            "",
-            "",
-            "",
-            "",
+            _padded(*first, failed, paint("no", YELLOW, colour=colour)),
             f"{step.reason}: {step.message}{_refused_by_steering(step)}",
         )
         return
     for container in step.containers:
         touched = container.numa_nodes
-        yield (
+        cells = (
             *first,
             container.name,
             "yes",
             paint(ranges(touched), YELLOW, colour=colour and len(touched) > 1) or NOTHING,
             ranges(container.cpus) or NOTHING,
             sizes(container.memory),
-            "\n".join(f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()) or NOTHING,
-            _why_of(step, container),
         )
+        details = [f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()]
+        yield cells, "\n".join((*details, *_why_of(step, container)))
         first = ("", "")
 
 
@@ -97,11 +96,15 @@ def _refused_by_steering(step: Created) -> str:
     return "; without steering it would be admitted" if stock is not None and stock.admitted else ""
 
 
-def _why_of(step: Created, container: ContainerResult) -> str:
-    """Return why the container is where it is, and how near its devices are to each other."""
-    without = [f"runs without: {one}" for one in container.lacking]
-    lines = [_decided_by(step, container), pairs_text(container.pairs), *without]
-    return "\n".join(line for line in lines if line not in ("", NOTHING)) or NOTHING
+def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
+    """Yield why the container is where it is, and how near its devices are to each other."""
+    for reason in _decided_by(step, container).splitlines():
+        if reason != NOTHING:
+            yield f"reason: {reason}"
+    if container.pairs:
+        yield f"pairs: {pairs_text(container.pairs)}"
+    for one in container.lacking:
+        yield f"runs without: {one}"
 
 
 def _decided_by(step: Created, container: ContainerResult) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from numaplace.cli.comparison import comparison_document, comparison_tables
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.doctor import add_kubelet_option
-from numaplace.cli.gain import gain_sentences, picture, settings_of
+from numaplace.cli.gain import gain_sentences, picture, settings_of, split_note
 from numaplace.cli.inspect_output import reserved_text
 from numaplace.cli.inspection import add_node_options
 from numaplace.cli.outcome import by_chance, node_table, spread_table, steps_table, summary
@@ -192,7 +192,7 @@ def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -
     without_nics = (
         _run_settings(made.without_nics, needed[:2], arguments, console) if made.without_nics else ()
     )
-    gain = tuple(gain_sentences(found, without_nics=without_nics, goal=made.goal))
+    gain = tuple(gain_sentences(found, scenario.machine, without_nics=without_nics, goal=made.goal))
     if arguments.output != "table":
         document = comparison_document(found, seed=arguments.seed or 0, now=None)
         notes = (*scenario.notes, *(" ".join(sentence.split()) for sentence in gain))
@@ -221,6 +221,8 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
         console.say_result({**document, "notes": scenario.notes}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
+        if note := split_note(scenario.machine, found):
+            console.say(f"\n{note}")
     return 0
 
 

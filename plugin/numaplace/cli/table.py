@@ -7,6 +7,7 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
@@ -29,6 +30,7 @@ FEWEST_COLUMNS = 16
 """A narrower column would be harder to read than a long line."""
 GAP = "    "
 """Between two columns."""
+DETAIL_INDENT = 10
 
 _width: ContextVar[int | None] = ContextVar("width", default=None)
 
@@ -92,6 +94,26 @@ def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, col
         for heading, cell in zip(headings[1:], cells, strict=True):
             parts = [] if cell == NOTHING else fold(cell, width - labels - 4).splitlines()
             lines += (f"  {'' if at else heading:{labels}}  {part}" for at, part in enumerate(parts))
+    return "\n".join(lines)
+
+
+def table_with_details(
+    headings: Sequence[str],
+    rows: Sequence[tuple[Sequence[str], str]],
+    *,
+    right: Sequence[str] = (),
+    colour: bool = False,
+) -> str:
+    """Return a table with a text below each row, for details that are too long for a column."""
+    width, indent = _width.get() or WIDTH, " " * DETAIL_INDENT
+    heading, *laid_out = _laid_out(headings, [cells for cells, _ in rows], right=right, colour=colour).split(
+        "\n"
+    )
+    lines, remaining = [heading], iter(laid_out)
+    for cells, details in rows:
+        height = 1 + max(cell.count("\n") for cell in cells)
+        lines += islice(remaining, height)
+        lines += (filled(indent + line, width, indent=f"{indent}  ") for line in details.splitlines())
     return "\n".join(lines)
 
 

@@ -76,9 +76,12 @@ def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
         pods[name] = {resource: size} | ({_NIC: share} if share else {})
     cpus, memory_bytes = _share_of_each(hardware.nodes, [gpu.numa for gpu in gpus])
 
-    notes = ["Assuming that pods share the node: a pod that takes all of it gains nothing."]
+    notes = ["Assuming that pods share the node: a pod that takes all its GPUs is never split."]
     if not hardware.links and len(gpus) > 2:
-        notes.append("No NVLinks or XGMI links were read: assuming none, or the same between all GPUs.")
+        notes.append(
+            "No NVLinks or XGMI links were read: assuming none, or the same between all GPUs. "
+            "If they join all GPUs, a split alone matters little."
+        )
     story = f"The pod train takes {counted(last, 'GPU')}"
     story += f", after {counted(len(sizes) - 1, 'pod')} with one GPU." if len(sizes) > 1 else "."
     if without_rdma := len(all_nics) - len(candidates):
