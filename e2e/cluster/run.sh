@@ -18,7 +18,7 @@ say() { printf 'cluster: %s\n' "$*"; }
 die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 
 . ../debian.sh
-# What each test file needs: names of build.sh, "image", "image_COMMIT" and "shellcheck". Without a row: those of the fixture `site`.
+# What each test file needs: names of build.sh, "image", "released_images" and "shellcheck". Without a row: those of the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 gated="kubelet etcd controlplane helm"
 declare -A needs=(
@@ -35,6 +35,7 @@ declare -A needs=(
     [test_fit_workloads.py]=$gated
     [test_gate.py]=$gated
     [test_gate_burst.py]=$gated
+    [test_gate_ca_bundle.py]="etcd controlplane helm servers_30 servers_34"
     [test_gate_churn.py]=$gated
     [test_gate_cost.py]="$gated webhook"
     [test_gate_faults.py]=$gated
@@ -46,7 +47,7 @@ declare -A needs=(
     [test_kubectl.py]="$site shellcheck"
     [test_offline.py]="kind helm shellcheck"
     [test_oldest.py]="etcd helm servers_30 servers_34"
-    [test_releases.py]="$site image_7a669cb image_a8285d8 image_aa6d7bc4 image_551b3428 image_13a86839 image_2682a6b4 image_f0d1629e"
+    [test_releases.py]="$site released_images"
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
 )
@@ -133,9 +134,9 @@ if [[ $wanted == *" image "* ]]; then
     [ -n "${NUMAPLACE_IMAGE:-}" ] || install_missing $'debootstrap debootstrap\nbuildah buildah'
     built+=$'\n'image=${NUMAPLACE_IMAGE:-$(./image.sh)}
 fi
-for name in $wanted; do
-    [[ $name != image_* ]] || built+=$'\n'$name=$(./image.sh "${name#image_}")
-done
+if [[ $wanted == *" released_images "* ]]; then
+    for commit in $("$python" -I releases.py); do built+=$'\n'image_$commit=$(./image.sh "$commit"); done
+fi
 while IFS='=' read -r name path; do export "NUMAPLACE_CLUSTER_${name^^}=$path"; done <<<"$built"
 [[ $wanted != *" controlplane "* ]] || export NUMAPLACE_CLUSTER_KUBECTL=$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl
 [ -z "$servers" ] || NUMAPLACE_CLUSTER_CONTROLPLANE=$(sed -n "s/^$servers=//p" <<<"$built")

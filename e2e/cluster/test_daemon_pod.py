@@ -12,7 +12,7 @@ import yaml
 from cluster.api import Json
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, Fresh
 from cluster.manual import wait_until_attached
-from cluster.shell import REPOSITORY
+from cluster.releases import released_chart
 from harness.cpu_weights import millicores
 from harness.flows import wait_for
 from harness.hardware import NVIDIA
@@ -23,7 +23,6 @@ from numaplace.daemon.watchdog.program import KILLED
 
 PODS = "/api/v1/namespaces/default/pods"
 CHART = "charts/numaplace"
-RELEASED = "13a86839"
 HELM = "helm upgrade --install numaplace {chart} -n numaplace -f values.yaml"
 APPLY = "helm template numaplace {chart} -n numaplace -f values.yaml | kubectl apply -f -"
 
@@ -172,9 +171,8 @@ def is_evicted(fresh: Fresh, pod: str) -> bool:
 @pytest.mark.parametrize("command", [HELM, APPLY], ids=["helm", "kubectl-apply"])
 def test_an_upgrade_needs_no_more_room_than_a_released_chart(fresh: Fresh, command: str) -> None:
     prepare(fresh)
-    fresh.shell(f"git -C {REPOSITORY} archive --prefix={RELEASED}/ {RELEASED} charts | tar -x")
     try:
-        roll_out(fresh, command, chart=f"{RELEASED}/{CHART}")
+        roll_out(fresh, command, chart=str(released_chart("0.4.0", fresh.checkout)))
         job = fill(fresh)
         roll_out(fresh, command)
         assert not is_evicted(fresh, job)

@@ -13,7 +13,7 @@ from cluster.builds import built
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.large_node import ALL
 from cluster.manual import wait_until_attached
-from cluster.shell import REPOSITORY
+from cluster.releases import RELEASES, released_chart, releases_since
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, SOURCES, VF
 from harness.pods import Pod
@@ -23,15 +23,6 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.pinning.annotation import ANNOTATION
 
 SAME_FILE, REUSED = "--values values.yaml", "--reuse-values"
-_REPORTED_VERSIONS = {
-    "7a669cb": "0.1.0",
-    "a8285d8": "0.1.0",
-    "aa6d7bc4": "0.2.0",
-    "551b3428": "0.3.0",
-    "13a86839": "0.4.0",
-    "2682a6b4": "0.5.0",
-    "f0d1629e": "0.6.0",
-}
 FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
 PACK_GPUS = "leftover.pack.nvidia.com.numaplace.io/gpu"
 PODS = "/api/v1/namespaces/default/pods"
@@ -40,8 +31,8 @@ _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 pytestmark = pytest.mark.timeout(900)
 
 
-def install(fresh: Fresh, commit: str, config: dict[str, object], *, tag: str = "", **more: object) -> None:
-    version = _REPORTED_VERSIONS[commit]
+def install(fresh: Fresh, release: str, config: dict[str, object], *, tag: str = "", **more: object) -> None:
+    commit, version = RELEASES[release]
     image = f"{IMAGE_REPOSITORY}:{tag or version}"
     fresh.push(built(f"image_{commit}"), f"{BUILT_REPOSITORY}:{commit}", image)
     # On a busy machine, the default deadline may split a container over two NUMA nodes.
@@ -52,10 +43,8 @@ def install(fresh: Fresh, commit: str, config: dict[str, object], *, tag: str = 
         **more,
     }
     (fresh.checkout / "values.yaml").write_text(yaml.safe_dump(values))
-    fresh.shell(f"git -C {REPOSITORY} archive --prefix={commit}/ {commit} charts | tar -x")
-    fresh.shell(
-        f"helm install numaplace {commit}/charts/numaplace -n numaplace --create-namespace {SAME_FILE}"
-    )
+    chart = released_chart(release, fresh.checkout)
+    fresh.shell(f"helm install numaplace {chart} -n numaplace --create-namespace {SAME_FILE}")
     wait_for_daemons(fresh, version)
 
 
@@ -103,7 +92,7 @@ def spread(fresh: Fresh, node: NodeSite, running: str) -> list[str]:
 @pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
 def test_0_1_0(fresh: Fresh, flags: str) -> None:
     """Its chart required no node label, and the nodes have none."""
-    install(fresh, "7a669cb", {"resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]})
+    install(fresh, "0.1.0", {"resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]})
     fresh.wait_for_devices(VF, NVIDIA)
     running = [pod for node in fresh.site.nodes for pod in fresh.run(node, limits(2))]
     upgrade(fresh, flags, running)
@@ -112,14 +101,14 @@ def test_0_1_0(fresh: Fresh, flags: str) -> None:
 
 
 @pytest.mark.parametrize(("flags", "mode"), [(SAME_FILE, "exclusive"), (REUSED, "follow")])
-@pytest.mark.parametrize("commit", ["a8285d8", "aa6d7bc4"], ids=["0.1.1", "0.2.0"])
-def test_with_own_vfs_relayed_gpus_and_nri(fresh: Fresh, commit: str, flags: str, mode: str) -> None:
+@pytest.mark.parametrize("release", ["0.1.1", "0.2.0"])
+def test_with_own_vfs_relayed_gpus_and_nri(fresh: Fresh, release: str, flags: str, mode: str) -> None:
     nodes = fresh.site.nodes
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     nri = {"mode": mode, "memory": True} | ({"reservedCPUs": "0,8"} if mode == "exclusive" else {})
     install(
         fresh,
-        commit,
+        release,
         {"resources": [{"name": VF, **SOURCES[VF]}, {"name": NVIDIA, "relay": {}}], "nri": nri},
     )
     fresh.deploy(GPU_OPERATOR, host_directory=RELAY)
@@ -177,7 +166,7 @@ def test_0_3_0_with_a_goal_and_a_redirected_plugin(fresh: Fresh, flags: str) -> 
             fresh.shell(f"kubectl delete pod {new} --grace-period=1")
 
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
-    install(fresh, "551b3428", {}, goal="spread", relay={"vendors": ["nvidia"]})
+    install(fresh, "0.3.0", {}, goal="spread", relay={"vendors": ["nvidia"]})
     for operator in operators:
         fresh.deploy(operator)
     for node in nodes:
@@ -214,7 +203,7 @@ def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> No
 
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     resources = [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)]
-    install(fresh, "13a86839", {"resources": resources}, goal="pack")
+    install(fresh, "0.4.0", {"resources": resources}, goal="pack")
     fresh.wait_for_devices(VF, NVIDIA)
     pasted = until(affinity, "the old policy")
     running = fresh.run(node, {NVIDIA: 1, "cpu": 4})
@@ -239,17 +228,13 @@ def test_0_4_0_with_pods_that_carry_its_affinity(fresh: Fresh, flags: str) -> No
 
 
 @pytest.mark.parametrize("flags", [SAME_FILE, REUSED])
-@pytest.mark.parametrize(
-    ("commit", "attached_nodes"), [("2682a6b4", 1), ("f0d1629e", 2)], ids=["0.5.0", "0.6.0"]
-)
-def test_with_attached_plugins_and_an_older_kubelet(
-    fresh: Fresh, commit: str, attached_nodes: int, flags: str
-) -> None:
+@pytest.mark.parametrize("release", releases_since("0.5.0"))
+def test_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, release: str, flags: str) -> None:
     """The second node has the older kubelet. 0.5.0 does not attach there, and hands no resource back."""
     nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
 
     def wait_until_the_release_is_attached() -> None:
-        for node in nodes[:attached_nodes]:
+        for node in nodes[:1] if release == "0.5.0" else nodes:
             wait_until_attached(fresh, *operators, node=node)
 
     for operator in operators:
@@ -257,7 +242,7 @@ def test_with_attached_plugins_and_an_older_kubelet(
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     # The checkout may report the same version, so the release's image gets another tag.
-    install(fresh, commit, {}, tag=commit, goal="pack")
+    install(fresh, release, {}, tag=RELEASES[release].commit, goal="pack")
     wait_until_the_release_is_attached()
     running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1})]
     until(
@@ -274,7 +259,7 @@ def test_with_attached_plugins_and_an_older_kubelet(
         assert fresh.numa_nodes(paired) == fresh.numa_nodes(pod)
 
     fresh.shell("helm rollback numaplace -n numaplace")
-    wait_for_daemons(fresh, _REPORTED_VERSIONS[commit])
+    wait_for_daemons(fresh, release)
     fresh.wait_for_devices(NVIDIA, VF)
     wait_until_the_release_is_attached()
     for node in nodes:
