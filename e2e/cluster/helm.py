@@ -24,8 +24,8 @@ class Helm:
         }
         folder.mkdir(parents=True)
 
-    def install(self, values: Mapping[str, object]) -> str:
-        return self._run("install", str(CHART), "--create-namespace", "--values", str(self._write(values)))
+    def install(self, values: Mapping[str, object], *, chart: Path = CHART) -> str:
+        return self._run("install", str(chart), "--create-namespace", "--values", str(self._write(values)))
 
     def upgrade(self, values: Mapping[str, object], *settings: str) -> str:
         given = [part for setting in settings for part in ("--set", setting)]

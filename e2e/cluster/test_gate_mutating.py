@@ -1,23 +1,16 @@
-"""The gate's mutating webhook as Helm installs it at API servers without MutatingAdmissionPolicy.
-
-There are no nodes: a replica is a process with the Deployment's arguments and service account.
-"""
+"""The gate's mutating webhook as Helm installs it at API servers without MutatingAdmissionPolicy."""
 
 from __future__ import annotations
 
 import base64
-import contextlib
-import copy
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 from affinity_cases import generated, manifest
-from cluster.api import Api, ApiError
 from cluster.builds import built
-from cluster.controlplane import WEBHOOK_FLAGS, control_plane
 from cluster.fit_chart import INJECT, admitted, labelled_namespace, printed_affinity, webhook_calls
-from cluster.gated import MARKER, NAMESPACE, PODS, REPLICAS, GatedCluster, add_addresses
+from cluster.gate_replica import cluster_on, plane_without_nodes, start_replica
+from cluster.gated import MARKER, NAMESPACE, PODS
 from cluster.helm import Helm
 from harness.hardware import NVIDIA
 from numaplace.gate.certificates import self_signed
@@ -25,7 +18,6 @@ from numaplace.gate.certificates import self_signed
 GROUP = "/apis/admissionregistration.k8s.io/v1"
 MUTATING = f"{GROUP}/mutatingwebhookconfigurations"
 CONFIGURATION = f"{MUTATING}/zzzzz-numaplace-numaplace-gate"
-SLICES = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices"
 VALUES = {"image": {"repository": "example.com/numaplace"}, "nodeLabel": "", "goal": "pack"}
 PINNED = {"cpu": 2, "memory": "1Gi"}
 
@@ -40,22 +32,13 @@ GPU_POD = manifest({"id": "p", "containers": [{NVIDIA: 2}]})
 
 @pytest.fixture(scope="module", params=["servers_30", "servers_34"])
 def plane(request):
-    add_addresses()
-    servers, folder = built(request.param), built("scratch") / f"plane-{request.param}"
-    # That controller would overwrite the Endpoints of ``add_endpoints``.
-    flags = {"controllers": "*,-endpoints-controller"}
-    with control_plane(
-        servers, built("etcd"), folder, nodes=(), controller_flags=flags, server_flags=WEBHOOK_FLAGS
-    ) as running:
+    with plane_without_nodes(request.param) as running:
         yield running
 
 
 @pytest.fixture
 def cluster(plane):
-    with contextlib.ExitStack() as stack:
-        made = GatedCluster(plane, stack)
-        stack.callback(made.stop_gate)
-        stack.callback(plane.api.delete, SLICES)
+    with cluster_on(plane) as made:
         yield made
 
 
@@ -68,22 +51,6 @@ def helm(cluster, tmp_path):
     release.uninstall()
     wait_for_goal(cluster, None)
     assert cluster.api.items(MUTATING) == cluster.api.items(f"{GROUP}/validatingadmissionpolicies") == []
-
-
-def add_endpoints(api):
-    """Lead the Service to the process. API server 1.30 reads Endpoints, and 1.34 EndpointSlices."""
-    metadata = {"name": "numaplace-gate", "labels": {"kubernetes.io/service-name": "numaplace-gate"}}
-    ports = [{"name": "webhook", "port": 10250}]
-    subsets = [{"addresses": [{"ip": REPLICAS[0]}], "ports": ports}]
-    api.create(f"/api/v1/namespaces/{NAMESPACE}/endpoints", {"metadata": metadata, "subsets": subsets})
-    endpoints = [{"addresses": REPLICAS[:1], "conditions": {"ready": True}}]
-    api.create(SLICES, {"metadata": metadata, "addressType": "IPv4", "ports": ports, "endpoints": endpoints})
-
-
-def start_replica(cluster, *flags):
-    cluster.chart = [cluster.api.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/numaplace-gate")]
-    add_endpoints(cluster.api)
-    cluster.replicas = [cluster.start_replica(0, *flags)]
 
 
 def wait_for_goal(cluster, goal):
@@ -146,36 +113,6 @@ def test_upgrades_rollbacks_and_a_gate_that_fails(packing, helm):
         assert "affinity" not in admitted(packing, GPU_POD)
     packing.stop_gate()
     assert "affinity" not in admitted(packing, GPU_POD)
-
-
-def test_the_gate_may_change_only_the_ca_bundle(packing):
-    gate, stored = Api(Path(packing.kubeconfig("Deployment"))), packing.api.get(CONFIGURATION)
-
-    def denial(change):
-        changed = copy.deepcopy(stored)
-        change(changed, changed["webhooks"][-1])
-        try:
-            gate.replace(f"{CONFIGURATION}?dryRun=All", changed)
-        except ApiError as error:
-            return str(error)
-        return ""
-
-    forbidden = [
-        lambda _, webhook: webhook.update(failurePolicy="Fail"),
-        lambda _, webhook: webhook.pop("matchConditions"),
-        lambda _, webhook: webhook.pop("namespaceSelector"),
-        lambda _, webhook: webhook["rules"][0].update(resources=["configmaps"]),
-        lambda _, webhook: webhook["clientConfig"]["service"].update(name="other"),
-        lambda whole, webhook: whole["webhooks"].append(webhook | {"name": "more.example.com"}),
-        lambda whole, _: whole["webhooks"].reverse(),
-        lambda whole, _: whole.pop("webhooks"),
-        lambda whole, _: whole["metadata"].update(finalizers=["example.com/keep"]),
-        lambda whole, _: whole["metadata"]["annotations"].update({"helm.sh/resource-policy": "keep"}),
-    ]
-    packing.wait(lambda: denial(forbidden[0]), "the policy to act")
-    for number, change in enumerate(forbidden):
-        assert "may change only the caBundle" in denial(change), number
-    assert denial(lambda _, webhook: webhook["clientConfig"].update(caBundle="AAAA")) == ""
 
 
 def issue_certificate(directory, host):

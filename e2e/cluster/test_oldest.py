@@ -58,8 +58,7 @@ def names(api, path):
 
 def test_kubernetes_1_30_compiles_every_validating_policy():
     with installed("servers_30") as api:
-        expected = newest("ValidatingAdmissionPolicy") | {"np-np-numaplace-gate-ca-bundle"}
-        assert names(api, "v1/validatingadmissionpolicies") == expected
+        assert names(api, "v1/validatingadmissionpolicies") == newest("ValidatingAdmissionPolicy")
 
 
 def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():

@@ -155,7 +155,9 @@ def test_the_gate_may_write_only_its_own_secret_and_webhook() -> None:
         ("Role", "secrets", given.tls_secret, "get", "update"),
         ("ClusterRole", "validatingwebhookconfigurations", given.webhook_configuration, "get", "update"),
     }
-    assert (given.nominate, chart.of("ValidatingAdmissionPolicy")) == (False, {})
+    assert not given.nominate
+    (limited,) = chart.one("ValidatingAdmissionPolicy")["spec"]["matchConstraints"]["resourceRules"]
+    assert "validatingwebhookconfigurations" in limited["resources"]
 
 
 @pytest.mark.parametrize("issuer", [{}, {"kind": "ClusterIssuer", "name": "internal"}])
@@ -184,7 +186,8 @@ def test_nomination_comes_with_its_admission_policy() -> None:
     chart = Rendered(template(FULL))
     assert (flags(chart).nominate, flags(chart).deny_schedulers) == (True, "default-scheduler,volcano")
     assert ("ClusterRole", "pods/status", "patch") in permissions(chart)
-    policy, binding = chart.one("ValidatingAdmissionPolicy"), chart.one("ValidatingAdmissionPolicyBinding")
+    policy = chart.of("ValidatingAdmissionPolicy")[f"numa-{NAME}"]
+    binding = chart.of("ValidatingAdmissionPolicyBinding")[f"numa-{NAME}"]
     assert binding["spec"] == {"policyName": policy["metadata"]["name"], "validationActions": ["Deny"]}
     account = pod_of(chart)["spec"]["serviceAccountName"]
     assert f"'system:serviceaccount:numa:{account}'" in policy["spec"]["matchConditions"][0]["expression"]

@@ -1,7 +1,7 @@
-{{- if and (include "numaplace.mutatingWebhook" .) (include "numaplace.gate.ownCertificate" .) }}
+{{- if and (include "numaplace.gate.enabled" .) (include "numaplace.gate.ownCertificate" .) (not (include "numaplace.oldKubernetes" .)) }}
 {{- $name := printf "%s-ca-bundle" (include "numaplace.gate.clusterName" .) }}
 {{- $account := printf "system:serviceaccount:%s:%s" .Release.Namespace (include "numaplace.gate.name" .) }}
-# RBAC cannot limit an update to one field. With other rules in its webhooks, the gate could change any object.
+# RBAC cannot limit an update to one field. With other rules in its webhooks, the gate could read or change any object.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,7 +16,7 @@ spec:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
         operations: [UPDATE]
-        resources: [mutatingwebhookconfigurations]
+        resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
         scope: "*"
   matchConditions:
     - name: from-the-gate

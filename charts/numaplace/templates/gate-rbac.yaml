@@ -29,12 +29,12 @@ rules:
     verbs: [patch]
   {{- end }}
   {{- if $ownCertificate }}
+  # A ValidatingAdmissionPolicy limits these updates to the caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $clusterName | quote }}]
     verbs: [get, update]
   {{- with include "numaplace.mutatingWebhook" . }}
-  # A ValidatingAdmissionPolicy limits the update to the caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [{{ quote . }}]
