@@ -38,6 +38,13 @@ case $output in *'{{define "amounts"}}'*)
     ;;
 esac
 
+case $output in *'{"\t"}{.metadata.name'*)
+    forbid "list $2 everywhere" "$2"
+    [ ! -e "$site/said/listed $2.out" ] || cat "$site/said/listed $2.out"
+    exit
+    ;;
+esac
+
 case "$1 $2" in
 "auth can-i") if listed refused "$3 $4$subresource"; then echo no; else echo yes; fi ;;
 "get pods")

@@ -564,6 +564,28 @@ def test_each_is_asked_where_they_do_not_answer_each_other(plugin: Plugin) -> No
     ]
 
 
+def test_fit_gets_the_clusters_objects_and_context_but_no_credentials(plugin):
+    said = {"np-1": ("table\n", "", 1), "listed nodes": ("node\tworker-1\n", "", 0)}
+    plugin.site(ONE, said=said, refused=["list pods everywhere"])
+    done = plugin("fit", "gpu=8", "--context", "a b", "--token", "secret", "--kubeconfig", "file")
+    assert done == Done(1, "table\n", "")
+    appendix = (plugin.folder / "stdin").read_text().partition("---")[2]
+    assert list(filter(None, appendix.splitlines())) == [
+        "option\t--context=a b",
+        "option\t--kubeconfig=file",
+        "node\tworker-1",
+        "unread\tpods",
+    ]
+
+
+def test_fit_is_repeated_without_the_objects_for_the_oldest_daemon(plugin):
+    error = "numaplace: --daemons -: line 2: allowed is a node's name, a blank, and an address\n"
+    plugin.site(ONE, said={"np-1": ("", error, 2), "listed nodes": ("node\tworker-1\n", "", 0)})
+    plugin("fit", "gpu=8")
+    assert len(plugin.ran()) == 2
+    assert (plugin.folder / "stdin").read_text().count("---") == 1
+
+
 def test_daemons_of_all_namespaces(plugin: Plugin) -> None:
     pods = (pod("worker-1", "np-1", namespace="infra"), pod("worker-2", "np-2", namespace="edge"))
     plugin.site(pods, said={"np-1": ("one\n", "", 0), "np-2": ("two\n", "", 0)})

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from argparse import ArgumentParser
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from numaplace.api.state import DRA
 from numaplace.cli.advice import advise
 from numaplace.cli.cause import MOST_ADVISED_NODES, cause_document, cause_lines, pods_document
 from numaplace.cli.console import Console, command_parser
-from numaplace.cli.fleet import FleetNode, add_fleet_options, read_fleet
+from numaplace.cli.fleet import Fleet, FleetNode, add_fleet_options, read_fleet
 from numaplace.cli.table import GREEN, NOTHING, amount, paint, render_table
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.evictions import held_by
@@ -29,6 +30,9 @@ from numaplace.core.model.names import (
 from numaplace.core.model.quantity import ALLOWED_QUANTITY, parse_quantity, quantity_text
 from numaplace.core.model.ranges import ranges
 from numaplace.util.errors import InputError
+
+if TYPE_CHECKING:
+    from numaplace.cli.drain import Drain, NoDrain
 
 NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
@@ -60,7 +64,7 @@ def parser() -> ArgumentParser:
         "Shows which nodes could align a container with this request now, taking all its resources\n"
         "from as few NUMA nodes as the hardware allows. For the other nodes, shows the fewest pods to\n"
         "evict. Nothing is changed. The scheduler has further criteria, such as taints and the sum of\n"
-        "all requests.",
+        "all requests. If no node has room, kubectl numaplace fit also prints the commands that free one.",
         epilog="exit codes: 0 a node could align it now, 1 none could, 2 bad input\n"
         "example: numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi",
     )
@@ -77,11 +81,15 @@ def main(argv: Sequence[str], console: Console) -> int:
     nodes = read_fleet(arguments, console)
     request = _with_domains(request, nodes)
     answers = sorted(_answers(nodes, request), key=lambda answer: answer.order)
+    drain = _drain(nodes, answers, request=request, appendix=sys.stdin if arguments.daemons == "-" else None)
     if arguments.output != "table":
         document = {"request": dict(request), "nodes": [_document(answer) for answer in answers]}
-        console.say_result(document, arguments.output)
+        plan = {"plan": None, "noPlan": None, **(drain.document() if drain else {})}
+        console.say_result(document | plan, arguments.output)
     else:
         console.say(_text(answers, request, colour=console.colour))
+        if drain:
+            console.say(f"\n{drain.text()}")
     return 0 if any(answer.aligns == NOW for answer in answers) else 1
 
 
@@ -156,6 +164,25 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
     room, without_dra = advice.room, (feature.why for feature in node.state.off if feature.part == DRA)
     caveats = tuple(filter(None, (*without_dra, *advice.doubts, room.alternative)))
     return Answer(node.name, room, held_by(node.view.snapshot, room.leaving), caveats)
+
+
+def _drain(
+    nodes: Fleet, answers: Sequence[Answer], *, request: Amounts, appendix: Iterable[str] | None
+) -> Drain | NoDrain | None:
+    """Return how to free a node; ``None`` if a node has room, and is not known to be out of service."""
+    with_room = [answer.name for answer in answers if answer.aligns == NOW]
+    if with_room and appendix is None:
+        return None
+    # ``report`` imports this module too, and should not wait for these.
+    from numaplace.cli.cluster_listing import read_listing
+    from numaplace.cli.drain import plan_drain
+
+    listing = read_listing(appendix or ())
+    known = listing.cluster.nodes
+    if any(name not in known or known[name].is_in_service for name in with_room):
+        return None
+    in_the_way = {answer.name: answer.room.leaving for answer in answers if answer.aligns in (NOW, AFTER)}
+    return plan_drain(nodes, listing, request=request, in_the_way=in_the_way)
 
 
 def pods_text(held: Mapping[PodKey, Amounts], names: Collection[ResourceName]) -> str:

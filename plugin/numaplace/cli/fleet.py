@@ -58,6 +58,9 @@ class Fleet:
     def __iter__(self) -> Iterator[FleetNode]:
         return (_node(name, self._sources[name]) for name in sorted(self._sources))
 
+    def node(self, name: str) -> FleetNode:
+        return _node(name, self._sources.get(name, "! its daemon was not read"))
+
 
 def add_fleet_options(parser: ArgumentParser) -> None:
     add_config_option(parser)
@@ -157,7 +160,7 @@ def _read_list(file: str) -> dict[str, str | bytes]:
 
 def _lines(stream: Iterable[str], *, where: str) -> Iterator[tuple[str, str | bytes]]:
     for number, line in enumerate(stream, start=1):
-        if line.strip() == "---":  # ``explain`` and ``assess`` read the rest.
+        if line.strip() == "---":  # ``explain``, ``assess`` and ``fit`` read the rest.
             return
         if not line.strip():
             continue

@@ -1,0 +1,241 @@
+"""The Nodes, pods and disruption budgets of a cluster, with the fields that decide where a pod can run.
+
+Amounts are the scheduler's: ``cpu`` is in thousandths, and each pod requests one of ``pods``.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.names import Amounts, PodKey, ResourceName, is_extended_resource
+from numaplace.core.model.pod import Pod
+from numaplace.core.scheduling.drain.selectors import Labels, Selector, matches
+from numaplace.core.scheduling.keys import has_hardware
+
+PODS = ResourceName("pods")
+
+
+@dataclass(frozen=True, slots=True)
+class Taint:
+    """A taint with the effect ``NoSchedule`` or ``NoExecute``."""
+
+    key: str
+    value: str
+    effect: str
+
+
+CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
+
+
+@dataclass(frozen=True, slots=True)
+class Toleration:
+    """An empty key or effect matches any."""
+
+    key: str
+    operator: str
+    value: str
+    effect: str
+
+    def tolerates(self, taint: Taint) -> bool:
+        """Follow ``ToleratesTaint``, without the alpha operators ``Lt`` and ``Gt``."""
+        if self.key not in ("", taint.key) or self.effect not in ("", taint.effect):
+            return False
+        return self.operator == "Exists" or (self.operator == "Equal" and self.value == taint.value)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterNode:
+    """A Node. If it is cordoned, its taints include ``CORDON``."""
+
+    name: str
+    labels: Labels
+    allocatable: Amounts
+    taints: tuple[Taint, ...] = ()
+
+    @property
+    def is_in_service(self) -> bool:
+        """Whether it is ready, not cordoned, and under no pressure."""
+        return not any(taint.key.startswith("node.kubernetes.io/") for taint in self.taints)
+
+
+@dataclass(frozen=True, slots=True)
+class NodeTerm:
+    """A term of a required node affinity."""
+
+    labels: Selector
+    fields: Selector
+
+    def selects(self, node: ClusterNode) -> bool:
+        if not (self.labels or self.fields):
+            return False
+        return matches(self.labels, node.labels) and matches(self.fields, {"metadata.name": node.name})
+
+
+@dataclass(frozen=True, slots=True)
+class PodTerm:
+    """Selects pods, and names the Node label whose values are the *domains* in which they are counted.
+
+    ``namespaces`` is ``None`` for all of them.
+    """
+
+    topology_key: str
+    selector: Selector
+    namespaces: tuple[str, ...] | None
+
+    def selects(self, pod: ClusterPod) -> bool:
+        in_namespace = self.namespaces is None or pod.namespace in self.namespaces
+        return in_namespace and matches(self.selector, pod.labels)
+
+
+@dataclass(frozen=True, slots=True)
+class Spread:
+    """A topology spread constraint with ``DoNotSchedule``."""
+
+    term: PodTerm
+    max_skew: int
+    min_domains: int = 1
+    honours_affinity: bool = True
+    honours_taints: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Constraints:
+    """A pod's required conditions on its node. One of the ``node_terms`` must match, if there are any."""
+
+    node_selector: Selector = ()
+    node_terms: tuple[NodeTerm, ...] = ()
+    tolerations: tuple[Toleration, ...] = ()
+    spread: tuple[Spread, ...] = ()
+    anti_affinity: tuple[PodTerm, ...] = ()
+
+    def selects(self, node: ClusterNode) -> bool:
+        if self.node_terms and not any(term.selects(node) for term in self.node_terms):
+            return False
+        return matches(self.node_selector, node.labels)
+
+    def tolerates(self, taints: Iterable[Taint]) -> bool:
+        return all(any(one.tolerates(taint) for one in self.tolerations) for taint in taints)
+
+    def allows(self, node: ClusterNode) -> bool:
+        return self.selects(node) and self.tolerates(node.taints)
+
+
+@dataclass(frozen=True, slots=True)
+class Requests:
+    """``total`` counts for the scheduler. ``aligned`` has the devices, whole CPUs and bytes to align."""
+
+    total: Amounts
+    aligned: Amounts
+    devices: Amounts
+
+    @classmethod
+    def of(cls, pod: Pod) -> Requests:
+        total = {name: amount for name, amount in pod.effective_requests.items() if amount}
+        aligned = {name: amount for name, amount in amounts_of(pod, None).items() if has_hardware(name)}
+        devices = {name: amount for name, amount in aligned.items() if is_extended_resource(name)}
+        return cls({**total, PODS: 1}, aligned, devices)
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """A pod's controller."""
+
+    kind: str
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterPod:
+    """A pod. ``node`` is empty until it is scheduled.
+
+    ``unchecked`` names its conditions that ``constraints`` lacks, such as "host port 80". ``empty_dirs`` and
+    ``ephemeral_volumes`` name the volumes that are deleted with the pod.
+    """
+
+    namespace: str
+    name: str
+    node: str
+    labels: Labels
+    requests: Requests
+    owner: Owner | None = None
+    constraints: Constraints = Constraints()
+    is_ready: bool = True
+    is_terminating: bool = False
+    has_ended: bool = False
+    has_claims: bool = False
+    unchecked: tuple[str, ...] = ()
+    empty_dirs: tuple[str, ...] = ()
+    ephemeral_volumes: tuple[str, ...] = ()
+
+    @property
+    def key(self) -> PodKey:
+        return (self.namespace, self.name)
+
+    @property
+    def is_active(self) -> bool:
+        return not (self.is_terminating or self.has_ended)
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class Budget:
+    """A PodDisruptionBudget."""
+
+    namespace: str
+    selector: Selector
+    disruptions_allowed: int
+
+
+class Cluster:
+    """The objects with their indexes. Only ``pods_on`` has the pods that have ended."""
+
+    def __init__(
+        self, nodes: Iterable[ClusterNode], pods: Iterable[ClusterPod], *, budgets: Iterable[Budget] = ()
+    ) -> None:
+        self.nodes = {node.name: node for node in nodes}
+        self.free = {name: Counter(node.allocatable) for name, node in self.nodes.items()}
+        self.pods_on: dict[str, list[ClusterPod]] = {name: [] for name in self.nodes}
+        self.pending: list[ClusterPod] = []
+        self.replicas: dict[Owner, list[ClusterPod]] = defaultdict(list)
+        self.with_anti_affinity: dict[PodTerm, list[ClusterPod]] = defaultdict(list)
+        self.budgets_in: dict[str, list[Budget]] = defaultdict(list)
+        self._selected: dict[PodTerm, list[ClusterPod]] = {}
+        for budget in budgets:
+            self.budgets_in[budget.namespace].append(budget)
+        for pod in pods:
+            self._add(pod)
+
+    def _add(self, pod: ClusterPod) -> None:
+        if pod.is_active and pod.owner and pod.requests.devices:
+            self.replicas[pod.owner].append(pod)
+        if pod.is_active and not pod.node:
+            self.pending.append(pod)
+        if pod.node not in self.nodes:
+            return
+        self.pods_on[pod.node].append(pod)
+        if not pod.has_ended:
+            self.free[pod.node].subtract(pod.requests.total)
+            for term in pod.constraints.anti_affinity:
+                self.with_anti_affinity[term].append(pod)
+
+    def selected_by(self, term: PodTerm) -> list[ClusterPod]:
+        """Return the pods on nodes that match the term."""
+        if term not in self._selected:
+            scheduled = (pod for pods in self.pods_on.values() for pod in pods)
+            self._selected[term] = [pod for pod in scheduled if not pod.has_ended and term.selects(pod)]
+        return self._selected[term]
+
+    def is_empty(self, node: str, resources: Iterable[ResourceName]) -> bool:
+        """Return whether the node has devices of these resources, and no pod uses any."""
+        allocatable = self.nodes[node].allocatable
+        present = [name for name in resources if allocatable.get(name)]
+        return bool(present) and all(self.free[node][name] == allocatable[name] for name in present)

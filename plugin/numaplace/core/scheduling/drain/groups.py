@@ -1,0 +1,99 @@
+"""Divides a node's pods with devices into the replicas that may be evicted, and the pods that must stay."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from numaplace.core.scheduling.drain.cluster import CORDON, Cluster, ClusterPod, Owner
+from numaplace.core.scheduling.drain.selectors import exact_selector, matches
+
+STATEFUL_SET = "StatefulSet"
+_REPLICATING_KINDS = ("ReplicaSet", "ReplicationController", STATEFUL_SET)
+_LEADER_WORKER_SET_LABEL = "leaderworkerset.sigs.k8s.io/name"
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The replicas of one controller on one node. They have the same labels, so they can only leave together.
+
+    ``selector`` also matches the ``inactive`` pods: replicas there that have ended or are terminating.
+    """
+
+    owner: Owner
+    pods: tuple[ClusterPod, ...]
+    selector: str
+    inactive: tuple[ClusterPod, ...]
+
+    @property
+    def replica(self) -> ClusterPod:
+        """A pod that stands for each replacement."""
+        return self.pods[0]
+
+
+@dataclass(frozen=True, slots=True)
+class Spared:
+    """A pod that must stay. ``reason`` continues a sentence that begins with the pod."""
+
+    pod: ClusterPod
+    reason: str
+
+
+def groups_on(cluster: Cluster, node: str) -> tuple[list[Group], list[Spared]]:
+    by_owner: dict[Owner, list[ClusterPod]] = defaultdict(list)
+    groups, spared = [], []
+    for pod in cluster.pods_on[node]:
+        if pod.has_ended or not pod.requests.devices:
+            continue
+        if pod.is_terminating:
+            spared.append(Spared(pod, "is still terminating"))
+        elif pod.owner is None:
+            spared.append(Spared(pod, "has no controller that would replace it"))
+        else:
+            by_owner[pod.owner].append(pod)
+    for owner, pods in by_owner.items():
+        if reason := next(_reasons_to_spare(cluster, owner, pods=pods), ""):
+            spared += [Spared(pod, reason) for pod in pods]
+        elif group := _selected_group(owner, pods, on_node=cluster.pods_on[node]):
+            groups.append(group)
+        else:
+            spared += [Spared(pod, "has no label that sets it apart from other pods there") for pod in pods]
+    return groups, spared
+
+
+def _selected_group(
+    owner: Owner, pods: Sequence[ClusterPod], *, on_node: Sequence[ClusterPod]
+) -> Group | None:
+    inactive = [pod for pod in on_node if not pod.is_active and pod.owner == owner]
+    selected = {pod.key: pod.labels for pod in (*pods, *inactive)}
+    others = (pod.labels for pod in on_node if pod.key not in selected)
+    selector = exact_selector(list(selected.values()), others)
+    return Group(owner, tuple(pods), selector, tuple(inactive)) if selector else None
+
+
+def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterPod]) -> Iterator[str]:
+    first, replicas = pods[0], cluster.replicas[owner]
+    if owner.kind not in _REPLICATING_KINDS:
+        yield f"is not a replica: its controller has the kind {owner.kind}"
+    if _LEADER_WORKER_SET_LABEL in first.labels:
+        yield "belongs to a LeaderWorkerSet, whose pods work only together"
+    if len(replicas) == 1:
+        yield "is its service's only replica"
+    # This also covers a template with nodeName, whose pods would ignore the cordon.
+    if not any(pod.is_ready and pod.node != first.node for pod in replicas):
+        yield "has no ready replica on another node"
+    if owner.kind == STATEFUL_SET and not all(pod.is_ready for pod in replicas):
+        yield "may not be replaced until all pods of its StatefulSet are ready"
+    if first.constraints.tolerates([CORDON]):
+        yield "tolerates a cordon, so its replacement could return"
+    if first.has_claims:
+        yield "has ResourceClaims, whose room on other nodes is not known"
+    if any((pod.requests, pod.constraints) != (first.requests, first.constraints) for pod in pods):
+        yield "differs from another replica there, so its replacement is not known"
+    for pod in pods:
+        budgets = [one for one in cluster.budgets_in[pod.namespace] if matches(one.selector, pod.labels)]
+        if len(budgets) > 1:
+            yield "has several disruption budgets, so the API server rejects its eviction"
+        if budgets and budgets[0].disruptions_allowed < 1:
+            yield "has a disruption budget that allows no eviction now"

@@ -1,0 +1,92 @@
+"""Whether the replacements of evicted replicas find room, whichever nodes the scheduler chooses.
+
+It is not enough that some assignment exists. Take replicas with 4 GPUs and with 1, and nodes with 4 and 1
+free. If the small replica comes first, the scheduler gives it the emptier node, and the large one stays
+Pending.
+
+A *slot* is aligned room for one replica of a group. A *rival* is a replica of another group that may be
+scheduled earlier. A group is safe if it has a slot for each replica after each rival has taken as many slots
+as it can. Above, the large replica has one slot, so it must have no rival. The small one has five, of which
+the large one takes four. So the plan works if it evicts the large replica first.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Sequence
+from typing import Protocol
+
+from numaplace.core.model.names import Amounts, PodKey
+from numaplace.core.scheduling.drain.cluster import Cluster, ClusterNode, ClusterPod
+from numaplace.core.scheduling.drain.domains import domain_limits
+from numaplace.core.scheduling.drain.groups import Group
+
+
+class Alignment(Protocol):
+    """The nodes' NUMA state, which the API server does not have. Requests have whole CPUs."""
+
+    def slots(self, node: str, request: Amounts) -> int:
+        """Return how many pods with this request the node can align; 0 if that is not known."""
+
+    def has_room(self, node: str, request: Amounts, *, without: Collection[PodKey]) -> bool:
+        """Return whether the node can align the request after these pods have left."""
+
+
+class Destinations:
+    """The nodes on which room for a replacement counts."""
+
+    def __init__(self, cluster: Cluster, alignment: Alignment, *, nodes: Sequence[ClusterNode]) -> None:
+        self._cluster, self._alignment, self._nodes = cluster, alignment, nodes
+
+    def room_for(self, group: Group, rivals: Sequence[ClusterPod] = ()) -> tuple[str, ...]:
+        """Return nodes that together have enough slots, or none. The search ends at the first such set."""
+        nodes, total = [], 0
+        taken = [0] * len(rivals)
+        for node, slots in self._slots(group):
+            nodes.append(node.name)
+            total += slots
+            taken = list(map(max, taken, self._taken(group.replica, rivals, node=node, slots=slots)))
+            if total - sum(taken) >= len(group.pods):
+                return tuple(nodes)
+        return ()
+
+    def _slots(self, group: Group) -> Iterator[tuple[ClusterNode, int]]:
+        replica, limits = group.replica, list(domain_limits(self._cluster, group))
+        for node in self._nodes:
+            slots = slots_by_sums(self._cluster, replica, node=node)
+            if slots:
+                slots = min([slots, *(limit.on(node) for limit in limits)])
+            if slots:
+                slots = min(slots, self._alignment.slots(node.name, replica.requests.aligned))
+            if slots:
+                for limit in limits:
+                    limit.take(node, slots)
+                yield node, slots
+
+    def _taken(
+        self, replica: ClusterPod, rivals: Sequence[ClusterPod], *, node: ClusterNode, slots: int
+    ) -> Iterator[int]:
+        """Yield the most slots that each rival can take on this node.
+
+        A resource does not count if it needs no alignment, and suffices for all slots and all rivals.
+        """
+        free = self._cluster.free[node.name]
+        scarce = {
+            name: amount
+            for name, amount in replica.requests.total.items()
+            if name in replica.requests.aligned
+            or free[name] < slots * amount + sum(rival.requests.total.get(name, 0) for rival in rivals)
+        }
+        for rival in rivals:
+            if slots_by_sums(self._cluster, rival, node=node):
+                ratio = max(rival.requests.total.get(name, 0) / amount for name, amount in scarce.items())
+                yield min(slots, math.ceil(ratio))
+            else:
+                yield 0
+
+
+def slots_by_sums(cluster: Cluster, pod: ClusterPod, *, node: ClusterNode) -> int:
+    """Return how many replacements of the pod fit the node's free resources, labels and taints."""
+    free = cluster.free[node.name]
+    slots = min(free[name] // amount for name, amount in pod.requests.total.items())
+    return slots if slots > 0 and node.name != pod.node and pod.constraints.allows(node) else 0

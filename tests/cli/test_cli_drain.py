@@ -1,0 +1,322 @@
+"""``fit`` prints how to free a node. The node to free is ``a``, and ``b`` has room for its replicas."""
+
+from __future__ import annotations
+
+import io
+import json
+import random
+import shlex
+
+import pytest
+from cli.cli_runner import Runner
+from cli.listed_cluster import GPU, HOST, ListedCluster, compact
+from effort import in_chunks
+
+CHAT = {"matchLabels": {"app": "chat"}}
+TAINT = {"key": "team", "value": "x", "effect": "NoSchedule"}
+NO_ROOM = "ml/chat-0 has no aligned room"
+
+
+@pytest.fixture
+def run(monkeypatch):
+    def call(cluster, *arguments):
+        monkeypatch.setattr("sys.stdin", io.StringIO(cluster.text()))
+        return Runner()("fit", *arguments, "--daemons", "-")
+
+    return call
+
+
+@pytest.fixture
+def fit(run):
+    return lambda cluster, request="gpu=8": json.loads(run(cluster, request, "-o", "json").out)
+
+
+def chat_cluster(*replicas, b=None, **fields):
+    cluster = ListedCluster()
+    cluster.node("a", labels={"zone": "near"})
+    cluster.node("b", **{"free": (3, 0), "labels": {"zone": "near", "rank": "5"}, **(b or {})})
+    cluster.service("chat", "a", *replicas or [(1, 0)], **fields)
+    return cluster
+
+
+def problem(result):
+    """Return why ``a`` cannot be freed; nothing if it can."""
+    if result["plan"]:
+        assert result["plan"]["node"] == "a"
+        return ""
+    return next(node["problem"] for node in result["noPlan"]["nodes"] if node["name"] == "a")
+
+
+def evicted(result):
+    return [pod["name"] for pod in result["plan"]["pods"]]
+
+
+def node_term(key, operator, *values, part="matchExpressions"):
+    return {part: [{"key": key, "operator": operator, "values": values}]}
+
+
+def spread(key, max_skew, **more):
+    constraint = {"topologyKey": key, "maxSkew": max_skew, "whenUnsatisfiable": "DoNotSchedule"}
+    return {"spread": [constraint | {"labelSelector": CHAT} | more]}
+
+
+def away_from(app, key, **more):
+    return {"anti_affinity": [{"topologyKey": key, "labelSelector": {"matchLabels": {"app": app}}, **more}]}
+
+
+def test_two_replicas_are_preferred_to_one_job(run, fit):
+    cluster = chat_cluster((1, 0), (0, 1))
+    cluster.lines.append("option\t--context=my $lab")
+    commands = [
+        "kubectl '--context=my $lab' drain a --pod-selector app=chat --timeout 15m",
+        "kubectl '--context=my $lab' uncordon a",
+    ]
+    result, printed = fit(cluster), run(cluster, "gpu=8")
+    assert (result["plan"]["commands"], evicted(result)) == (commands, ["chat-0", "chat-1"])
+    assert (printed.code, printed.out.splitlines()[-2:]) == (1, [f"  {command}" for command in commands])
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"kind": "Job"}, "is not a replica"),
+        ({"kind": "DaemonSet"}, "is not a replica"),
+        ({"kind": None}, "has no controller"),
+        ({"ready": "False"}, "has no ready replica on another node"),
+        ({"deleted": "2026-01-01T00:00:00Z"}, "is still terminating"),
+        ({"tolerations": [{"operator": "Exists"}]}, "tolerates a cordon"),
+        ({"claims": "nic"}, "has ResourceClaims"),
+        ({"labels": {"leaderworkerset.sigs.k8s.io/name": "x"}}, "belongs to a LeaderWorkerSet"),
+    ],
+)
+def test_pods_that_are_spared(run, fields, reason):
+    out = run(chat_cluster(**fields), "gpu=8").out
+    assert f"a: ml/chat-0 {reason}" in out
+    assert "kubectl drain" not in out
+
+
+def test_a_services_only_replica_is_spared(fit):
+    cluster = chat_cluster()
+    cluster.pod("chat-9", "a", (1, 0), namespace="other", labels={"app": "x"})
+    assert problem(fit(cluster)) == "other/chat-9 is its service's only replica"
+
+
+def test_a_stateful_set_with_an_unready_pod_is_spared(fit):
+    cluster = chat_cluster(kind="StatefulSet")
+    assert not problem(fit(cluster))
+    cluster.pod("chat-9", "b", (1, 0), kind="StatefulSet", ready="False")
+    assert "until all pods of its StatefulSet are ready" in problem(fit(cluster))
+
+
+@pytest.mark.parametrize(
+    ("budgets", "blocks"),
+    [
+        ([(CHAT, 1)], False),
+        ([(CHAT, 0)], True),
+        ([({}, 0)], True),
+        ([("", 0)], False),
+        ([(CHAT, 1)] * 2, True),
+    ],
+)
+def test_disruption_budgets(fit, budgets, blocks):
+    cluster = chat_cluster()
+    for budget in budgets:
+        cluster.budget(*budget)
+    assert ("disruption budget" in problem(fit(cluster))) == blocks
+
+
+INIT = {"requests": {"cpu": "20"}, "init_names": "i", "init_resources": {"requests": {"cpu": "20"}}}
+
+
+@pytest.mark.parametrize(
+    ("fields", "b", "has_room"),
+    [
+        ({}, {"free": (1, 0)}, False),
+        ({}, {"unschedulable": "true"}, False),
+        ({}, {"each": 2, "free": (2, 2)}, False),
+        ({}, {"allocatable": {GPU: "8", "pods": "2"}}, False),
+        ({}, {"taints": [TAINT]}, False),
+        ({}, {"taints": [TAINT | {"effect": "PreferNoSchedule"}]}, True),
+        ({"tolerations": [TAINT]}, {"taints": [TAINT]}, True),
+        ({"tolerations": [TAINT | {"value": "y"}]}, {"taints": [TAINT]}, False),
+        ({"requests": {"cpu": "32"}}, {}, True),
+        ({"requests": {"cpu": "32"}, "overhead": {"cpu": "1m"}}, {}, False),
+        ({"requests": {"memory": "33Gi"}}, {}, False),
+        ({"pod_requests": {"memory": "33Gi"}}, {}, False),
+        (INIT, {}, True),
+        (INIT | {"sidecar_names": "i"}, {}, False),
+        ({"node_selector": {"zone": "near"}}, {}, True),
+        ({"node_selector": {"zone": "far"}}, {}, False),
+        ({"node_terms": [node_term("rank", "Lt", "5"), node_term("rank", "Gt", "4")]}, {}, True),
+        ({"node_terms": [node_term("rank", "DoesNotExist"), {}]}, {}, False),
+        ({"node_terms": [node_term("metadata.name", "NotIn", "b", part="matchFields")]}, {}, False),
+        (spread(HOST, 2), {}, True),
+        (spread(HOST, 1), {}, False),
+        (spread(HOST, 1, whenUnsatisfiable="ScheduleAnyway"), {}, True),
+        (spread("zone", 2), {}, True),
+        (spread("zone", 2), {"labels": {"zone": "far"}}, False),
+        (spread("zone", 2, nodeTaintsPolicy="Honor"), {"labels": {"zone": "far"}}, True),
+        (spread("zone", 2, nodeTaintsPolicy="Honor", minDomains=2), {"labels": {"zone": "far"}}, False),
+        (spread("zone", 9), {"labels": {}}, False),
+        (away_from("chat", HOST), {}, False),
+        (away_from("train", HOST), {}, False),
+        (away_from("train", HOST, namespaces=["other"]), {}, True),
+    ],
+    ids=compact,
+)
+def test_room_for_two_replicas(fit, fields, b, has_room):
+    found = problem(fit(chat_cluster((1, 0), (1, 0), b=b, **fields)))
+    assert found[: len(NO_ROOM)] == ("" if has_room else NO_ROOM)
+
+
+def test_another_pods_anti_affinity_counts(fit):
+    cluster = chat_cluster()
+    cluster.pod("shy-0", "b", **away_from("chat", HOST))
+    assert NO_ROOM in problem(fit(cluster))
+
+
+@pytest.mark.parametrize(("free", "has_room"), [((2, 2), True), ((3, 1), False)])
+def test_room_must_be_aligned(fit, free, has_room):
+    assert bool(fit(chat_cluster((2, 0), (1, 1), b={"free": free}))["plan"]) == has_room
+
+
+@pytest.mark.parametrize("kind", ["ReplicaSet", "StatefulSet"])
+def test_a_small_replica_must_not_take_the_room_of_a_large_one(fit, kind):
+    cluster = chat_cluster(b={"free": (1, 0)})
+    cluster.node("c", free=(4, 0))
+    cluster.service("large", "a", (0, 4), kind=kind)
+    if kind == "ReplicaSet":
+        assert evicted(fit(cluster)) == ["large-0", "chat-0"]
+    else:
+        assert "ml/large-0 could lose its room" in problem(fit(cluster))
+
+
+def test_half_a_node_needs_only_the_replicas_of_one_numa_node(fit):
+    cluster = chat_cluster((1, 0), (1, 0))
+    cluster.service("web", "a", (0, 1))
+    assert evicted(fit(cluster, "gpu=4")) == ["web-0"]
+    cluster.pod("job-0", "a", (0, 1), kind="Job")
+    assert evicted(fit(cluster, "gpu=4")) == ["chat-0", "chat-1"]
+
+
+def test_the_request_must_fit_beside_pods_without_devices(fit):
+    cluster = chat_cluster(requests={"cpu": "8"})
+    cluster.pod("database-0", "a", requests={"cpu": "32"})
+    assert evicted(fit(cluster, "gpu=8,cpu=32")) == ["chat-0"]
+    assert "too little cpu" in problem(fit(cluster, "gpu=8,cpu=33"))
+
+
+LABELS = {"app": "chat", "pod-template-hash": "1", "tier": "gpu"}
+
+
+@pytest.mark.parametrize("phase", ["Running", "Succeeded"])
+@pytest.mark.parametrize(
+    ("labels", "selector"),
+    [
+        ({"app": "chat"}, "app=chat,pod-template-hash=1"),
+        (LABELS | {"tier": "cpu"}, "app=chat,pod-template-hash=1,tier=gpu"),
+        (LABELS | {"debug": ""}, "'app=chat,pod-template-hash=1,!debug'"),
+        (LABELS, None),
+    ],
+)
+def test_the_selector_spares_a_similar_pod_of_another_namespace(fit, labels, selector, phase):
+    cluster = chat_cluster(labels=LABELS)
+    cluster.pod("chat-0", "a", namespace="other", labels=labels, phase=phase)
+    if selector:
+        assert f"--pod-selector {selector} " in fit(cluster)["plan"]["commands"][0]
+    else:
+        assert "has no label that sets it apart" in problem(fit(cluster))
+
+
+def test_a_failed_replica_is_listed_because_the_drain_deletes_it(fit):
+    cluster = chat_cluster(b={"free": (1, 0)})
+    cluster.pod("chat-old", "a", (1, 0), phase="Failed")
+    assert evicted(fit(cluster)) == ["chat-0", "chat-old"]
+
+
+def test_losses_and_unchecked_constraints_are_named(fit):
+    cluster = chat_cluster(
+        empty_dirs="shm cache", persistent_volumes="model", host_ports="80", scheduler="other"
+    )
+    cluster.node("small", each=2, free=(2, 2))
+    cluster.pod("job-0", "", (4, 0), kind="Job", phase="Pending")
+    cluster.lines.append("unread\tpoddisruptionbudgets")
+    plan = fit(cluster)["plan"]
+    assert "--delete-emptydir-data" in shlex.split(plan["commands"][0])
+    for part in (
+        "ml/chat-0 loses the data in emptyDir shm, emptyDir cache",
+        "the rules of its scheduler, host port 80, persistent volume model",
+        "an empty node for the replicas: small",
+        "may take the node first: ml/job-0",
+        "Not checked: disruption budgets",
+    ):
+        assert part in "\n".join(plan["notes"])
+
+
+def test_a_fully_checked_plan_is_preferred_to_a_shorter_one(fit):
+    cluster = chat_cluster(persistent_volumes="model")
+    cluster.node("c")
+    cluster.service("web", "c", (1, 0), (1, 0))
+    assert fit(cluster)["plan"]["node"] == "c"
+
+
+@pytest.mark.parametrize("cordoned", ["", "true"])
+def test_an_empty_node_makes_a_plan_needless_unless_it_is_cordoned(run, cordoned):
+    cluster = chat_cluster()
+    cluster.node("empty", unschedulable=cordoned)
+    result = run(cluster, "gpu=8")
+    assert (result.code, "kubectl drain a " in result.out) == (0, bool(cordoned))
+
+
+@pytest.mark.parametrize(
+    ("lines", "code", "message"),
+    [
+        ([], 1, "it needs the cluster's pods"),
+        (["unread\tpods", "newer\tkeyword"], 1, "required permission: list on pods"),
+        (["pod\tdefault"], 2, "line 1 after ---: invalid pod"),
+        (["", "node\ta\t[]\t\t\t"], 2, "line 2 after ---: invalid node"),
+    ],
+)
+def test_missing_and_malformed_objects(run, lines, code, message):
+    cluster = chat_cluster()
+    cluster.lines = lines
+    result = run(cluster, "gpu=8")
+    assert result.code == code
+    assert message in result.out + result.err
+
+
+def always_scheduled(replicas, nodes):
+    """Try each aligned place for each (GPUs, CPUs) in turn. A node has GPUs by NUMA node, and CPUs."""
+    if not replicas:
+        return True
+    (gpus, cpus), *later = replicas
+    choices = [
+        [*nodes[:at], (here - gpus, there, free_cpus - cpus), *nodes[at + 1 :]]
+        for at, (*free, free_cpus) in enumerate(nodes)
+        for here, there in (free, reversed(free))
+        if here >= gpus and free_cpus >= cpus
+    ]
+    return bool(choices) and all(always_scheduled(later, after) for after in choices)
+
+
+@in_chunks(240, size=40, least=40)
+def test_no_choice_of_the_scheduler_strands_a_replica(fit, seeds):
+    plans = 0
+    for seed in seeds:
+        chance, cluster, sizes = random.Random(seed), ListedCluster(), {}
+        cluster.node("a")
+        for app, replicas in (
+            ("chat", [(chance.randint(1, 2), 0)] * 2),
+            ("web", [(0, chance.randint(1, 3))]),
+            ("x", [(0, 1)]),
+        ):
+            sizes[app] = sum(replicas[0]), chance.choice([1, 4, 9])
+            cluster.service(app, "a", *replicas, requests={"cpu": str(sizes[app][1])})
+        nodes = [(chance.randint(0, 4), chance.randint(0, 3), chance.choice([5, 10, 40])) for _ in range(3)]
+        for number, (*free, cpus) in enumerate(nodes):
+            cluster.node(f"b{number}", free=free, allocatable={GPU: "8", "cpu": str(cpus), "pods": "9"})
+        if (result := fit(cluster))["plan"]:
+            plans += 1
+            assert len(evicted(result)) == 4
+            assert always_scheduled([sizes[name.partition("-")[0]] for name in evicted(result)], nodes), seed
+    assert 0 < plans < len(seeds)
