@@ -1,6 +1,6 @@
 # The image of the daemon. From a checkout:
 #
-#   docker build -t registry.example.com/numaplace:0.6.0 .
+#   docker build --platform linux/amd64 -t registry.example.com/numaplace:0.6.0 .
 #
 # Another base, by digest or from a mirror, needs Python 3.11 with venv in both stages:
 #
@@ -9,6 +9,9 @@ ARG BASE=python:3.11-slim
 
 FROM ${BASE} AS build
 WORKDIR /src
+# The bill of materials lists the base's packages, without those that this stage adds.
+RUN mkdir /base && cp --parents --dereference /etc/os-release /var/lib/dpkg/status /base \
+    || echo 'The bill of materials lists the system packages only for a base with dpkg.'
 # For strip. A build without a Debian mirror, or on another base, still works.
 RUN apt-get update -qq && apt-get install -qq --no-install-recommends binutils \
     || echo 'Without binutils, the image is 13 MB larger.'
@@ -43,12 +46,16 @@ RUN python3 -m venv /opt/sbom \
 COPY image/sbom.py image/
 RUN /opt/sbom/bin/cyclonedx-py environment --output-reproducible --pyproject pyproject.toml \
         /opt/numaplace/bin/python >/tmp/python.json \
-    && /opt/sbom/bin/python image/sbom.py </tmp/python.json >/opt/numaplace/sbom.cdx.json
+    && /opt/sbom/bin/python image/sbom.py /base </tmp/python.json >/opt/numaplace/sbom.cdx.json
 
 # Nothing here changes its user or installs packages: su, mount, pip and their like only help an intruder.
 FROM ${BASE} AS base
 RUN find / -xdev -type f -perm /6002 -exec chmod a-s,o-w {} + \
     && rm -rf /usr/local/lib/python3*/site-packages/* /usr/local/bin/pip* /usr/local/bin/wheel
+# The official Python images have no bytecode for the standard library. Each process would compile its imports again,
+# which doubles the time of a short one. The excluded packages are never imported.
+RUN python3 -B -m compileall -q -f --invalidation-mode unchecked-hash -x '/(tests?|idlelib|lib2to3|tkinter|turtledemo)/' \
+        "$(python3 -B -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 
 FROM base
 ARG BASE

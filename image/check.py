@@ -15,15 +15,18 @@ import stat
 import sys
 import tarfile
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any
+from urllib.parse import unquote
 
 ROOT = Path(__file__).parents[1]
 HOME = "opt/numaplace/"
 BILL = f"{HOME}sbom.cdx.json"
 LABELS = ("title", "description", "licenses", "version", "revision", "base.name")
 PREFIX = "org.opencontainers.image."
+NEEDS_BYTECODE = re.compile(r"(.*/site-packages/numaplace/(.*/)?|.*/lib/python3\.\d+/(asyncio/)?)\w+\.py")
+"""Our own modules, and a sample of the standard library: its top level and one package."""
 
 
 def normal(name: str) -> str:
@@ -73,15 +76,31 @@ def of_bill(bill: Mapping[str, Any]) -> Iterator[str]:
 
 
 def of_files(files: Mapping[str, tarfile.TarInfo]) -> Iterator[str]:
-    """Give what should not be in our own layer, or is missing."""
+    """Give what should not be in our own layer."""
     for name in files:
         if not name.startswith(HOME.split("/")[0]):
             yield f"{name} is in our layer"
-        source = re.fullmatch(r"(.*/site-packages/numaplace/(?:.*/)?)(\w+)\.py", name)
-        if source and not any(
-            one.startswith(f"{source[1]}__pycache__/{source[2]}.cpython-") for one in files
-        ):
+
+
+def of_bytecode(files: Collection[str]) -> Iterator[str]:
+    """Give the modules that each process would have to compile, because the root is read-only."""
+    compiled = {
+        re.sub(r"__pycache__/(\w+)\.cpython-\d+\.pyc$", r"\1.py", name)
+        for name in files
+        if name.endswith(".pyc")
+    }
+    for name in files:
+        if NEEDS_BYTECODE.fullmatch(name) and name not in compiled:
             yield f"{name} is not compiled"
+
+
+def of_system_packages(bill: Mapping[str, Any], files: Collection[str]) -> Iterator[str]:
+    """Give the Debian packages that the bill of materials lists, and the image lacks."""
+    urls = "\n".join(one.get("purl", "") for one in bill["components"])
+    listed = set(map(unquote, re.findall(r"^pkg:deb/\w+/([^@]+)@", urls, re.M)))
+    installed = re.findall(r"^var/lib/dpkg/info/(.+?)(?::\w+)?\.list$", "\n".join(files), re.M)
+    if absent := listed.difference(installed):
+        yield f"the bill has {sorted(absent)}, which are not installed"
 
 
 def of_all_files(files: Mapping[str, tarfile.TarInfo]) -> Iterator[str]:
@@ -127,7 +146,14 @@ def check(file: Path, copy: Path | None = None) -> tuple[list[str], str]:
         if copy:
             copy.write_text(json.dumps(bill, indent=2) + "\n")
         visible = visible_files(image, manifest["Layers"])
-    problems = [*of_config(config), *of_bill(bill), *of_files(names), *of_all_files(visible)]
+    problems = [
+        *of_config(config),
+        *of_bill(bill),
+        *of_files(names),
+        *of_all_files(visible),
+        *of_bytecode(visible),
+        *of_system_packages(bill, visible),
+    ]
     size = sum(one.size for one in names.values())
     return problems, (
         f"{config['Labels'][f'{PREFIX}version']}, our layer {size / 1e6:.0f} MB in {len(names)} files, "

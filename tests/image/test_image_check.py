@@ -27,9 +27,19 @@ FILES = {
     f"{SITE}/numaplace/__pycache__/__init__.cpython-311.pyc": 0o644,
     "opt/numaplace/bin/numaplace": 0o755,
 }
-BASE_SITE = "usr/local/lib/python3.11/site-packages"
-BASE = {"usr/bin/su": 0o4755, f"{BASE_SITE}/pip/__init__.py": 0o644}
-HARDENED = {"usr/bin/su": 0o755, f"{BASE_SITE}/.wh.pip": 0}
+STDLIB = "usr/local/lib/python3.11"
+BASE_SITE = f"{STDLIB}/site-packages"
+BASE = {
+    "usr/bin/su": 0o4755,
+    f"{BASE_SITE}/pip/__init__.py": 0o644,
+    f"{STDLIB}/asyncio/tasks.py": 0o644,
+    "var/lib/dpkg/info/libc6:amd64.list": 0o644,
+}
+HARDENED = {
+    "usr/bin/su": 0o755,
+    f"{BASE_SITE}/.wh.pip": 0,
+    f"{STDLIB}/asyncio/__pycache__/tasks.cpython-311.pyc": 0o644,
+}
 
 
 def bill(components: list[str] = COMPONENTS, subject: str = "numaplace") -> dict[str, Any]:
@@ -119,6 +129,11 @@ def test_a_good_image_is_described_in_a_line(tmp_path: Path, capsys: pytest.Capt
         ({"files": {**FILES, "opt/numaplace/bin/x": 0o4755}}, "opt/numaplace/bin/x has the mode 4755"),
         ({"files": {**FILES, f"{SITE}/numaplace/cli/run.py": 0o644}}, "numaplace/cli/run.py is not compiled"),
         ({"files": {**FILES, f"{SITE}/pip/__init__.py": 0o644}}, "pip or setuptools is left"),
+        (
+            {"described": bill([*COMPONENTS, "pkg:deb/debian/binutils@2"])},
+            "['binutils'], which are not installed",
+        ),
+        ({"hardened": {}}, "python3.11/asyncio/tasks.py is not compiled"),
         ({"hardened": {}}, "usr/bin/su has the mode 4755"),
         ({"hardened": {"usr/bin/su": 0o755}}, "pip or setuptools is left"),
     ],
