@@ -18,6 +18,7 @@ from charts.generated import write_or_check
 CHART = Path(__file__).parent / "numaplace"
 FILE = CHART / "README.md"
 _NEW_INSTALLATION = CHART.parents[1] / "docs/examples/values.yaml"
+_NAMESPACE = CHART.parents[1] / "docs/examples/namespace.yaml"
 
 _HEAD = """\
 # numaplace
@@ -25,8 +26,7 @@ _HEAD = """\
 {description}.
 
 ```sh
-kubectl create namespace numaplace
-kubectl label namespace numaplace pod-security.kubernetes.io/enforce=privileged
+kubectl apply -f namespace.yaml
 kubectl label node NODE numaplace.io/enabled=true
 helm install numaplace {package} --namespace numaplace --values values.yaml
 ```
@@ -35,6 +35,11 @@ A `values.yaml` for a new installation:
 
 ```yaml
 {example}```
+
+Its `namespace.yaml`:
+
+```yaml
+{namespace}```
 
 The vendors' device plugins stay as they are.
 Helm prints the remaining steps for your values after the installation.
@@ -96,6 +101,7 @@ def text(directory: Path = CHART, *, package: str = "") -> str:
     chart = yaml.safe_load((directory / "Chart.yaml").read_text())
     head = _HEAD.format(
         description=chart["description"],
+        namespace=_NAMESPACE.read_text(),
         example=yaml.safe_dump(yaml.safe_load(_NEW_INSTALLATION.read_text()), sort_keys=False),
         package=package or f"{chart['name']}-{chart['version']}.tgz",
         kubernetes=chart["kubeVersion"].removeprefix(">=").removesuffix(".0-0") + " or newer",

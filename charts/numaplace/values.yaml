@@ -233,8 +233,8 @@ resources:
   limits:
     memory: 256Mi
 
-# For nodes with SELinux enforcing: {type: container_device_plugin_t}, or {type: spc_t} with the relay, sriov or
-# config.nri. If empty, openshift chooses between the two.
+# For nodes with SELinux enforcing: {type: spc_t}, which SELinux does not confine. If empty, openshift chooses that or
+# the narrower container_device_plugin_t, which cannot reach the kubelet of RKE2.
 seLinuxOptions: {}
 
 # Additional volumes, for example a host directory with the file of a `declared` resource.

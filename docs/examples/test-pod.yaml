@@ -6,6 +6,10 @@ metadata:
 spec:
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
+  # The usual taints of GPU nodes.
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists}
+    - {key: sku, value: gpu} # AKS
   # Selects a node with a daemon. Your own pods do not need this.
   affinity:
     podAffinity:

@@ -11,6 +11,11 @@ nodeLabel: numaplace.io/enabled=true
 # 3. pack keeps whole NUMA nodes free for large pods, spread balances their load, and observe changes nothing.
 goal: pack
 
+# 4. SELinux denies ordinary containers the kubelet's sockets. With spc_t, SELinux does not confine the daemon at all;
+#    it still has no capabilities, and only its own mounts. You can omit this on nodes without SELinux, and on
+#    OpenShift, Amazon Linux, Bottlerocket and Talos.
+seLinuxOptions: {type: spc_t}
+
 # The rest needs no change. The chart's defaults differ only so that older installations stay as they are.
 resources:
   requests:
@@ -18,3 +23,17 @@ resources:
 config:
   cluster:
     legacyFitLabels: false # omits Node labels that only manifests for numaplace 0.4.0 use
+gate:
+  # The webhook's pods prefer nodes without GPUs, but also run if all nodes have a usual GPU taint.
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists}
+    - {key: sku, value: gpu} # AKS
+  affinity:
+    nodeAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          preference:
+            matchExpressions:
+              - {key: numaplace.io/enabled, operator: DoesNotExist}
+              - {key: nvidia.com/gpu.present, operator: DoesNotExist}
+              - {key: cloud.google.com/gke-accelerator, operator: DoesNotExist}

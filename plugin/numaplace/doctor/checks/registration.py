@@ -94,5 +94,5 @@ def denied(facts: Facts, what: str) -> Finding:
         f"{what}, although this is root",
         "permission denied for user id 0",
         "SELinux or AppArmor denies it (ausearch -m avc): give the container a type that may "
-        "use the kubelet's sockets, such as container_device_plugin_t",
+        "use the kubelet's sockets, with the chart's value seLinuxOptions: {type: spc_t}",
     )
