@@ -178,6 +178,10 @@ def test_a_restart_is_enough_only_if_the_new_pod_is_placed(run, changes, enough)
     assert ("a restart is enough" in text, "assess" in text) == (enough, not enough)
 
 
+CLAIMED = {"claimed": [GPU], "served": []}
+REPLICA = {"spreadReplicas": [["n", "p0"]]}
+
+
 def running(*pods, unit=Unit.WHOLE, **changes):
     """Return a node with 4 served GPUs per NUMA node. A pod is its containers' (GPUs by NUMA node, CPUs)."""
 
@@ -201,6 +205,9 @@ def running(*pods, unit=Unit.WHOLE, **changes):
         (running([((3, 0), "1")], [((0, 1), "2")]), "a restart is enough"),
         (running([((3, 0), ""), ((0, 3), ""), ((1, 1), "")]), "other containers may take the room"),
         (running([((1, 0), ""), ((1, 1), "")]), "a restart is enough"),
+        (running([((1, 0), "")], [((3, 1), "")], **CLAIMED), "takes the first free"),
+        (running([((2, 2), "")], **REPLICA), "a replica's replacement"),
+        (running([((1, 1), "")], **REPLICA), "a restart is enough"),
     ],
 )
 def test_a_restart_is_not_advised_for_a_pod_that_is_split_again(run, nodes, advice):
@@ -224,12 +231,29 @@ def test_a_restart_is_not_advised_for_a_pod_that_is_split_again(run, nodes, advi
         (running([((0, 3), "")], vendorChooses=[GPU]), "gpu=2,cpu=1", ""),
         (running(vendorChooses=[GPU], unit=Unit.TIME_SLICE), "gpu=2", "plugin may choose"),
         (running([((0, 4), "")], served=[]), "gpu=2", ""),
+        (running([((1, 0), "")], **CLAIMED), "gpu=4", "takes the first free"),
+        (running([((1, 0), "")], **CLAIMED, policy="best-effort"), "gpu=4", "takes the first free"),
+        (running([((4, 0), "")], **CLAIMED), "gpu=4", ""),
+        (running(**CLAIMED), "gpu=1", ""),
+        (running(**CLAIMED), "gpu=8", ""),
     ],
 )
 def test_fit_says_why_a_pod_may_miss_the_room(run, nodes, request_, caveat):
     [node] = json.loads(run(nodes, "fit", request_, "-o", "json")[1])["nodes"]
     assert (node["aligns"], len(node["caveats"])) == ("now", bool(caveat))
     assert caveat in "".join(node["caveats"])
+
+
+@pytest.mark.parametrize(("drivers", "advised"), [([], True), (["dra.cpu"], False)])
+@pytest.mark.parametrize("command", [["report"], ["fit", "gpu=1,cpu=1"]], ids=" ".join)
+def test_nri_is_not_advised_beside_the_dra_driver_for_cpus(run, command, drivers, advised):
+    nodes = running([((0, 1), "1")], claimed=[GPU, *drivers], served=[])
+    assert ("nri.mode" in run(nodes, *command)[1]) == advised
+
+
+@pytest.mark.parametrize(("gpus", "told"), [((2, 2), True), ((1, 1), False)])
+def test_the_report_says_if_the_new_pod_needs_the_old_pods_devices(run, gpus, told):
+    assert ("wait-for-alignment" in run(running([(gpus, "")]), "report")[1]) == told
 
 
 def test_the_report_states_the_age_of_its_oldest_data(run):

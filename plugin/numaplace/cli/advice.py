@@ -7,11 +7,13 @@ from dataclasses import dataclass
 from itertools import combinations, islice
 
 from numaplace.api.state import State
-from numaplace.core.explain.room import ALIGNING_REMEDY, Room, find_room
+from numaplace.core.explain.remedies import ALIGNING_REMEDY, CLAIM_REMEDY, NRI_FOR_CLAIMS
+from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.mask import mask_of, width
 from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName
 from numaplace.core.model.text import listed
 from numaplace.core.prediction.request import is_compute
+from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.core.state.misaligned import MAX_COMBINATIONS
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
@@ -37,6 +39,10 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
     # Under NRI the policy is numaplace's own, which has no say in other plugins' devices.
     kubelet_aligns = state.policy not in (None, PolicyName.NONE) and not state.nri
     doubts = list(claim_doubts(state, request))
+    if state.claimed and room.mask:
+        doubts += _first_fit_doubts(
+            state, view.without({*but, *room.leaving}), request=request, mask=room.mask
+        )
     if kubelet_aligns:
         return Advice(room, tuple(doubts))
     if room.mask not in (0, view.topology.mask):
@@ -77,10 +83,29 @@ def _vendor_may_split(
     )
 
 
-def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
+def _first_fit_doubts(state: State, after: Snapshot, *, request: Amounts, mask: int) -> Iterator[str]:
+    """Yield a doubt if the scheduler can take claimed devices outside the room.
+
+    It takes the first free ones in the driver's order, which ``/state`` does not show. With 3 + 4 free GPUs,
+    a pod with four usually gets 3 + 1.
+    """
     claimed = [name for name in state.claimed if name in request]
-    if claimed and len(claimed) < len(request) and not state.nri:
-        yield f"the kubelet does not align with claimed devices ({', '.join(claimed)}); see nri.mode"
+    elsewhere = after.topology.mask & ~mask
+    may_stray = [name for name in claimed if elsewhere and after.usage(name, elsewhere).free]
+    if may_stray and sum(request[name] for name in claimed) > 1:
+        yield f"the scheduler takes the first free {listed(may_stray)}, on any NUMA node; {CLAIM_REMEDY}"
+
+
+def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
+    """Yield a doubt if the request has claimed devices and other resources, which are chosen separately."""
+    claimed = [name for name in state.claimed if name in request]
+    if not claimed or len(claimed) == len(request) or state.nri:
+        return
+    doubt = f"the kubelet does not align with claimed devices ({', '.join(claimed)})"
+    if any(map(is_compute, request)) and CPU_DRIVER not in state.claimed:
+        yield f"{doubt}; {NRI_FOR_CLAIMS}"
+    else:
+        yield doubt
 
 
 def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from numaplace.api.turn import WAIT_LABEL
 from numaplace.cli.advice import Advice, advise, claim_doubts
 from numaplace.cli.cause import pods_document
 from numaplace.cli.console import Console, command_parser
@@ -32,11 +33,23 @@ from numaplace.core.state.view import NodeView
 
 DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
 """The last line. The kubectl plugin leaves it out with ``--watch``."""
+WAIT_REMEDY = f"label its namespace {WAIT_LABEL}=10m, and then delete the pod"
+"""Not ``kubectl rollout restart``, which can keep the old pod until the new one is ready."""
+REPLICA_DOUBT = (
+    f"a replica's replacement can be scheduled before the old pod's devices are free; {WAIT_REMEDY}"
+)
+START_LATER = (
+    "Create each new pod only after the old one has terminated, because it may need the same devices. If a "
+    f"Deployment or Job replaces the pod at once, {WAIT_REMEDY}."
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A container, and the ``advice`` for recreating its pod. ``held`` is of the pods to evict."""
+    """A container, and the ``advice`` for recreating its pod. ``held`` is of the pods to evict.
+
+    ``needs_own_room`` is true if the new pod is aligned only once the old one has released its resources.
+    """
 
     node: str
     found: Misaligned
@@ -44,6 +57,7 @@ class Case:
     created_seconds: int
     advice: Advice
     held: Mapping[PodKey, Amounts]
+    needs_own_room: bool
 
     @property
     def caveats(self) -> list[str]:
@@ -101,6 +115,8 @@ def main(argv: Sequence[str], console: Console) -> int:
         if teams:
             parts.append(gpus_text([one for _, one in teams]))
         caveats = caveat_lines((case.node, caveat) for case in cases for caveat in case.caveats)
+        if any(case.needs_own_room and not case.advice.doubts for case in cases):
+            caveats.append(START_LATER)
         parts += map(filled, (*caveats, *unknowns.lines()))
         parts.append(problems_text(failed))
         if ages:
@@ -121,8 +137,19 @@ def _cases(node: FleetNode) -> Iterator[Case]:
             advice = replace(advice, room=Room(0, problem=f"a restart may not help: {doubt}"))
         if advice.room.mask and not _has_room_for_siblings(node.view, found, leaving=advice.room.leaving):
             advice = replace(advice, doubts=(*advice.doubts, "a pod's other containers may take the room"))
+        needs_own_room = _needs_own_room(node.view, amounts, room=advice.room)
+        # Waiting does not help while there is another doubt.
+        if needs_own_room and found.pod.key in node.state.spread_replicas and not advice.doubts:
+            advice = replace(advice, doubts=(REPLICA_DOUBT,))
         held = held_by(snapshot, advice.room.leaving)
-        yield Case(node.name, found, amounts, created[found.pod.key], advice, held)
+        yield Case(node.name, found, amounts, created[found.pod.key], advice, held, needs_own_room)
+
+
+def _needs_own_room(view: NodeView, amounts: Amounts, *, room: Room) -> bool:
+    if not room.mask:
+        return False
+    beside_old_pod = find_room(view, amounts, but=room.leaving)
+    return bool(beside_old_pod.leaving) or not beside_old_pod.mask
 
 
 def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequence[PodKey]) -> bool:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.explain.evictions import evictions
+from numaplace.core.explain.remedies import ALIGNING_REMEDY
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
 from numaplace.core.model.names import (
@@ -40,7 +41,6 @@ NO_LIMIT = 1 << 60
 MAX_TRIES = 4
 """How many sets of pods to evict the managers check, smallest first."""
 
-ALIGNING_REMEDY = "use an aligning policy or nri.mode: exclusive"
 _NO_EVICTION = "no eviction was found that would help"
 _UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {ALIGNING_REMEDY}"
 

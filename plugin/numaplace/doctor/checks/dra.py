@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from numaplace.api.claims import ClaimsStatus
 from numaplace.config.schema import NriMode
+from numaplace.core.explain.remedies import NRI_FOR_CLAIMS
 from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
@@ -60,8 +61,7 @@ def _drivers(facts: Facts, status: ClaimsStatus) -> Finding:
             "claims-not-aligned",
             "the kubelet assigns CPUs and memory without regard to claimed devices",
             detail,
-            "`numaplace report` lists split containers; nri.mode: exclusive in place of the kubelet's static "
-            "managers aligns them (docs/dra.md)",
+            f"`numaplace report` lists split containers. To align new ones, {NRI_FOR_CLAIMS}",
         )
     if not located:
         return Finding.ok(
