@@ -86,7 +86,7 @@ def test_two_replicas_are_preferred_to_one_job(run, fit):
         ({"deleted": "2026-01-01T00:00:00Z"}, "is still terminating"),
         ({"tolerations": [{"operator": "Exists"}]}, "tolerates a cordon"),
         ({"claims": "nic"}, "has ResourceClaims"),
-        ({"labels": {"leaderworkerset.sigs.k8s.io/name": "x"}}, "belongs to a LeaderWorkerSet"),
+        ({"labels": {"leaderworkerset.sigs.k8s.io/name": "x"}}, "belongs to a gang"),
     ],
 )
 def test_pods_that_are_spared(run, fields, reason):

@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from numaplace.core.scheduling.batch import is_in_gang
 from numaplace.core.scheduling.drain.cluster import CORDON, Cluster, ClusterPod, Owner
 from numaplace.core.scheduling.drain.selectors import exact_selector, matches
 
 STATEFUL_SET = "StatefulSet"
 _REPLICATING_KINDS = ("ReplicaSet", "ReplicationController", STATEFUL_SET)
-_LEADER_WORKER_SET_LABEL = "leaderworkerset.sigs.k8s.io/name"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +76,8 @@ def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterP
     first, replicas = pods[0], cluster.replicas[owner]
     if owner.kind not in _REPLICATING_KINDS:
         yield f"is not a replica: its controller has the kind {owner.kind}"
-    if _LEADER_WORKER_SET_LABEL in first.labels:
-        yield "belongs to a LeaderWorkerSet, whose pods work only together"
+    if is_in_gang(first.labels, has_subdomain=False):
+        yield "belongs to a gang, whose pods work only together"
     if len(replicas) == 1:
         yield "is its service's only replica"
     # This also covers a template with nodeName, whose pods would ignore the cordon.
