@@ -24,13 +24,20 @@ def beside_version(*arguments: str) -> tuple[float, float]:
 
 
 def _cpu_seconds(*arguments: str) -> float:
+    seconds, done = timed_run(*arguments)
+    if done.returncode:
+        raise RuntimeError(f"{arguments}: {done.returncode}: {done.stderr}")
+    return seconds
+
+
+def timed_run(*arguments: str, stdin: str = "") -> tuple[float, subprocess.CompletedProcess[str]]:
+    """Return the CPU seconds and the result of a numaplace command."""
+
     def used() -> float:
         found = resource.getrusage(resource.RUSAGE_CHILDREN)
         return found.ru_utime + found.ru_stime
 
     before = used()
     command = [sys.executable, "-m", "numaplace", *arguments]
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(f"{arguments}: {done.returncode}: {done.stderr}")
-    return used() - before
+    done = subprocess.run(command, check=False, capture_output=True, text=True, input=stdin)
+    return used() - before, done

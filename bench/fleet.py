@@ -5,20 +5,26 @@ from __future__ import annotations
 import json
 import random
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import count, islice
 from pathlib import Path
 from typing import Any
 
-from bench.command import beside_version
-from bench.stats import Row
+from numaplace.cli.cluster_listing import NodeLine, PodLine
+
+from bench.command import beside_version, timed_run
+from bench.stats import Row, middle_round
 
 NODES = 200
 CPUS_PER_NUMA_NODE = 64
 GPUS_PER_NUMA_NODE = 4
 REQUEST = "nvidia.com/gpu=4,cpu=32"
 MAX_RATIO = 6.0
+MAX_PLAN_RATIO, MAX_TENFOLD_RATIO = 1.5, 15.0
+PLAN_ROUNDS = 5
+NODES_OF_A_SERVICE = 10
 GIB = 1 << 30
 
 
@@ -59,9 +65,11 @@ def _pod(name: str, *, cpus: str, devices: list[dict[str, Any]], numa: int = 0) 
 
 
 @contextmanager
-def daemons(count: int) -> Iterator[Mapping[str, str]]:
-    """Serve the pages of so many daemons, each at an address of its own; give their URLs by node."""
-    pages = {f"127.0.1.{number}": json.dumps(page(number)).encode() for number in range(1, count + 1)}
+def daemons(states: Sequence[Mapping[str, Any]]) -> Iterator[Mapping[str, str]]:
+    """Serve these pages, each at an address of its own; give their URLs by node."""
+    pages = {
+        f"127.0.{1 + n // NODES}.{1 + n % NODES}": json.dumps(one).encode() for n, one in enumerate(states)
+    }
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -81,18 +89,85 @@ def daemons(count: int) -> Iterator[Mapping[str, str]]:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
         port = server.server_address[1]
-        yield {f"gpu-{address.rpartition('.')[2]:>03}": f"http://{address}:{port}" for address in pages}
+        yield {f"gpu-{number:04}": f"http://{address}:{port}" for number, address in enumerate(pages)}
     finally:
         server.shutdown()
         server.server_close()
+
+
+@contextmanager
+def fragmented_cluster(nodes: int) -> Iterator[str]:
+    """Serve nodes of which none is empty, and give the input that ``kubectl numaplace fit`` would write."""
+    in_use = (state for state in map(page, count(1)) if any(map(_gpus, state["pods"])))
+    states = list(islice(in_use, nodes))
+    for number, state in enumerate(states):
+        for pod in state["pods"]:
+            pod["name"] += f"-{number}"
+    with daemons(states) as urls:
+        lines = [*(f"{name} {url}" for name, url in urls.items()), "---"]
+        for number, (name, state) in enumerate(zip(urls, states, strict=True)):
+            allocatable = _json({"cpu": "124", "memory": "1Ti", "pods": "110", "nvidia.com/gpu": "8"})
+            lines.append("\t".join(["node", *NodeLine(name, _json({"host": name}), allocatable, "", "")]))
+            lines += (_pod_line(pod, node=name, team=number // NODES_OF_A_SERVICE) for pod in state["pods"])
+        yield "\n".join(lines)
+
+
+def _pod_line(pod: Mapping[str, Any], *, node: str, team: int) -> str:
+    """Make pods with 4 GPUs Jobs, and the others replicas with a spread constraint."""
+    gpus = _gpus(pod)
+    labels = {"app": f"app-{team}-{gpus}"}
+    spread = {"topologyKey": "host", "maxSkew": 5, "whenUnsatisfiable": "DoNotSchedule"}
+    limits = {"nvidia.com/gpu": str(gpus), "cpu": str(8 * gpus or 0.5), "memory": "2Gi"}
+    line = PodLine._make([""] * len(PodLine._fields))._replace(
+        scheduler="default",
+        namespace=pod["namespace"],
+        name=pod["name"],
+        node=node,
+        ready="True",
+        owner=_json({"kind": "Job" if gpus == 4 else "ReplicaSet", "name": labels["app"]}),
+        labels=_json(labels),
+        resources=_json({"limits": limits}),
+        spread=_json([spread | {"labelSelector": {"matchLabels": labels}}]),
+    )
+    return "\t".join(["pod", *line])
+
+
+def _gpus(pod: Mapping[str, Any]) -> int:
+    return sum(held["count"] for held in pod["containers"][0]["devices"])
+
+
+def _json(value: object) -> str:
+    return json.dumps(value, separators=(",", ":"))
+
+
+def _plan_seconds(listing: str) -> float:
+    seconds, done = timed_run("fit", "nvidia.com/gpu=8", "--daemons", "-", stdin=listing)
+    if "kubectl uncordon" not in done.stdout:
+        raise RuntimeError(f"fit printed no plan: {done.stderr or done.stdout}")
+    return seconds
+
+
+def _measure_plans(listed: Path) -> Iterator[Row]:
+    """Alternate the commands, because a virtual machine's speed changes within seconds."""
+    plain, planned, tenfold = [], [], []
+    with fragmented_cluster(NODES) as cluster, fragmented_cluster(10 * NODES) as large_cluster:
+        for _ in range(PLAN_ROUNDS):
+            plain.append(timed_run("fit", REQUEST, "--daemons", str(listed))[0])
+            planned.append(_plan_seconds(cluster))
+            tenfold.append(_plan_seconds(large_cluster))
+    name = f"numaplace fit with a plan over {NODES} nodes: CPU time, beside fit without one"
+    yield Row(name, "s", *middle_round(planned, plain, 50, rounds=PLAN_ROUNDS), max_ratio=MAX_PLAN_RATIO)
+    name = f"numaplace fit with a plan over {10 * NODES} nodes: CPU time, beside {NODES} nodes"
+    yield Row(name, "s", *middle_round(tenfold, planned, 50, rounds=PLAN_ROUNDS), max_ratio=MAX_TENFOLD_RATIO)
 
 
 def measure_fleet(folder: Path) -> Iterator[Row]:
     """Yield the CPU time of the whole command, beside that of ``numaplace version``, which only starts."""
     folder.mkdir(parents=True, exist_ok=True)
     listed = folder / "daemons"
-    with daemons(NODES) as urls:
+    with daemons([page(seed) for seed in range(1, NODES + 1)]) as urls:
         listed.write_text("".join(f"{name} {url}\n" for name, url in urls.items()))
         value, reference = beside_version("fit", REQUEST, "--daemons", str(listed))
-    name = f"numaplace fit over {NODES} nodes: CPU time, beside numaplace version"
-    yield Row(name, "s", value, reference, max_ratio=MAX_RATIO)
+        name = f"numaplace fit over {NODES} nodes: CPU time, beside numaplace version"
+        yield Row(name, "s", value, reference, max_ratio=MAX_RATIO)
+        yield from _measure_plans(listed)
