@@ -18,8 +18,9 @@ REMEDY = f"""\
   spec:
     topologySpreadConstraints:
       - topologyKey: kubernetes.io/hostname
-        maxSkew: 1
+        maxSkew: 5  # half of the replicas, rounded up: 5 for 10, 1 for 2
         whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor
         labelSelector: {{matchLabels: {{app: NAME}}}}
         matchLabelKeys: [pod-template-hash]"""
 
@@ -60,6 +61,10 @@ class ReplicaNodes:
             f"Only replicas keep {counted(len(self.names), 'node')} from being empty for large pods: "
             f"{listed(self.names)}. They use {self.used_gpus} of {self.gpus} GPUs there "
             f"(namespaces: {listed(sorted(self.namespaces))}).\n"
-            "The goal pack leaves replicas spread. To pack a service and keep its replicas on distinct "
-            f"nodes, add this to its pod template (docs/scheduler.md):\n{REMEDY}"
+            "The goal pack leaves replicas spread. To free one node now, run kubectl numaplace fit with "
+            "the large pod's request.\n"
+            f"To pack a service, add this to its pod template (docs/scheduler.md):\n{REMEDY}\n"
+            "A node's failure can then take half of the replicas, and a replica stays Pending if each node "
+            "with room has that many. If the GPU nodes are in several zones, repeat the constraint with "
+            "topologyKey: topology.kubernetes.io/zone."
         )
