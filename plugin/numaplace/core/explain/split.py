@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Collection
 from itertools import combinations
 
-from numaplace.core.model.mask import mask_of, union_of
+from numaplace.core.model.mask import mask_of, union_of, width
 from numaplace.core.model.names import CPU, ResourceName, is_memory
 from numaplace.core.model.text import listed
 from numaplace.core.placement.text import numa_text
@@ -22,8 +22,22 @@ from numaplace.core.state.snapshot import Snapshot
 MAX_NODES_SHOWN = 8
 
 
-def split_text(split: Misaligned, snapshot: Snapshot, *, ours: Collection[ResourceName]) -> str:
-    """Return the cause and the remedy. ``ours`` are the resources that numaplace assigns, CPUs included."""
+def split_text(
+    split: Misaligned,
+    snapshot: Snapshot,
+    *,
+    ours: Collection[ResourceName],
+    claimed: Collection[ResourceName] = (),
+) -> str:
+    """Return the cause and the remedy.
+
+    ``ours`` are the resources that numaplace assigns, CPUs included. The ``claimed`` ones come through DRA.
+    """
+    if scattered := _split_alone(split, snapshot, claimed):
+        return (
+            f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. "
+            "Remedy: request them with a claim that has a constraint on the NUMA node (docs/dra.md)"
+        )
     room = _Room(split, snapshot)
     # ``misaligned_in`` has walked these sets too, so their number is within its limit.
     masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
@@ -53,6 +67,15 @@ def split_text(split: Misaligned, snapshot: Snapshot, *, ours: Collection[Resour
         f"{cause} it was not chosen, for the reasons that follow. "
         "Remedy: recreate the pod; if it is split again, run kubectl numaplace doctor"
     )
+
+
+def _split_alone(
+    split: Misaligned, snapshot: Snapshot, resources: Collection[ResourceName]
+) -> list[ResourceName]:
+    """Return the container's ``resources``, if they alone take more NUMA nodes than it needs."""
+    held = [(name, mask) for name, mask, _ in snapshot.held(split.container) if name in resources]
+    is_too_wide = width(union_of(mask for _, mask in held)) > split.needed
+    return sorted({name for name, _ in held}) if is_too_wide else []
 
 
 class _Room:

@@ -40,29 +40,31 @@ class PlacedPodsLog:
         complete: Collection[PodKey],
         known: Collection[PodKey],
         now_seconds: float,
+        claiming: Collection[PodKey] = (),
     ) -> tuple[PlacedPodsLog, tuple[PodUse, ...]]:
-        """Return the next log and the pods that have settled; a pod that is not ``known`` yet has to wait."""
+        """Return the next log and the pods that have settled; a pod that is not ``known`` yet has to wait.
+
+        ``claiming`` pods have devices through DRA. Those can become known after the List that shows the pod.
+        """
         first, before = self._seen is None, self._seen or {}
         seen = {key: before[key] for key in before.keys() & change.entries.keys() - change.pods.changed}
         for key in change.pods.changed:
-            entry = _next(before.get(key), change.entries[key][-1], now_seconds=now_seconds, reported=first)
-            if entry is not None:
-                seen[key] = entry
+            seen[key] = _next(
+                before.get(key), change.entries[key][-1], now_seconds=now_seconds, reported=first
+            )
         settled = []
         for key, entry in seen.items():
             due = key in complete or now_seconds - entry.since_seconds >= SETTLED_SECONDS
-            if not entry.reported and due and key in known:
+            if not entry.reported and due and key in known and (entry.holding or key in claiming):
                 settled.append(change.entries[key][-1])
                 seen[key] = replace(entry, reported=True)
         return PlacedPodsLog(seen), tuple(sorted(settled, key=lambda pod: pod.key))
 
 
-def _next(before: _Seen | None, pod: PodUse, *, now_seconds: float, reported: bool) -> _Seen | None:
+def _next(before: _Seen | None, pod: PodUse, *, now_seconds: float, reported: bool) -> _Seen:
     holding = frozenset(
         (one.name, block.resource, frozenset(block.ids)) for one in pod.containers for block in one.devices
     )
-    if not holding:
-        return None
     if before is not None and before.holding == holding:
         return before
     return _Seen(holding, now_seconds, reported)

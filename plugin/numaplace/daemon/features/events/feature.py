@@ -43,8 +43,13 @@ class EventsFeature(Feature):
     def after_list(self, state: NodeState) -> None:
         services = self.services
         config, specs = services.config(), services.pods.specs.pods
+        claiming = {key for key, pod in state.claims.pods.items() if pod.containers and not pod.problem}
         self._placed, placed = self._placed.after_list(
-            state.listed, complete=state.complete, known=specs, now_seconds=services.clock()
+            state.listed,
+            complete=state.complete,
+            known=specs,
+            claiming=claiming,
+            now_seconds=services.clock(),
         )
         ours = set(services.resources.topologies)
         observes = not (ours or config.has_relay)
@@ -63,6 +68,7 @@ class EventsFeature(Feature):
                     pod,
                     spec,
                     ours=ours,
+                    claimed=state.claims.devices.keys() - ours,
                     snapshot=snapshot,
                     answers=self._answers,
                     steered=self._steering.effect_text,

@@ -64,11 +64,14 @@ def notes_of(
     steered: Steered,
     pairs_of: PairsOf,
     splits: Iterable[Misaligned],
+    claimed: Collection[ResourceName] = (),
 ) -> Iterator[Note]:
     """Yield an Event for each container with devices of ``ours``, and for each split one with any devices."""
     by_container = {split.container.name: split for split in splits}
     for container in use.containers:
-        blocks, split = _blocks(container), by_container.get(container.name)
+        split = by_container.get(container.name)
+        # A split container also has its devices of the ``claimed`` resources, which come through DRA.
+        blocks = _blocks(split.container if split else container)
         own = [block for block in blocks if block.resource in ours]
         if not (own or (split and blocks)):
             continue
@@ -79,7 +82,7 @@ def notes_of(
         if split:
             # A long message is cut at its end, so the remedy goes before the devices' ids.
             extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
-            sentences = [extent, split_text(split, snapshot, ours=ours), *sentences]
+            sentences = [extent, split_text(split, snapshot, ours=ours, claimed=claimed), *sentences]
         yield Note(
             namespace=use.namespace,
             pod=use.name,
