@@ -9,11 +9,9 @@ from core.scheduling.labelled_nodes import GPU, devices, pod, view
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import locate
 from numaplace.core.model.pod import Container, Pod
-from numaplace.core.model.podresources import Allocatable
-from numaplace.core.model.topology import NumaTopology
 from numaplace.core.scheduling.room import Arrival
 from numaplace.core.scheduling.waiting import kept_together, outlook_of
-from numaplace.core.state.view import AlignmentPolicy, NodeView
+from numaplace.core.state.view import AlignmentPolicy
 from numaplace.core.topology_manager.options import PolicyName
 
 NIC = "intel.com/sriov_vf"
@@ -78,13 +76,9 @@ def test_a_pod_does_not_wait_for_nics_that_follow_its_gpus():
     assert judged(one, view((3, 3), hardware=hardware)) == "waits"
 
 
-def test_best_effort_does_not_deliver_resources_of_different_widths():
-    nodes = [(node,) for node in range(4)]
-    hardware = {GPU: devices(2, nodes), NIC: devices(2, nodes)}
-    node = NodeView.of(NumaTopology((0, 1, 2, 3)), Allocatable(), devices=hardware)
-    arrivals = [Arrival(pod(1, name=f"on-{one}"), one) for one in nodes]
-    assert judged(pod(4), node, "best-effort", arrivals=arrivals) == "waits"
-    assert judged(pod_of({GPU: 4, NIC: 1}), node, "best-effort", arrivals=arrivals) == "cannot"
+def test_an_earlier_container_takes_the_smaller_of_unequal_numa_nodes():
+    three_and_one = {GPU: devices(1, nodes=((0,), (0,), (0,), (1,)))}
+    assert judged(pod_of({GPU: 1}, {GPU: 2}), view((1, 0), hardware=three_and_one)) == "starts"
 
 
 def test_a_pod_on_its_way_may_take_any_numa_node_unless_it_has_a_plan():

@@ -90,14 +90,14 @@ class Room:
                     planned.update(nodes_of(mask))
         missing = +missing
         order = sorted(
-            self.nodes, key=lambda node: (node not in planned, *self._rank(missing, node, pack=pack))
+            self.nodes, key=lambda node: (node not in planned, *self.rank(missing, node, pack=pack))
         )
         for name, amount in missing.items():
             taken = self.stocks[name].take(amount, order)
             if name in self.links:
                 self.links[name].take(taken)
 
-    def _rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, int, float]:
+    def rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, int, float]:
         """Order the NUMA nodes that fit by the strategy, and then the others from the emptiest."""
         stocks = [self.stocks[name] for name in request]
         fits = all(self.stocks[name].on(node) >= amount for name, amount in request.items())

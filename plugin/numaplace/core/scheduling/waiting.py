@@ -7,27 +7,30 @@ is free: for each of its resources, the NUMA nodes from which it may come withou
 For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
 1 + 1 are free. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
 
-Only the resources count that the node would really take from a free layout. Under ``best-effort`` the
-Topology Manager does that for all of them. Under ``none``, only numaplace does, for those that it assigns.
+Only the resources count that the node would really take from a free layout: under ``none``, those that
+numaplace assigns. Under ``best-effort``, ``core.scheduling.hinted_outlook`` asks the model of the kubelet
+instead. The counts stand in where that has no answer, with all resources.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import combinations
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.known_plugin import Choice
 from numaplace.core.model.located import NOT_LOCATED, kind_of, kinds_of
 from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import Amounts, ResourceName, is_memory
+from numaplace.core.model.names import MARKER, Amounts, ResourceName, is_memory
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.text import listed
 from numaplace.core.scheduling.room import Arrival, Room
-from numaplace.core.state.claims import NO_CLAIMS
+from numaplace.core.state.claims import NO_CLAIMS, Claims
 from numaplace.core.state.misaligned import least_width
+from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
@@ -67,7 +70,9 @@ def outlook_of(
     """Judge the pod after the ``arrivals``. ``assigned`` are the resources that are ``kept_together``."""
     if view.policy and view.policy.name in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE):
         return Outlook()  # These policies reject a pod instead of splitting it.
-    empty = _Space(NodeView.of(view.topology, view.allocatable, devices=view.devices, located=view.located))
+    empty = _Space(emptied(view))
+    if has_best_effort_kubelet(view):
+        assigned = empty.room.stocks
     rule = _Rule(view, {*assigned, *(empty.room.compute if view.nri else ())})
     requests = dict(_requests(pod, empty.room.stocks))
     if len(requests) > MAX_CONTAINERS:
@@ -80,6 +85,52 @@ def outlook_of(
         if container := _Space(view, arrivals, pack=arrivals_pack).first_split(needs, pack=pack):
             return Outlook(split=container)
     return Outlook(obstacle=next((need.obstacle for need in needs if need.obstacle), ""))
+
+
+def claimed_outlook(pod: Pod, view: NodeView, claims: Claims) -> Outlook | None:
+    """Return the obstacle if a container can be split, and DRA provides one of its extended resources.
+
+    The scheduler has allocated those devices before the binding, and a denial does not release them.
+    """
+    claimed = {name for name in claims.devices if not _is_located(view.snapshot, name)}
+    if claimed.isdisjoint(pod.effective_limits):
+        return None
+    widths = needed_widths(pod, claims.counted_in(view.snapshot))
+    for container, amounts in _requests(pod, claimed):
+        if container in widths:
+            return Outlook(obstacle=f"the scheduler chooses its {listed(sorted(amounts))} through DRA")
+    return None
+
+
+def has_best_effort_kubelet(view: NodeView) -> bool:
+    """Under NRI, the view has numaplace's own policy instead."""
+    return not view.nri and view.policy is not None and view.policy.name is PolicyName.BEST_EFFORT
+
+
+def emptied(view: NodeView) -> NodeView:
+    return NodeView.of(view.topology, view.allocatable, devices=view.devices, located=view.located)
+
+
+def needed_widths(pod: Pod, snapshot: Snapshot) -> dict[str, int]:
+    """Return the containers that can be split, each with the number of NUMA nodes that suffices.
+
+    A pod beyond ``MAX_CONTAINERS`` has none, and ``outlook_of`` reports it.
+    """
+    located = [name for name in snapshot.tallies if _is_located(snapshot, name)]
+    requests = list(_requests(pod, located))
+    if len(requests) > MAX_CONTAINERS:
+        return {}
+    return {container: size for container, amounts in requests if (size := _width(snapshot, amounts))}
+
+
+def _is_located(snapshot: Snapshot, resource: ResourceName) -> bool:
+    return resource != MARKER and bool(snapshot.usage(resource, snapshot.topology.mask).allocatable)
+
+
+def _width(snapshot: Snapshot, amounts: Amounts) -> int:
+    """Return the number of NUMA nodes that suffices; 0 if the request cannot take more than that."""
+    can_be_divided = sum(amounts.values()) > 1
+    return least_width(snapshot, amounts, below=len(snapshot.topology.nodes)) if can_be_divided else 0
 
 
 def _requests(pod: Pod, located: Collection[ResourceName]) -> Iterator[tuple[str, Amounts]]:
@@ -107,28 +158,16 @@ class _Rule:
         self._snapshot, self._nodes = view.snapshot, view.topology.nodes
         self._kinds = kinds_of(view.located)
         self._assigned = assigned
-        self._kubelet_aligns = not view.nri and bool(view.policy and view.policy.name is not PolicyName.NONE)
 
     def need_of(self, container: str, amounts: Amounts) -> _Need:
-        if not (size := self._width(amounts)):
+        if not _width(self._snapshot, amounts):
             return _Need(container, amounts)
-        if self._kubelet_aligns:
-            # Hints of different widths merge to one that is not preferred, and that may hold too little.
-            if any(least_width(self._snapshot, {name: n}, below=size) for name, n in amounts.items()):
-                obstacle = f"the policy best-effort prefers no NUMA nodes for all of container {container}"
-                return _Need(container, amounts, obstacle=obstacle)
-            return _Need(container, amounts, tuple(self._narrowest(amounts)))
         ours = {name: n for name, n in amounts.items() if name in self._assigned}
-        if not self._width(ours):
+        if not _width(self._snapshot, ours):
             others = listed(sorted(amounts.keys() - ours.keys()))
             obstacle = f"neither numaplace nor the Topology Manager aligns {others} on the node"
             return _Need(container, amounts, obstacle=obstacle)
         return _Need(container, amounts, (*self._narrowest(ours), *self._with_following_nics(ours)))
-
-    def _width(self, amounts: Amounts) -> int:
-        """Return the number of NUMA nodes that suffices; 0 if the request cannot take more than that."""
-        can_be_divided = sum(amounts.values()) > 1
-        return least_width(self._snapshot, amounts, below=len(self._nodes)) if can_be_divided else 0
 
     def _narrowest(self, amounts: Amounts) -> Iterator[_Layout]:
         size = least_width(self._snapshot, amounts, below=len(self._nodes))
@@ -168,7 +207,7 @@ class _Space:
             free = [layout for layout in layouts if self._holds(layout, need.amounts)]
             if need.layouts and not free:
                 return need.container
-            free.sort(key=self._spare, reverse=not pack)
+            free.sort(key=partial(self._rank, amounts=need.amounts, pack=pack))
             self._take(free[0] if free else {}, need.amounts)
         return ""
 
@@ -188,9 +227,10 @@ class _Space:
             return mask in self._memory_groups
         return len(nodes) == 1 or self.room.with_pinned_memory.isdisjoint(nodes)
 
-    def _spare(self, layout: _Layout) -> float:
-        stocks = ((self.room.stocks[name], node) for name, nodes in layout.items() for node in nodes)
-        return sum(stock.free[node] / (stock.capacity[node] or 1) for stock, node in stocks)
+    def _rank(self, layout: _Layout, amounts: Amounts, *, pack: bool) -> list[tuple[bool, int, float]]:
+        """Order the layouts as the strategy orders their NUMA nodes."""
+        request = {name: amounts[name] for name in layout}
+        return sorted(self.room.rank(request, node, pack=pack) for node in set().union(*layout.values()))
 
     def _take(self, layout: _Layout, amounts: Amounts) -> None:
         for name in amounts.keys() & self.room.stocks.keys():

@@ -9,6 +9,7 @@ import random
 import pytest
 from cluster_site import env_of, known
 from daemon_site import GPU, SOURCES, VF, pod, until
+from dra_objects import NUMA, claim, device_class, entry, resource_slice
 from gated_site import bound, box, gated, spec
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.topology_manager.options import PolicyName
@@ -54,6 +55,16 @@ async def test_pods_of_a_burst_are_not_promised_the_same_room(root, policy, monk
         assert sorted(one["verdict"] for one in responses) == ["allow", "split"]
 
 
+@pytest.mark.parametrize("policy", LENIENT)
+async def test_a_pod_whose_binding_is_repeated_is_not_its_own_rival(root, policy, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.arrivals.BINDING_SECONDS", 1000)
+    site = gpu_site(root, policy=policy, managers=False)
+    async with gated(site, steering={"mode": "off"}) as served:
+        await site.kubelet.admit(pod("running", {GPU: 2}))
+        responses = [await turn(served, pod(name, {GPU: 3}), **HOLD) for name in ("x", "x", "y")]
+        assert [one["verdict"] for one in responses] == ["allow", "allow", "split"]
+
+
 async def test_a_new_daemon_does_not_release_a_pod_before_it_can_have_attached(root, monkeypatch):
     monkeypatch.setattr(waits, "STARTING_SECONDS", 1000)
     site, one = steering_site(root, policy=PolicyName.NONE, managers=False), pod("p", {VF: 2})
@@ -91,3 +102,35 @@ async def test_a_label_that_cannot_act_gives_an_event_and_reaches_doctor(root, a
         assert told == [("gang", "NUMAWaitIgnored"), ("typo", "NUMAWaitIgnored")]
         assert (await page("/steering"))["gate"]["ignoredWaits"] == ["default/typo (it is invalid)"]
         assert (await page("/state"))["podsWait"]
+
+
+async def test_a_pod_whose_gpus_come_from_dra_is_told_that_it_cannot_wait_and_is_split(
+    root, api, monkeypatch
+):
+    monkeypatch.setattr(waits, "STARTING_SECONDS", 0)
+    api.put(resource_slice([entry(f"gpu-{n}", {NUMA: n // 4}) for n in range(8)]))
+    api.put(device_class(GPU))
+    site = steering_site(root, policy=PolicyName.NONE, managers=False)
+    async with gated(site, env=env_of(site, api), resources=[{"name": VF, **SOURCES[VF]}]) as served:
+        await until(lambda: GPU in served.node.services.state.now.claims.devices)
+        for name, gpus, alignment in (("one", "gpu-0", "now"), ("two", "gpu-3 gpu-4", "never")):
+            one = pod(name, {GPU: len(gpus.split())})
+            # The gate's copy of a new pod may lack the claim.
+            for wait in ({"hold": True}, {"exempt": "it has a claim"}):
+                response = await turn(served, one, alignmentWait=wait)
+                assert (response["verdict"], response["alignment"]) == ("allow", alignment)
+            api.put(claim(name, {"gpu": gpus}))
+            mappings = [{"containerName": "main", "requestName": "gpu"}]
+            status = {"extendedResourceClaimStatus": {"resourceClaimName": name, "requestMappings": mappings}}
+            api.put(manifest(one) | bound(manifest(one)) | {"status": status})
+            await site.kubelet.admit(pod(name, {}))
+
+        async def has_both_events():
+            served.clock.skip(1)
+            await served.poller.live(timeout_seconds=20)
+            return len(api.events) >= 2
+
+        await until(has_both_events)
+    told = [(event["involvedObject"]["name"], event["reason"]) for event in api.events.values()]
+    assert told == [("two", "NUMAWaitIgnored"), ("two", "NUMASplit")]
+    assert all("through DRA" in event["message"] for event in api.events.values())

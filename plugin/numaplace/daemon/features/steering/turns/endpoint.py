@@ -111,7 +111,7 @@ class TurnEndpoint:
         """Take a turn, unless the pod has to wait for alignment."""
         waits, clock, judged = self.waits(), asyncio.get_running_loop().time, TurnResponse()
         if wait is not None:
-            judged = await waits.judge(pod, wait, seconds=deadline - clock(), check=check)
+            judged = await waits.judge(pod, wait, turns=turns, seconds=deadline - clock(), check=check)
             if judged.verdict != Verdict.ALLOW:
                 return judged
         if not check:

@@ -20,6 +20,7 @@ from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.advance import OUT_OF_TIME
+from numaplace.core.steering.rehearsal import Rehearsal
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyName
@@ -68,6 +69,16 @@ class Planner:
         started = context.kubelet_started_seconds()
         return known_state(
             self.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
+        )
+
+    def rehearsal(self) -> Rehearsal | None:
+        """Return the inputs for plans by the latest List; ``None`` if the managers' state is unknown."""
+        state, clock = self.listed_state(), self._context.clock
+        if isinstance(state, StateUnknown):
+            return None
+        until_seconds, choice = clock() + self._context.times.plan_seconds, self._controller.settings.choice
+        return Rehearsal(
+            self.model, state, choice, off=self.off(), should_stop=lambda: clock() > until_seconds
         )
 
     async def plan(

@@ -21,6 +21,7 @@ from numaplace.core.steering.decision import Decided, Reason, Refusal, WithoutSt
 from numaplace.core.steering.preconditions import node_refusal
 from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.advance import NO_PREDICTION
+from numaplace.core.steering.rehearsal import Rehearsal
 from numaplace.core.steering.turn import Turn
 from numaplace.daemon.features.steering.effects import Granted
 from numaplace.daemon.features.steering.mode import Controller, Mode
@@ -57,6 +58,9 @@ class Turns(Mode):
                 self._unfollowed_at = self._context.clock()
             return response_of(m.Verdict(unsteered))
         return response_of(await (self._check if check else self._queued)(pod, wait_seconds))
+
+    def rehearsal(self) -> Rehearsal | None:
+        return self._planner.rehearsal()
 
     def _needs_no_turn(self, pod: Pod) -> Turn | None:
         """Return the result if the pod can be neither steered nor rejected, and affects no other plan."""

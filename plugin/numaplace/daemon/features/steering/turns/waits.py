@@ -5,20 +5,38 @@ The gate reads the label, and decides whether the pod may be held (``gate.waitin
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
+from functools import partial
+
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.turn import WAIT_LABEL, Alignment, AlignmentWait, TurnResponse, Verdict
 from numaplace.config.placement import placement_settings
-from numaplace.core.model.names import PodKey, Strategy
+from numaplace.core.model.names import PodKey, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodUid
-from numaplace.core.scheduling.waiting import Outlook, kept_together, outlook_of
+from numaplace.core.scheduling.hinted_outlook import hinted_outlook
+from numaplace.core.scheduling.room import Arrival
+from numaplace.core.scheduling.waiting import (
+    Outlook,
+    claimed_outlook,
+    has_best_effort_kubelet,
+    kept_together,
+    needed_widths,
+    outlook_of,
+)
+from numaplace.core.state.view import NodeView
 from numaplace.daemon.arrivals import Arrivals
 from numaplace.daemon.feature import NodeServices
+from numaplace.daemon.features.steering.turns.turns import Turns
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.recent import Recent
+from numaplace.util.threads import in_thread
 
 IGNORED = "NUMAWaitIgnored"
 STARTING_SECONDS = 10.0
 """A daemon that has just begun to serve may not have attached to the plugins yet."""
+MODEL_SHARE = 0.5
+"""The part of a request's time for the model of the kubelet. The rest is for the pod's turn."""
 
 
 class Waits:
@@ -29,6 +47,7 @@ class Waits:
         self._ignored = Recent[PodKey, tuple[PodUid, str]](limit=256)
         self.arrivals = Arrivals(services.clock)
         self.in_use = False
+        self._planning = asyncio.Lock()
         self._started_at = services.clock()
 
     @property
@@ -41,14 +60,16 @@ class Waits:
             if key in pods and pods[key].uid == uid
         )
 
-    async def judge(self, pod: Pod, wait: AlignmentWait, *, seconds: float, check: bool) -> TurnResponse:
+    async def judge(
+        self, pod: Pod, wait: AlignmentWait, *, turns: Turns, seconds: float, check: bool
+    ) -> TurnResponse:
         """Return the ``alignment``, with the verdict ``allow`` unless the pod is to be held."""
         self.in_use = True
         if wait.invalid:
             self._report(pod, wait.invalid)
         if not (wait.hold or wait.exempt):
             return TurnResponse()
-        outlook = await self._outlook(pod, seconds)
+        outlook = await self._outlook(pod, turns, seconds=seconds)
         if outlook is None:
             verdict = Verdict.UNAVAILABLE if wait.hold else Verdict.ALLOW
             return TurnResponse(verdict, cause="the kubelet does not report which resources are free")
@@ -63,8 +84,10 @@ class Waits:
             self._report(pod, outlook.obstacle or wait.exempt)
         return TurnResponse(alignment=Alignment.LATER if outlook.split else Alignment.NEVER)
 
-    async def _outlook(self, pod: Pod, seconds: float) -> Outlook | None:
-        services, config = self._services, self._services.config()
+    async def _outlook(self, pod: Pod, turns: Turns, *, seconds: float) -> Outlook | None:
+        """Judge the pod beside all ``arrivals`` so far. The caller adds it to them before its next await."""
+        services = self._services
+        model_deadline = asyncio.get_running_loop().time() + seconds * MODEL_SHARE
         try:
             # The scheduler retries as soon as a pod has ended, which the last List may not show.
             await services.poller.live(timeout_seconds=seconds)
@@ -72,15 +95,38 @@ class Waits:
             return None
         if (view := services.view()) is None:
             return None
-        arrivals = self.arrivals.current(services.state.now, services.pods.announced)
-        relayed = placement_settings(config).vendor_chooses
-        return outlook_of(
-            pod,
-            view,
-            arrivals=[one for one in arrivals if one.pod.uid != pod.uid],
-            assigned=kept_together(services.resources.topologies, view, vendor_chooses=relayed),
-            pack=config.strategy is not Strategy.LEAST_ALLOCATED,
-        )
+        if outlook := claimed_outlook(pod, view, services.state.now.claims):
+            return outlook
+        if has_best_effort_kubelet(view) and needed_widths(pod, view.snapshot):
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(model_deadline), self._planning:
+                    if outlook := await self._hinted_outlook(pod, turns):
+                        return outlook
+            view = services.view() or view
+        pack = services.config().strategy is not Strategy.LEAST_ALLOCATED
+        return outlook_of(pod, view, arrivals=self._rivals(pod), assigned=self._assigned(view), pack=pack)
+
+    async def _hinted_outlook(self, pod: Pod, turns: Turns) -> Outlook | None:
+        """Ask the model of the kubelet in a thread, and again if a pod may have taken the room meanwhile."""
+        while (view := self._services.view()) and (rehearsal := turns.rehearsal()):
+            rivals = self._rivals(pod)
+            judge = partial(
+                hinted_outlook, pod, view, predictor=rehearsal, arrivals=rivals, assigned=self._assigned(view)
+            )
+            outlook = await in_thread(judge, name="outlook")
+            counted = {one.pod.uid for one in rivals}
+            if outlook != Outlook() or all(one.pod.uid in counted for one in self._rivals(pod)):
+                return outlook
+        return None
+
+    def _rivals(self, pod: Pod) -> list[Arrival]:
+        """Return the other pods on their way. The pod itself is an arrival if its last binding has failed."""
+        arrivals = self.arrivals.current(self._services.state.now, self._services.pods.announced)
+        return [one for one in arrivals if one.pod.uid != pod.uid]
+
+    def _assigned(self, view: NodeView) -> set[ResourceName]:
+        relayed = placement_settings(self._services.config()).vendor_chooses
+        return kept_together(self._services.resources.topologies, view, vendor_chooses=relayed)
 
     def _report(self, pod: Pod, cause: str) -> None:
         entry = (pod.uid, cut(cause, 300))

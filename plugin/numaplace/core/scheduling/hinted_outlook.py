@@ -1,0 +1,105 @@
+"""Whether a pod gains by waiting under ``best-effort``, where the kubelet chooses its NUMA nodes.
+
+Free amounts do not tell that. With 1 + 2 free GPUs, a container with 2 GPUs fits NUMA node 1. But if an init
+container has taken an exclusive CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split.
+So the pod's turn is planned, and each container is judged by its hint. A container is *loose* unless its hint
+is preferred, and has no more NUMA nodes than the container needs.
+
+A pod with a loose container waits only if the plan for the empty node has none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Protocol
+
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.mask import width
+from numaplace.core.model.names import ResourceName
+from numaplace.core.model.pod import Pod
+from numaplace.core.prediction.state import Unseen
+from numaplace.core.prediction.whole_pod import PodPrediction
+from numaplace.core.scheduling.room import Arrival, Room
+from numaplace.core.scheduling.waiting import Outlook, emptied, needed_widths
+from numaplace.core.state.claims import NO_CLAIMS
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.view import NodeView
+
+_WHOLE_POD = ""
+"""The key of the one decision under the scope ``pod``."""
+
+
+class Predictor(Protocol):
+    """Returns the kubelet's result for a pod, or ``None`` if it is unknown (``core.steering.rehearsal``)."""
+
+    def predict_after(self, pod: Pod, taken: Iterable[Unseen]) -> PodPrediction | None:
+        """On the present node, without the amounts that are ``taken``."""
+
+    def predict_alone(self, pod: Pod, empty: Snapshot) -> PodPrediction | None:
+        """On the node without other pods."""
+
+
+def hinted_outlook(
+    pod: Pod,
+    view: NodeView,
+    *,
+    predictor: Predictor,
+    arrivals: Sequence[Arrival],
+    assigned: Collection[ResourceName],
+) -> Outlook | None:
+    """Judge the pod after the ``arrivals``. Return ``None`` if the hints are unknown, or do not decide.
+
+    ``assigned`` are the resources that are ``kept_together``.
+    """
+    widths = needed_widths(pod, view.snapshot)
+    for taken in _taken_by(arrivals, view):
+        prediction = predictor.predict_after(pod, taken)
+        if prediction is None or _leaves_the_choice(prediction, pod, view=view, assigned=assigned):
+            return None
+        if container := _first_loose(prediction, widths):
+            break
+    else:
+        return Outlook()
+    if (at_best := predictor.predict_alone(pod, emptied(view).snapshot)) is None:
+        return None
+    if always := _first_loose(at_best, widths):
+        return Outlook(obstacle=f"the kubelet may split container {always} even without other pods")
+    return Outlook(split=container)
+
+
+def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unseen]]:
+    """Yield both extremes, because the NUMA node of an arrival without a plan is unknown."""
+    if not arrivals:
+        yield []
+        return
+    before = Room(view, NO_CLAIMS)
+    for pack in (True, False):
+        yield [
+            Unseen(name, 1 << numa, most=amount, least=amount)
+            for name, stock in Room(view, NO_CLAIMS, arrivals=arrivals, pack=pack).stocks.items()
+            for numa, free in stock.free.items()
+            if (amount := before.stocks[name].free[numa] - free) > 0
+        ]
+
+
+def _leaves_the_choice(
+    prediction: PodPrediction, pod: Pod, *, view: NodeView, assigned: Collection[ResourceName]
+) -> bool:
+    """Return whether the pod's one hint has all NUMA nodes, so that numaplace chooses as under ``none``.
+
+    That can align two containers with 3 GPUs each, although no NUMA node holds the pod.
+    """
+    hint, everywhere = prediction.units.get(_WHOLE_POD), view.topology.mask
+    if hint is None or hint.mask != everywhere:
+        return False
+    located = (name for name in amounts_of(pod, None) if view.snapshot.usage(name, everywhere).allocatable)
+    return all(name in assigned for name in located)
+
+
+def _first_loose(prediction: PodPrediction, widths: Mapping[str, int]) -> str:
+    """Return a loose container, or an empty string. The containers after a rejected one have no hint."""
+    for container, needed in widths.items():
+        hint = prediction.units.get(container) or prediction.units.get(_WHOLE_POD)
+        if hint is not None and not (hint.preferred and width(hint.mask or 0) <= needed):
+            return container
+    return ""

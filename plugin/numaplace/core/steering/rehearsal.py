@@ -1,0 +1,45 @@
+"""Predicts a pod's admission with its steering, on any state of the node, without starting a turn."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from numaplace.core.model.pod import Pod
+from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.prediction.state import ManagersState, StateUnknown, Unseen
+from numaplace.core.prediction.unseen import with_unseen
+from numaplace.core.prediction.whole_pod import PodPrediction
+from numaplace.core.state.attribution import NO_SPECS
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.turn import plan_turn
+
+
+@dataclass(frozen=True, slots=True)
+class Rehearsal:
+    """The arguments with which ``plan_turn`` would plan the next pod."""
+
+    node: KubeletModel
+    state: ManagersState
+    settings: PlacementSettings
+    off: Refusal | None = None
+    should_stop: Callable[[], bool] = lambda: False
+
+    def predict_after(self, pod: Pod, taken: Iterable[Unseen]) -> PodPrediction | None:
+        return self._predict(pod, with_unseen(self.node, self.state, taken))
+
+    def predict_alone(self, pod: Pod, empty: Snapshot) -> PodPrediction | None:
+        return self._predict(pod, known_state(self.node, empty, specs=NO_SPECS, unlisted={}))
+
+    def _predict(self, pod: Pod, state: ManagersState | StateUnknown) -> PodPrediction | None:
+        plan = partial(plan_turn, self.node, pod=pod, settings=self.settings, should_stop=self.should_stop)
+        turn = plan(state, off=self.off)
+        if turn.prediction is None and isinstance(state, ManagersState) and state.unseen:
+            # The result depends on what other pods' init containers hold, so the pod is not steered.
+            # As for a rejection, only the certain part of that counts against the pod.
+            turn = plan(replace(state, unseen=()), off=Refusal(Reason.UNSEEN))
+        return turn.prediction
