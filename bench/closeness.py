@@ -35,6 +35,7 @@ from numaplace.daemon.preference.request import PreferredRequest
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
 
+from bench.machine import distances_from
 from bench.stats import Row, middle_round
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("nvidia.com/rdma_vf")
@@ -121,11 +122,17 @@ class _Node:
                    VF: [_device(VF, number, one, numa_nodes) for number in range(SWITCHES)
                         for one in range(VFS_PER_NIC)]}  # fmt: skip
         self._index = {name: index_devices(found) for name, found in devices.items()}
-        self._state = NodeStateHolder(NumaTopology(tuple(range(numa_nodes))), clock=self._clock)
+        ids = tuple(range(numa_nodes))
+        distances = {node: dict(enumerate(distances_from(node, numa_nodes))) for node in ids}
+        self._state = NodeStateHolder(NumaTopology(ids, distances=distances), clock=self._clock)
         for name, found in devices.items():
             self._state.set_devices(name, found)
         settings = PlacementSettings(
-            strategy=Strategy.MOST_ALLOCATED, deadline_seconds=10.0, follow_cpus=False, closeness=closeness
+            strategy=Strategy.MOST_ALLOCATED,
+            prefer_closest=True,
+            deadline_seconds=10.0,
+            follow_cpus=False,
+            closeness=closeness,
         )
         self._served = {name: _Served(Resource(index, settings)) for name, index in self._index.items()}
         self._decider = Decider(

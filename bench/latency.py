@@ -19,7 +19,7 @@ import yaml
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
 
-from bench.machine import RESOURCE, Machine, Request
+from bench.machine import RESOURCE, Machine, Request, distances_from
 from bench.parts import KUBELET_DIAL_OPTIONS, Child, Daemon, PodResources, channel
 from bench.stats import Row, middle_round
 from tests.doubles.host import FakeHost
@@ -210,12 +210,18 @@ def _peers(
 def _config(request: Request, folder: Path) -> dict[str, object]:
     host = FakeHost(folder / "host")
     for node in range(request.nodes):
-        host.numa_node(node, cpus=f"{node * 32}-{node * 32 + 31}", memory_bytes=128 << 30)
+        host.numa_node(
+            node,
+            cpus=f"{node * 32}-{node * 32 + 31}",
+            memory_bytes=128 << 30,
+            distances=distances_from(node, request.nodes),
+        )
     devices = folder / "devices.yaml"
     listed = [{"id": device, "numaNode": node} for device, node in request.devices.items()]
     devices.write_text(yaml.safe_dump({"devices": listed}))
     return {
         "strategy": "least-allocated",
+        "preferClosestNUMANodes": True,
         "resources": [{"name": RESOURCE, "declared": {"file": str(devices)}}],
         "host": {"sysfs": str(host.roots.sysfs)},
     }

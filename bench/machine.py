@@ -158,3 +158,11 @@ def _memory(node: int, *, memory: int, huge: int) -> list[pb.ContainerMemory]:
         pb.ContainerMemory(memory_type=kind, size=gib * GIB, topology=_topology(node))
         for kind, gib in sizes.items()
     ]
+
+
+def distances_from(node: int, nodes: int) -> list[int]:
+    """Return a NUMA node's distances on a machine with two sockets."""
+    sockets = [2 * one // nodes for one in range(nodes)]
+    return [
+        10 if other == node else 12 if socket == sockets[node] else 32 for other, socket in enumerate(sockets)
+    ]

@@ -1,4 +1,4 @@
-"""Simulates clusters with NVLink bridges, and unequal NUMA nodes: ``python -m study.layouts``.
+"""Simulates clusters with NVLink bridges, unequal NUMA nodes, and sockets: ``python -m study.layouts``.
 
 The results: docs/fragmentation.md.
 """
@@ -52,6 +52,10 @@ BRIDGED = tuple(
     for load in LOADS
 )
 UNEQUAL = tuple(Row(Layout(numa_nodes), 0.6) for numa_nodes in ("abcd ef", "ab cdef", "abc d efg h"))
+TWO_SOCKETS = tuple(
+    Row(Layout(numa_nodes, per_socket=len(numa_nodes.split()) // 2), 0.6)
+    for numa_nodes in ("ab cd ef gh", "abc d efg h", "ab c d ef g h", "a b c d e f g h")
+)
 
 Measure = Callable[[Row, Strategy | None, int, int], float]
 """Returns a percentage for a row, a column's strategy, a seed and a number of jobs."""
@@ -98,20 +102,33 @@ def unlinked_in_cluster(row: Row, strategy: Strategy | None, seed: int, jobs: in
 
 def split_on_one_node(row: Row, strategy: Strategy | None, seed: int, jobs: int) -> float:
     """Return the percentage of the admitted jobs with several GPUs that span too many NUMA nodes."""
-    node_of, largest_first = row.layout.node_of, sorted(row.layout.sizes, reverse=True)
+    largest_first = sorted(row.layout.sizes, reverse=True)
+    placed = _jobs_on_one_node(row, strategy, seed=seed, jobs=jobs)
+    split = [sum(largest_first[: len(set(nodes)) - 1]) >= len(nodes) for nodes in placed]
+    return 100 * sum(split) / max(len(split), 1)
+
+
+def on_both_sockets(row: Row, strategy: Strategy | None, seed: int, jobs: int) -> float:
+    """Return the percentage of the admitted jobs with several GPUs that span the sockets."""
+    placed = _jobs_on_one_node(row, strategy, seed=seed, jobs=jobs)
+    spanning = [len({node // row.layout.per_socket for node in nodes}) > 1 for nodes in placed]
+    return 100 * sum(spanning) / max(len(spanning), 1)
+
+
+def _jobs_on_one_node(row: Row, strategy: Strategy | None, *, seed: int, jobs: int) -> Iterator[list[int]]:
+    """Yield the NUMA node of each GPU, for each admitted job with several."""
+    node_of = row.layout.node_of
     world = World("unequal", row.name, 1, {GPU: len(node_of)}, MIXED, (row.load,))
     trace = generate(world, row.load, seed=seed, jobs=jobs)
-    split = []
     for _, _, created in admissions(row.layout.simulator(strategy, seed=seed), trace):
         if len(gpus := created.containers[0].devices[GPU].ids) > 1:
-            width = len({node_of[gpu] for gpu in gpus})
-            split.append(sum(largest_first[: width - 1]) >= len(gpus))
-    return 100 * sum(split) / max(len(split), 1)
+            yield [node_of[gpu] for gpu in gpus]
 
 
 TABLES: Mapping[str, tuple[Measure, Sequence[Row]]] = {
     "Without a bridge": (unlinked_in_cluster, BRIDGED),
     "Split": (split_on_one_node, UNEQUAL),
+    "On both sockets": (on_both_sockets, TWO_SOCKETS),
 }
 
 

@@ -79,7 +79,7 @@ def play(row: Row, seed: int, jobs: int, *, numaplace: bool) -> Mapping[str, flo
         Scenario(
             machine=machine,
             enforcement=Enforcement.PREFERRED if numaplace else Enforcement.OFF,
-            placement=PlacementSettings(strategy=Strategy.MOST_ALLOCATED),
+            placement=PlacementSettings(strategy=Strategy.MOST_ALLOCATED, prefer_closest=True),
         ),
         seed=f"{row.server} {seed}",
     )

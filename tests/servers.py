@@ -58,6 +58,10 @@ def functions(numa_nodes: list[str]) -> list[Function]:
     return found
 
 
+def distances_from(node, ids, *, per_socket):
+    return [10 if node == other else 12 if node // per_socket == other // per_socket else 32 for other in ids]
+
+
 def node_section(numa_nodes, resources, *, vfs=2, cpus=8, per_socket=1):
     """Return a scenario's ``node``. ``resources`` maps letters or names to resources; VFs are ``N3.0``."""
     ids = range(len(numa_nodes))
@@ -69,9 +73,7 @@ def node_section(numa_nodes, resources, *, vfs=2, cpus=8, per_socket=1):
         devices.append({"resource": resources.get(one.name) or resources[one.letter], **entry})
     return {
         "numaNodes": [{"id": n, "cpus": f"{n * cpus}-{(n + 1) * cpus - 1}", "memory": "64Gi"} for n in ids],
-        "distances": [
-            [10 if a == b else 12 if a // per_socket == b // per_socket else 32 for b in ids] for a in ids
-        ],
+        "distances": [distances_from(node, ids, per_socket=per_socket) for node in ids],
         "devices": devices,
     }
 

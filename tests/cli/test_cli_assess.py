@@ -22,6 +22,7 @@ from numaplace.core.state.view import AlignmentPolicy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.run import Simulator
+from servers import distances_from
 
 GPU, VF = "nvidia.com/gpu", "intel.com/vf"
 STATIC = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,16"}
@@ -80,6 +81,18 @@ def assess(monkeypatch):
 
 def estimates(group, measure):
     return {f"{one['enforcement']} {one['strategy']}": one[measure] for one in group["estimates"]}
+
+
+@pytest.mark.parametrize(
+    ("per_socket", "is_set", "is_advised"), [(2, False, True), (2, True, False), (1, False, False)]
+)
+def test_a_node_with_several_numa_nodes_per_socket_needs_the_closest(assess, per_socket, is_set, is_advised):
+    node = json.loads(state([], numa_nodes=4, prefers_closest=is_set, **PACKING))
+    for one in node["numaNodes"]:
+        one["distances"] = distances_from(one["id"], range(4), per_socket=per_socket)
+    text = assess({"n": json.dumps(node)})
+    assert ("change nothing" not in text) is is_advised
+    assert ("--set config.preferClosestNUMANodes=true" in text) is is_advised
 
 
 def test_the_pods_of_a_batch_scheduler_lead_to_its_recipe(assess):

@@ -235,8 +235,12 @@ ANSWERS = {
     "no-nics": (lstopo(["GG", "GG"]), rf"{GAIN}: Split containers: 0 instead of 0\.\d\. This compares"),
     # Packing spares the larger NUMA node, the only one that can hold the last pod.
     "unequal": (lstopo(["GGG", "G"]), rf"{GAIN}: Split containers: 0 instead of 0\."),
-    # numaplace does not learn XGMI links, so here that breaks both pairs.
-    "loss": (rocm_smi(["GGG", "G"], "01 23"), rf"{GAIN}: Split.* Loss with .* a link .*: 1 instead of 0\."),
+    "hives": (rocm_smi(["GGG", "G"], "01 23"), rf"{GAIN}: Split(?!.*Loss)"),
+    # Only two GPUs have a hive, so numaplace does not rely on it, and packing breaks the pair.
+    "loss": (
+        rocm_smi(["GGG", "G"], "23"),
+        rf"{GAIN}: Split.* Loss with .* a link .*: 1 instead of 0\.",
+    ),
     "one-switch": (lstopo(["GGGGNNNN"]), NO_GAIN),
     "amd": (lstopo(["GGGG"] * 2).replace("10de", "1002"), NO_GAIN),
     "rocm-smi": (rocm_smi(["GGGG"] * 2), rf"{NO_GAIN}, on this one node\. .* keeps whole nodes free"),
@@ -360,3 +364,19 @@ def test_an_invalid_file_is_named_with_the_cause(message, run, tmp_path):
 )
 def test_options_that_would_have_no_effect_are_rejected(more, run):
     assert run(SMI, *more)[:2] == (2, "")
+
+
+@pytest.mark.parametrize(("subsystem", "lanes", "nics"), [("0087", 2, 1), ("0087", 16, 2), ("0041", 2, 2)])
+def test_a_port_that_manages_nvswitches_is_no_nic(read, subsystem, lanes, nics):
+    in_lstopo = f'0207 [15b3:1021] [15b3:{subsystem}] 00" pci_link_speed="{lanes * 1.969231}'
+    in_nccl = (
+        'class="0x020700" vendor="0x15b3" device="0x1021" '
+        f'subsystem_vendor="0x15b3" subsystem_device="0x{subsystem}" link_width="{lanes}"'
+    )
+    for text in (
+        LSTOPO.replace("0200 [15b3:1021]", in_lstopo, 1),
+        NCCL.replace('class="0x020700"', in_nccl, 1),
+    ):
+        scenario, notes = read(text)
+        assert sum(entry["resource"] != GPU for entry in scenario["node"]["devices"]) == nics
+        assert ("NVSwitches" in notes) is (nics == 1)

@@ -26,13 +26,14 @@
 {{- if kindIs "bool" .Values.openshift | ternary .Values.openshift $detected -}}true{{- end -}}
 {{- end -}}
 
-{{/* (list ROOT CONFIG) -> the configuration with the goal's strategy, variables and relay, and OpenShift's kubelet file, as JSON. */}}
+{{/* (list ROOT CONFIG) -> the configuration with the goal's settings and OpenShift's kubelet file, as JSON. */}}
 {{- define "numaplace.goal.config" -}}
 {{- $root := index . 0 -}}
 {{- $config := index . 1 -}}
 {{- with include "numaplace.goal.strategy" $root -}}
 {{- if kindIs "invalid" $config.strategy -}}{{- $_ := set $config "strategy" . -}}{{- end -}}
 {{- if kindIs "invalid" $config.variables -}}{{- $_ := set $config "variables" true -}}{{- end -}}
+{{- if kindIs "invalid" $config.preferClosestNUMANodes -}}{{- $_ := set $config "preferClosestNUMANodes" true -}}{{- end -}}
 {{- if kindIs "invalid" ($config.relay).attach -}}
 {{- $_ := set $config "relay" (set ($config.relay | default dict) "attach" true) -}}
 {{- end -}}

@@ -92,7 +92,8 @@ class DeviceGroup(Record, frozen=True):
 
     ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices
     in use, and ``positions`` the devices by their position (``_positions_of``); older daemons omit both, and
-    ``unit``. ``kind`` is ``other`` if only the resource's name suggests one.
+    ``unit``. ``kind`` is ``other`` if only the resource's name suggests one. ``hives`` has the number of
+    each position's XGMI hive.
     """
 
     resource: ResourceName
@@ -104,6 +105,7 @@ class DeviceGroup(Record, frozen=True):
     kind: DeviceKind = DeviceKind.OTHER
     positions: dict[_Position, _Count] = {}  # noqa: RUF012 - msgspec copies it
     unit: Unit | None = None
+    hives: dict[_Position, _Count] = {}  # noqa: RUF012 - msgspec copies it
 
 
 class HeldDevices(Record, frozen=True):
@@ -180,6 +182,7 @@ class State(Endpoint, frozen=True):
     devices beside predicted CPUs. A vendor's plugin has the last word on the devices of ``vendor_chooses``.
     Older daemons omit these four, and ``plugins``.
     ``pods_wait`` is true if the gate has seen a pod or namespace with the label to wait for alignment.
+    ``prefers_closest`` is the setting ``preferClosestNUMANodes``; older daemons omit it.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -214,6 +217,7 @@ class State(Endpoint, frozen=True):
     follows_cpus: bool | None = None
     pods_wait: bool = False
     vendor_chooses: tuple[ResourceName, ...] = ()
+    prefers_closest: bool | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
@@ -326,11 +330,15 @@ def _write_groups(view: NodeView, positions: _Positions) -> Iterator[DeviceGroup
         there = view.located.get(resource, NOT_LOCATED)
         unit = there.sharing.unit if there.ports else None
         places = Counter((device.mask, positions.get((resource, id_))) for id_, device in devices.items())
+        hive_at = {
+            positions.get((resource, id_)): number for number, hive in enumerate(there.hives) for id_ in hive
+        }
         for mask in sorted({mask for mask, _ in counts}):
             healthy, unhealthy = counts[mask, True], counts[mask, False]
             here = {place: n for (where, place), n in places.items() if place and where == mask}
             amounts = (healthy, unhealthy, unlisted[mask], allocated[mask])
-            yield DeviceGroup(resource, nodes_of(mask), *amounts, there.known_kind, here, unit)
+            hives = {place: hive_at[place] for place in here if place in hive_at}
+            yield DeviceGroup(resource, nodes_of(mask), *amounts, there.known_kind, here, unit, hives)
 
 
 def _shared_numbers(snapshot: Snapshot) -> _Numbers:
@@ -483,7 +491,13 @@ class _NumberedDevices:
                 position = self._positions[id_] if id_ in self._positions else next(left, "")
                 healthy, path = index < group.healthy, tuple(filter(None, position.split("/")))
                 devices[id_] = Device(
-                    id_, group.numa_nodes, healthy=healthy, pci_path=path, kind=group.kind, unit=group.unit
+                    id_,
+                    group.numa_nodes,
+                    healthy=healthy,
+                    pci_path=path,
+                    kind=group.kind,
+                    unit=group.unit,
+                    hive=str(group.hives.get(position, "")),
                 )
         return found
 

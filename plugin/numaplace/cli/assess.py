@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import combinations
 from typing import Any
 
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
@@ -70,6 +71,7 @@ CLAIMED_GPUS = (
 CPU_DRIVER_PLACES = "A DRA driver assigns the CPUs, and there are no devices that numaplace could choose."
 NRI_OPTIONAL = "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
 MORE = "--verbose adds the figures of each setting, and optional values."
+ONE_SOCKET = "set preferClosestNUMANodes. Without it, a pod can span two sockets although one has room."
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
 GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
@@ -121,6 +123,7 @@ class Group:
     ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks,
     and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
     is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
+    ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
     """
 
     kind: NodeKind
@@ -128,6 +131,7 @@ class Group:
     now: list[Measures] = field(default_factory=list)
     containers: int = 0
     whole_gpus: bool = False
+    ignores_sockets: bool = False
     sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
@@ -161,8 +165,12 @@ class Assessed:
     @property
     def settled(self) -> bool:
         """Whether there is nothing to change: no advice, or every node follows it."""
+        return self.advice is None or (self.is_active(self.advice) and not self.group.ignores_sockets)
+
+    def is_active(self, setting: Setting) -> bool:
+        """Whether the setting places all devices of all nodes."""
         group = self.group
-        return self.advice is None or (group.active[self.advice] == len(group.names) and not group.unserved)
+        return group.active[setting] == len(group.names) and not group.unserved
 
 
 class Pace:
@@ -250,6 +258,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             _add(group, node.name, _observed(node.state, node.view), sampled=not claims and bool(kind.policy))
             _add_plugins(group, node.state)
             _add_active(group, node.state)
+            group.ignores_sockets |= _ignores_sockets(kind, node.state, node.view)
             group.unknowns.add(node.name, state=node.state, view=node.view)
             if claims:
                 skipped.append(
@@ -364,6 +373,17 @@ def _add_active(group: Group, state: State) -> None:
     group.active.update(Setting(enforcement, strategy) for strategy in Strategy if strategy in strategies)
 
 
+def _ignores_sockets(kind: NodeKind, state: State, view: NodeView) -> bool:
+    """Return whether the daemon chooses among NUMA nodes at different distances, without regard to those."""
+    has_strategy = {state.strategy, *state.strategies.values()} != {Strategy.NONE}
+    if kind.aligns or not has_strategy or state.prefers_closest is not False:
+        return False
+    nodes = {node for one in state.devices if one.resource in state.served for node in one.numa_nodes}
+    if state.nri:
+        nodes.update(node.id for node in state.numa_nodes if node.cpus)
+    return len({view.topology.distance(*pair) for pair in combinations(nodes, 2)}) > 1
+
+
 def _assess(
     group: Group,
     strategies: Sequence[Strategy],
@@ -394,6 +414,8 @@ def _values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
     values: dict[str, Any] = {"goal": GOAL_OF[setting.strategy]}
     if setting.enforcement is Enforcement.NRI:
         values["config"] = {"nri": {"mode": "exclusive"}}
+    if group.ignores_sockets:
+        values.setdefault("config", {})["preferClosestNUMANodes"] = True
     # In a mixed cluster, these values would end a redirection that already works.
     if group.vendors and (group.unserved or not redirection.mixed):
         values["relay"] = {"vendors": list(redirection.vendors)}
@@ -429,7 +451,8 @@ def _common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     allowed = [(needs_nri, strategy) for needs_nri, strategy in nodes if needs_nri == with_nri]
     chosen = max(allowed, key=lambda choice: nodes[choice], default=None)
     values: dict[str, Any] = {}
-    for one, advice in advised:
+    # A later group's ``config`` replaces an earlier one's, so the one with more keys comes last.
+    for one, advice in sorted(advised, key=lambda pair: pair[0].group.ignores_sockets):
         if _release_wide(advice) == chosen and not one.settled:
             values |= _values(one, advice)
     return values
@@ -488,7 +511,9 @@ def _advice(assessed: Assessed) -> Iterator[str]:
             yield CPU_DRIVER_PLACES if kind.cpu_driver else with_installed_paths(NO_SETTING)
         return
     settled = assessed.settled
-    if not settled:
+    if not settled and assessed.is_active(advice):
+        yield ONE_SOCKET
+    elif not settled:
         first, *others = _gains(assessed, advice)
         yield f'use "{_title(advice)}". {first}'
         yield from others

@@ -48,7 +48,8 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
     def effective(config: Section) -> Section:
         if strategy is not None and is_null(config.entries.get("strategy")):
             config = _merged(config, Section(config.where, {"strategy": Scalar(top.place("goal"), strategy)}))
-        config = config if strategy is None else _with_variables(_with_attach(_with_fit_labels(config)))
+        if strategy is not None:
+            config = _turned_on(_with_attach(_with_fit_labels(config)), "variables", "preferClosestNUMANodes")
         return _with_vendors(_with_gate(config, gate), vendors)
 
     yield "config", effective(common)
@@ -79,10 +80,9 @@ def _with_attach(config: Section) -> Section:
     return _merged(config, Section(config.where, {"relay": section}))
 
 
-def _with_variables(config: Section) -> Section:
-    if not is_null(config.entries.get("variables")):
-        return config
-    return _merged(config, Section(config.where, {"variables": Scalar(config.where, "true", "bool")}))
+def _turned_on(config: Section, *keys: str) -> Section:
+    unset = (key for key in keys if is_null(config.entries.get(key)))
+    return _merged(config, Section(config.where, dict.fromkeys(unset, Scalar(config.where, "true", "bool"))))
 
 
 def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:

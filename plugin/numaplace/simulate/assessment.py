@@ -218,7 +218,7 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         cpu_topology=view.cpu_policy.topology if view.cpu_policy else None,
         specs=specs,
         places={
-            name: {one.id: Place(one.pci_path, one.kind) for one in known.values()}
+            name: {one.id: Place(one.pci_path, one.kind, one.hive) for one in known.values()}
             for name, known in view.devices.items()
         },
         kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),

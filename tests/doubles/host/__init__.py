@@ -227,6 +227,20 @@ class FakeHost:
         for name in (f"uverbs{number}", f"umad{number}", f"issm{number}", "rdma_cm"):
             self.node(f"infiniband/{name}")
 
+    def connectx(self, address: str, *, manages_switches: bool = False) -> None:
+        """Make a function an InfiniBand port of a ConnectX card, with its Vital Product Data."""
+        base = self.tree.pci(address)
+        self.tree.file(f"{base}/vendor", "0x15b3")
+        self.tree.file(f"{base}/class", "0x020700")
+        field = b"MLX:MN=MLNX:CSKU=V2" + b":SMDL=SW_MNG" * manages_switches
+        read_only = b"VA%c%s" % (len(field), field)
+        self.tree.path(f"{base}/vpd").write_bytes(
+            b"\x82\x03\0CX7\x90%c\0%s\x78" % (len(read_only), read_only)
+        )
+
+    def xgmi_hive(self, address: str, hive: int) -> None:
+        self.tree.file(f"{self.tree.pci(address)}/xgmi_hive_info/xgmi_hive_id", str(hive))
+
     def set_numa(self, address: str, numa: int | str | None) -> None:
         """Rewrite a function's ``numa_node``; None removes the file."""
         self.tree.remove(f"{self.tree.pci(address)}/numa_node")

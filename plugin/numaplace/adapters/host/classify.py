@@ -30,4 +30,6 @@ def _at(device: Device, place: Place | None) -> Device:
     if place is None:
         return device
     kind = device.kind if place.kind is DeviceKind.OTHER else place.kind
-    return replace(device, pci_path=place.path, kind=kind)
+    return replace(
+        device, pci_path=place.path, kind=kind, hive=place.hive, manages_switches=place.manages_switches
+    )

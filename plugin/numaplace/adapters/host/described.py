@@ -13,6 +13,7 @@ from numaplace.adapters.host.functions_by_id import by_any_rule
 from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES, read_numa_node
 from numaplace.adapters.host.places import PciPlaces
 from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.host.switch_ports import SwitchPorts
 from numaplace.core.model.names import DeviceId
 from numaplace.core.model.pci import site_of
 from numaplace.core.variables.function import Function
@@ -23,7 +24,8 @@ _VERBS = "class/infiniband_verbs"
 class HostFunctions:
     """One reading of the host, which has these ``numa_nodes``. A topology file counts."""
 
-    def __init__(self, roots: HostRoots, numa_nodes: Collection[int]) -> None:
+    def __init__(self, roots: HostRoots, numa_nodes: Collection[int], *, switch_ports: SwitchPorts) -> None:
+        self._switch_ports = switch_ports
         self._roots = roots
         self._numa_nodes = numa_nodes
         self._places = PciPlaces(roots)
@@ -45,10 +47,11 @@ class HostFunctions:
         return completed
 
     def rdma_nics(self, names: Iterable[str]) -> list[Function]:
-        """Return the NICs behind verbs devices (``uverbs0``) or PCI addresses, unless their link is down."""
+        """Return the NICs behind verbs devices (``uverbs0``) or PCI addresses, if they reach a network."""
         addresses = {name if PCI_ADDRESS.fullmatch(name) else self._behind(name) for name in names}
         nics = (self._function_at(address) for address in addresses if PCI_ADDRESS.fullmatch(address))
-        return [nic for nic in nics if nic.rdma_names and not self._is_down(nic)]
+        active = (nic for nic in nics if nic.rdma_names and not self._is_down(nic))
+        return [nic for nic in active if not self._switch_ports.manages_switches(nic.address)]
 
     def host_rdma_nics(self) -> list[Function]:
         """Return the RDMA NICs of the host's network. VFs are left out, because they are meant for pods."""

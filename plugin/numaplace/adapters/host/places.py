@@ -17,10 +17,11 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from numaplace.adapters.host.files import file_stamp, link_name, link_target, read_text
+from numaplace.adapters.host.files import file_stamp, link_name, link_target, read_int, read_text
 from numaplace.adapters.host.host import read_nodes
 from numaplace.adapters.host.pci import PCI_DEVICES, PciBus, read_numa_node
 from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.host.switch_ports import SwitchPorts
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind, PciPath
 from numaplace.util.errors import ConfigError
@@ -54,10 +55,12 @@ _INTEL, _ACCELERATOR = "8086", "12"
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a function is, and what it is; empty: not known."""
+    """Where a function is, and what it is; empty: not known. The other fields are as in ``Device``."""
 
     path: PciPath = ()
     kind: DeviceKind = DeviceKind.OTHER
+    hive: str = ""
+    manages_switches: bool = False
 
 
 PlacesByResource = Mapping[ResourceName, Mapping[DeviceId, Place]]
@@ -71,6 +74,7 @@ class PciPlaces:
         self._sysfs = roots.sysfs
         self._directory = roots.sysfs / PCI_DEVICES
         self._file = roots.topology_file
+        self._switch_ports = SwitchPorts(roots.sysfs)
         self._stamp: tuple[int, ...] | None = None
         self._stated: Mapping[str, PciPath] = {}
         self._stated_nodes: Mapping[str, int] = {}
@@ -168,9 +172,19 @@ class PciPlaces:
         pci_class, vendor = (
             read_text(f"{folder}/{name}").lower().removeprefix("0x") for name in ("class", "vendor")
         )
-        return Place(
-            self.path_of(address, physfn=link_name(f"{folder}/physfn")), kind_of_class(pci_class, vendor)
-        )
+        path = self.path_of(address, physfn=link_name(f"{folder}/physfn"))
+        kind = kind_of_class(pci_class, vendor)
+        if kind is DeviceKind.NIC and self._switch_ports.manages_switches(address):
+            return Place(path, manages_switches=True)
+        return Place(path, kind, hive=self.hive_of(address) if kind is DeviceKind.GPU else "")
+
+    def hive_of(self, address: str) -> str:
+        """Return the id of an AMD GPU's XGMI hive; empty without one.
+
+        KFD's topology has it too, but only for processes whose device cgroup allows the GPU.
+        """
+        hive = read_int(f"{self._directory}/{address}/xgmi_hive_info/xgmi_hive_id")
+        return str(hive) if hive else ""
 
 
 def topology_file_problems(roots: HostRoots) -> tuple[str, ...]:

@@ -93,6 +93,8 @@ class Device:
     ``pci_path`` is where it is, for a VF where its PF is; empty means not known.
     ``address`` is its own PCI address, if its source states one apart from the id.
     ``unit`` is stated only if the id is invented, and so cannot show it.
+    ``hive`` names the XGMI hive of an AMD GPU, in which all GPUs are linked; empty means none, or not known.
+    ``manages_switches``: it looks like a NIC, but only leads to the machine's NVSwitches.
     """
 
     id: DeviceId
@@ -104,6 +106,8 @@ class Device:
     kind: DeviceKind = DeviceKind.OTHER
     address: str = ""
     unit: Unit | None = None
+    hive: str = ""
+    manages_switches: bool = False
 
     @property
     def mask(self) -> int:

@@ -1,8 +1,8 @@
 """The groups of GPUs that communicate faster among themselves than their NUMA nodes explain.
 
-A *group* shares an NVLink bridge, a PCIe switch, a root port or a host bridge. Groups nest, so they form
-*tiers*, from the narrowest to the widest. Each tier has every GPU once, if need be in a group of its own.
-For example, these eight GPUs are bridged in pairs, and four of them share a switch:
+A *group* shares an NVLink bridge, an XGMI hive, a PCIe switch, a root port or a host bridge. Groups nest, so
+they form *tiers*, from the narrowest to the widest. Each tier has every GPU once, if need be in a group of
+its own. For example, these eight GPUs are bridged in pairs, and four of them share a switch:
 
     tier 0    a b | c d | e f | g h
     tier 1    a b   c d | e f | g h
@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import comb
 
-from numaplace.core.model.names import NO_IDS, Ids
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids
 
 Tier = tuple[Ids, ...]
 
@@ -48,14 +48,15 @@ class Links:
 
     def merit(self, chosen: Ids, *, free: Ids) -> tuple[int, ...]:
         """Count, tier by tier, the links among the chosen GPUs, and then among those that stay free."""
-        return tuple(
-            sum(comb(len(group & gpus), 2) for group in tier)
-            for gpus in (chosen, free - chosen)
-            for tier in self.tiers
-        )
+        return tuple(linked_pairs(gpus, tier) for gpus in (chosen, free - chosen) for tier in self.tiers)
 
 
 NO_LINKS = Links()
+
+
+def linked_pairs(gpus: Collection[DeviceId], groups: Iterable[Ids]) -> int:
+    """Count the pairs of these GPUs that share a group."""
+    return sum(comb(len(group.intersection(gpus)), 2) for group in groups)
 
 
 def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:

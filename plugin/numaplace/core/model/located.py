@@ -73,6 +73,10 @@ class Located:
     is_final: bool = False
     """False while the host may still show more about these devices."""
     stated_unit: Unit | None = None
+    hives: tuple[Ids, ...] = ()
+    """The devices of each XGMI hive; none unless the hive of each device is known."""
+    switch_ports: Ids = NO_IDS
+    """Devices that manage NVSwitches. They reach no network, so they are in no port and form no pairs."""
 
     @property
     def known_kind(self) -> DeviceKind:
@@ -102,13 +106,20 @@ class Located:
         return found
 
     @cached_property
+    def direct_links(self) -> tuple[Ids, ...]:
+        """The bridges or hives of whole GPUs. One hive of all GPUs favors no set, like an NVSwitch."""
+        if len(self.hives) > 1 and self.sharing.unit is Unit.WHOLE:
+            return self.hives
+        return self.bridges.sets
+
+    @cached_property
     def links(self) -> Links:
-        """The linked groups of whole GPUs: those that the plugin has revealed, else those of the PCI tree."""
+        """The linked groups of whole GPUs: their ``direct_links``, else those of the PCI tree."""
         if self.kind is not DeviceKind.GPU or self.sharing.unit is not Unit.WHOLE:
             return NO_LINKS
-        learned = links_of(self.bridges.sets, numa_nodes=self.by_mask.values())
-        if learned.tiers:
-            return learned
+        direct = links_of(self.direct_links, numa_nodes=self.by_mask.values())
+        if direct.tiers:
+            return direct
         # By NUMA node, because a virtual machine may show one host bridge for all of them.
         below: dict[tuple[Level, str, int], set[DeviceId]] = defaultdict(set)
         for gpu, site in self.sites.items():
@@ -144,14 +155,15 @@ def locate(
 ) -> Located:
     """Classify a resource. ``sockets`` are the names of the node's plugin sockets, if the host was read."""
     devices = list(devices)
-    ports, sites, port_of = _positions(devices)
+    ports, sites, port_of = _positions(device for device in devices if not device.manages_switches)
+    switch_ports = frozenset(device.id for device in devices if device.manages_switches)
     plugin = _plugin_of(resource, devices, sockets or ())
     kind = next((device.kind for device in devices if device.kind is not DeviceKind.OTHER), DeviceKind.OTHER)
     unit = devices[0].unit if devices else None
     is_kind_known = True
     if plugin and fnmatchcase(resource, plugin.tickets):
         kind, unit = DeviceKind.OTHER, Unit.TICKET
-    elif kind is DeviceKind.OTHER and not sites:
+    elif kind is DeviceKind.OTHER and not (sites or switch_ports):
         is_kind_known = plugin is not None and plugin.kind is not DeviceKind.OTHER
         kind = plugin.kind if plugin and is_kind_known else usual_kind(resource)
     if unit is None and kind is DeviceKind.NIC and _are_bare_numbers(devices):
@@ -165,6 +177,8 @@ def locate(
         plugin=plugin,
         is_final=bool(sites) or sockets is not None,
         stated_unit=unit,
+        hives=_hives(devices),
+        switch_ports=switch_ports,
     )
 
 
@@ -174,7 +188,8 @@ def relocate(resource: ResourceName, devices: Collection[Device], *, before: Loc
     A vendor's plugin lists no PCI paths. Its list changes with each health event, and is empty in a restart.
     """
     if not any(device.pci_path or device.kind is not DeviceKind.OTHER for device in devices):
-        if before.ports and all(before.masks.get(device.id) == device.mask for device in devices):
+        in_ports = (device for device in devices if device.id not in before.switch_ports)
+        if before.ports and all(before.masks.get(device.id) == device.mask for device in in_ports):
             return before
         if any(device.id in before.sites for device in devices):
             return replace(before, is_final=False)
@@ -200,6 +215,13 @@ def _positions(
             port_of.update(dict.fromkeys(ids, name))
     ordered = sorted(ports, key=lambda port: natural_key(min(ports[port])))
     return {port: frozenset(ports[port]) for port in ordered}, sites, port_of
+
+
+def _hives(devices: Iterable[Device]) -> tuple[Ids, ...]:
+    by_hive: dict[str, list[DeviceId]] = defaultdict(list)
+    for device in devices:
+        by_hive[device.hive].append(device.id)
+    return () if "" in by_hive else tuple(map(frozenset, by_hive.values()))
 
 
 def _plugin_of(

@@ -13,7 +13,7 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, IdsByResource, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, Ids, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
@@ -110,7 +110,8 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     call = PreferredCall(request.resource, tuple(offered), request.must_include, request.size)
     if not resource.leads:
         return (yield from numaplace_first(placement, call, index))
-    return (yield from vendor_first(placement, call, index, resource.sharing))
+    hives = node.located.get(request.resource, NOT_LOCATED).hives
+    return (yield from vendor_first(placement, call, index, resource.sharing, hives=hives))
 
 
 def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:
@@ -120,6 +121,15 @@ def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> 
         masks = node.masks(leading.resource)
         return Resource(index_devices(Device(one, nodes_of(masks[one])) for one in masks), follower.settings)
     return Resource(served.index, follower.settings) if leading.asker.requested is None else served
+
+
+def _with_nics_first(request: DeviceRequest, switch_ports: Ids) -> DeviceRequest:
+    """Leave only as many ports that manage NVSwitches in the offer as the request cannot do without."""
+    nics = request.offered - switch_ports
+    missing = max(request.size - len(request.must_include) - len(nics), 0)
+    return replace(
+        request, offered=nics.union(sorted(request.offered & switch_ports)[:missing]), fitting=None
+    )
 
 
 def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: IdsByResource) -> Placement:
@@ -138,6 +148,8 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
     if own.kind is DeviceKind.NIC and own.port_of and not index.grouped:
         # A vendor's plugin does not say which VFs share a PF.
         index = replace(index, group=own.port_of, grouped=True)
+    if own.switch_ports:
+        request = _with_nics_first(request, own.switch_ports)
     wanted_cpus = asker.rest.get(CPU, 0) if request.free_cpus else 0
     return place(
         PlacementRequest(
@@ -151,6 +163,7 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
             cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
             within=request.within,
             fitting=request.fitting,
+            links_first=served.leads,
         ),
         index=index,
         topology=node.topology,

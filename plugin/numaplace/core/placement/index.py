@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from numaplace.core.model.device import Device, natural_key
+from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import DeviceId
 
 
@@ -28,6 +29,10 @@ class DeviceIndex:
         return len(devices) == len(mask) and all(
             mask.get(one.id) == one.mask and group.get(one.id) == (one.group or one.id) for one in devices
         )
+
+    def mask_of(self, ids: Iterable[DeviceId]) -> int:
+        """Return the NUMA nodes of these devices."""
+        return union_of(self.mask.get(device, 0) for device in ids)
 
     def ordered(self, ids: Iterable[DeviceId]) -> list[DeviceId]:
         """Return the distinct ids in natural order; ids that are not in the inventory come last."""

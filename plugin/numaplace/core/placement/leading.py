@@ -10,6 +10,7 @@ from numaplace.core.model.located import Located, Port
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.best_linked import SetsByMask
 from numaplace.core.placement.matching import Match, Matcher, Spot
 from numaplace.core.placement.partners import Leads, spots_of
 from numaplace.util.deadline import Interrupt
@@ -26,6 +27,7 @@ class Leading:
     """The best ``size`` devices of each candidate mask.
 
     ``pools`` are the offered devices. ``musts`` count in ``size``.
+    If there are ``sets``, the devices must be one of them.
     """
 
     def __init__(
@@ -39,6 +41,7 @@ class Leading:
         cpus: LocalCpus | None,
         topology: NumaTopology,
         interrupt: Interrupt,
+        sets: SetsByMask,
     ) -> None:
         self._own, self._pools, self._cpus, self._topology = own, pools, cpus, topology
         self._held = [*spots_of(own, musts), *role.fellows]
@@ -47,6 +50,7 @@ class Leading:
         half = max(1, cpus.wanted // (2 * size)) if cpus else 1
         feeds = {node: free // half for node, free in cpus.free.items()} if cpus else {}
         self._matcher = Matcher(topology, role.networks, size=size, feeds=feeds, interrupt=interrupt)
+        self._sets = sets
         self._best: dict[int, Match] = {}
 
     def worth(self, mask: int) -> int:
@@ -76,10 +80,27 @@ class Leading:
                 chosen.append(device)
         return chosen
 
+    def best_sets(self, mask: int) -> list[Ids]:
+        """Return the mask's sets with the best match."""
+        best = _merits(self._match(mask))
+        return [gpus for gpus in self._sets[mask] if _merits(self._match_of(gpus)) == best]
+
+    def _match_of(self, devices: Ids) -> Match:
+        free = [Spot(port, 0, len(ids & devices)) for port, ids in self._pools.items() if ids & devices]
+        return self._matcher.best([*self._held, *free])
+
     def _match(self, mask: int) -> Match:
-        if mask not in self._best:
+        if mask in self._best:
+            return self._best[mask]
+        if self._sets:
+            self._best[mask] = max(map(self._match_of, self._sets[mask]), key=_merits)
+        else:
             free = [
                 Spot(port, 0, len(ids)) for port, ids in self._pools.items() if port.mask & mask or not mask
             ]
             self._best[mask] = self._matcher.best([*self._held, *free])
         return self._best[mask]
+
+
+def _merits(match: Match) -> tuple[int, int]:
+    return match.worth, match.fed

@@ -5,7 +5,7 @@ narrowest area that holds its request, and of those the one with the fewest free
 switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets ``d``, and a
 request for two gets ``a b``. The slices of a card are packed in the same way.
 
-sysfs does not show NVLink bridges. If ``bridges`` has learned of some, they are the narrowest areas.
+NVLink bridges and XGMI hives are no part of the PCI tree. Where they are known, they are the narrowest areas.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class LinkedGpus:
 
 def _positions(own: Located, offered: Ids, *, grouped: bool) -> Iterator[tuple[_Position, Ids]]:
     """Yield each position with its devices, including offered ones that are not located yet."""
-    tiers = own.links.tiers if own.bridges.sets else ()
+    tiers = own.links.tiers if own.direct_links else ()
     bridge_of = [{gpu: group for group in tier for gpu in group} for tier in tiers]
     ports = {**own.ports}
     for port, ids in own.by_port(offered).items():

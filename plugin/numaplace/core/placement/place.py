@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
-from numaplace.core.model.mask import is_subset, nodes_of, union_of, width
+from numaplace.core.model.mask import is_subset, nodes_of, width
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName, Strategy
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.best_linked import SetsByMask, better_linked_sets
 from numaplace.core.placement.candidates import Fitting, count_in, fitting_masks
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import Leading, LocalCpus
@@ -42,6 +44,7 @@ class PlacementRequest:
     ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
     devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
     ``fitting_masks``, if the caller has it.
+    ``links_first``: a vendor's plugin will overrule GPUs that cost a link.
     """
 
     available: Collection[DeviceId]
@@ -54,6 +57,7 @@ class PlacementRequest:
     cpus: LocalCpus | None = None
     within: int = 0
     fitting: Fitting | None = None
+    links_first: bool = False
 
 
 def place(
@@ -79,20 +83,26 @@ def place(
         return Placement(ids, PlacementOutcome.ALL, options.strategy, asker=asker)
     musts = musts[: max(request.size, 0)]
 
-    placer = _Placer(
-        request, offered, musts, index=index, topology=topology, snapshot=snapshot, options=options
+    placer = partial(
+        _Placer, request, offered, musts, index=index, topology=topology, snapshot=snapshot, options=options
     )
-    role, is_open = request.role, request.size > len(musts)
-    if is_open and isinstance(role, Follows):
-        return placer.following(role)
-    if is_open and (isinstance(role, Leads) or request.cpus):
-        return placer.leading(role if isinstance(role, Leads) else Leads(), interrupt)
-    choice, asker = placer.choose_mask(request.asker)
-    return placer.placement(choice, asker, placer.pick(choice))
+    placement = placer(sets={}).best(interrupt)
+    own, groups = request.own, request.own.direct_links
+    # Bridges without tiers are only NUMA nodes that have passed for bridges.
+    if request.links_first and groups and (own.hives or own.links.tiers):
+        if request.within:
+            aligned = (one for one in offered if index.mask.get(one, 0) & request.within)
+            offered = offered.intersection((*aligned, *placement.ids))
+        if sets := better_linked_sets(placement.ids, groups, offered=offered, musts=musts, index=index):
+            return placer(sets=sets).best(interrupt)
+    return placement
 
 
 class _Placer:
-    """One request with a choice. ``offered`` is free of ``musts``."""
+    """One request with a choice. ``offered`` is free of ``musts``.
+
+    If there are ``sets`` (``best_linked``), the request gets one of them.
+    """
 
     def __init__(
         self,
@@ -104,6 +114,7 @@ class _Placer:
         topology: NumaTopology,
         snapshot: Snapshot | None,
         options: PolicyOptions,
+        sets: SetsByMask,
     ) -> None:
         self._request, self._offered, self._musts = request, offered, musts
         self._index, self._topology, self._snapshot = index, topology, snapshot
@@ -112,6 +123,19 @@ class _Placer:
         self._fitting = request.fitting or fitting_masks(
             request.available, request.must_include, request.size, index=index, topology=topology
         )
+        self._sets = sets
+        if sets:
+            self._fitting = replace(self._fitting, masks=tuple(filter(None, sets)))
+
+    def best(self, interrupt: Interrupt) -> Placement:
+        request = self._request
+        role, is_open = request.role, request.size > len(self._musts)
+        if is_open and isinstance(role, Follows):
+            return self.following(role)
+        if is_open and (isinstance(role, Leads) or request.cpus or self._sets):
+            return self.leading(role if isinstance(role, Leads) else Leads(), interrupt)
+        choice, asker = self.choose_mask(request.asker)
+        return self.placement(choice, asker, self.pick(choice))
 
     def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
         """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
@@ -126,6 +150,7 @@ class _Placer:
             cpus=request.cpus,
             topology=self._topology,
             interrupt=interrupt,
+            sets=self._sets,
         )
         is_waiting = any(name in request.asker.rest for name in role.followers)
         aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
@@ -143,7 +168,12 @@ class _Placer:
             merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
         choice, asker = self.choose_mask(asker, merits)
         favored = self.pick(choice)
-        ids = search.best_of([*favored.ids, *self._runners_up(choice, favored.ids)])
+        ranked = [*favored.ids, *self._runners_up(choice, favored.ids)]
+        if self._sets:
+            best = max(search.best_sets(choice.mask or 0), key=lambda gpus: [one in gpus for one in ranked])
+            picked = Picked(self._index.ordered(best.difference(self._musts)))
+            return self.placement(choice, asker, picked)
+        ids = search.best_of(ranked)
         if ids == favored.ids and _alike(request.own.by_port(favored.equals), role.networks):
             return self.placement(choice, asker, favored)
         # The partners mattered, so only the devices of the same port are equally good.
@@ -180,7 +210,7 @@ class _Placer:
         network = Network(spots, request.size - len(self._musts))
         best = best_followers(self._topology, role.leaders, network, lacking=role.lacking)
         picked = pick_at(best, pools, index=index, freed_at=request.freed_at)
-        mask = union_of(index.mask.get(one, 0) for one in (*self._musts, *picked.ids))
+        mask = index.mask_of((*self._musts, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
             candidates = (Candidate(mask, preferred=True, score=0),)
             choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.offered)

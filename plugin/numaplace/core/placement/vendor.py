@@ -2,8 +2,8 @@
 
 The plugin knows things that its device list does not show: links between GPUs, the load of shared cards, a
 scheduler's booking. It therefore gets the kubelet's whole offer, and the order of the ids breaks its ties.
-Some plugins ignore the order. They are called again with a narrower offer, but only if no choice within the
-offer can be better than another for the container.
+Some plugins ignore the order. They are called again with a narrower offer, but only if the container cannot
+lose by it: it gets one whole device, devices without links, or GPUs with as many XGMI links as the plugin's.
 """
 
 from __future__ import annotations
@@ -12,8 +12,9 @@ from collections.abc import Generator, Sequence
 from dataclasses import replace
 
 from numaplace.core.managers.devices import PreferredCall
-from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import DeviceId
+from numaplace.core.model.links import linked_pairs
+from numaplace.core.model.mask import union_of, width
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids
 from numaplace.core.model.sharing import Sharing
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.order import preference_order
@@ -26,7 +27,9 @@ Steps = Generator[PreferredCall, Response, Placement]
 """Yields each call to a vendor's plugin, receives the response, and returns the placement."""
 
 
-def vendor_first(placement: Placement, call: PreferredCall, index: DeviceIndex, sharing: Sharing) -> Steps:
+def vendor_first(
+    placement: Placement, call: PreferredCall, index: DeviceIndex, sharing: Sharing, *, hives: Sequence[Ids]
+) -> Steps:
     """Let the plugin choose from the whole offer."""
     offered = frozenset(call.available).difference(call.must_include)
     order = preference_order(placement, offered, call.must_include, index=index, sharing=sharing)
@@ -34,6 +37,9 @@ def vendor_first(placement: Placement, call: PreferredCall, index: DeviceIndex, 
     whole = replace(call, available=tuple(order))
     chosen = _accept(own, whole, (yield whole), index)
     lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
+    if not lossless and sharing.whole and _is_as_linked(placement.ids, chosen.ids, hives=hives, index=index):
+        # Among the equals, the plugin would take the lowest addresses, which may break an idle hive.
+        lossless, placement = True, replace(placement, equals=NO_IDS)
     if chosen.by_vendor and lossless and not _agrees(chosen.ids, placement):
         # A plugin that has to have its first choice, such as a scheduler's booking, returns nothing here.
         narrow = _among_equals(placement, call, index)
@@ -49,6 +55,17 @@ def numaplace_first(placement: Placement, call: PreferredCall, index: DeviceInde
         return placement
     narrow = _among_equals(placement, call, index)
     return _accept(placement, narrow, (yield narrow), index)
+
+
+def _is_as_linked(
+    own: Sequence[DeviceId], vendors: Sequence[DeviceId], *, hives: Sequence[Ids], index: DeviceIndex
+) -> bool:
+    """Return whether numaplace's GPUs are known to cost neither an XGMI link nor a further NUMA node."""
+    return (
+        NO_IDS.union(*hives).issuperset(vendors)
+        and linked_pairs(own, hives) >= linked_pairs(vendors, hives)
+        and width(index.mask_of(own)) <= width(index.mask_of(vendors))
+    )
 
 
 def _among_equals(placement: Placement, call: PreferredCall, index: DeviceIndex) -> PreferredCall:

@@ -232,7 +232,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     served = {name for name in resources if name in configured or may_relay(config.relay, name)}
     for resource, there in resources.items():
         every = NO_IDS.union(*there.ports.values())
-        ids = sorted(every.difference(there.sites), key=natural_key)
+        ids = sorted(every.difference(there.sites, there.switch_ports), key=natural_key)
         if not ids or (resource not in facts.scans and there.sharing.unit is Unit.TICKET):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"

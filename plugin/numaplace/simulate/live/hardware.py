@@ -16,6 +16,7 @@ from numaplace.core.model.printable import printable_id
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges
 from numaplace.simulate.live.facts import LiveNode, Section
+from numaplace.simulate.scenario.node import MAX_LINKED_GPUS
 
 UNLISTED = "Unhealthy devices that no container holds are omitted: the kubelet does not list them."
 
@@ -36,6 +37,8 @@ def node_section(node: LiveNode) -> Section:
     if devices:
         document["devices"] = devices
         notes.append(UNLISTED)
+    if links := list(_hives(node)):
+        document["links"] = links
     return document, tuple(notes)
 
 
@@ -71,6 +74,18 @@ def _cpu_groups(topology: CpuTopology) -> dict[str, Any]:
     return groups
 
 
+def _hives(node: LiveNode) -> Iterator[dict[str, Any]]:
+    """Yield an entry of ``links`` for each XGMI hive."""
+    snapshot = node.view.snapshot
+    for resource in sorted(snapshot.device_states):
+        places, hives = node.places.get(resource, {}), defaultdict[str, list[str]](list)
+        for id_ in sorted(snapshot.devices(resource).keys() & places.keys(), key=natural_key):
+            hives[places[id_].hive].append(printable_id(id_))
+        for hive, ids in hives.items():
+            if hive and 1 < len(ids) <= MAX_LINKED_GPUS:
+                yield {"resource": str(resource), "ids": ids}
+
+
 def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
     """Yield the devices; those of one resource that share NUMA nodes and hardware are in one entry."""
     snapshot = node.view.snapshot
@@ -78,7 +93,7 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
         devices, places = snapshot.devices(resource), node.places.get(resource, {})
         entries: dict[tuple[Any, ...], list[DeviceId]] = {}
         for id_ in sorted(devices, key=natural_key):
-            path = places[id_].path if id_ in places else ()
+            path = places[id_].path if id_ in places and not places[id_].manages_switches else ()
             entries.setdefault((nodes_of(devices[id_].mask), devices[id_].healthy, path), []).append(id_)
         # Healthy ones first, by NUMA node.
         for (nodes, is_healthy, path), ids in sorted(

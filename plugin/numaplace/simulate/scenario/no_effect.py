@@ -104,7 +104,8 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if scenario.enforcement is Enforcement.NRI:
         for name, why in _cpu_options(placement.cpu_options, machine):
             yield "nri.policyOptions", name, why
-    if placement.options.prefer_closest and not _has_distances(machine):
+    # A goal turns it on for all machines, so it is only a surprise if the file has left out the distances.
+    if scenario.states_closest and placement.prefer_closest and not machine.distances:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):
         yield "weights", name, why

@@ -22,7 +22,7 @@ from numaplace.simulate.scenario.amounts import page_size, read_amounts
 from numaplace.simulate.scenario.records import CpuGroups, Links, Machine, NumaNode
 
 MAX_DEVICES = 4096
-MAX_LINKS, _MAX_LINKED_GPUS = 99, 64
+MAX_LINKS, MAX_LINKED_GPUS = 99, 64
 _COUNT = integer(1, MAX_DEVICES)
 _LINKS = integer(1, MAX_LINKS)
 _DISTANCE = integer(1, 255)
@@ -231,8 +231,8 @@ def _read_links(
     for one in keys.mappings("links"):
         resource = one.required("resource", RESOURCE_NAME, ResourceName(""))
         ids, count = set(one.values("ids", DEVICE_ID)), one.value("count", _LINKS, 1)
-        if not 2 <= len(ids) <= _MAX_LINKED_GPUS:
-            one.problem(f"expected 2 to {_MAX_LINKED_GPUS} different ids, not {len(ids)}", name="ids")
+        if not 2 <= len(ids) <= MAX_LINKED_GPUS:
+            one.problem(f"expected 2 to {MAX_LINKED_GPUS} different ids, not {len(ids)}", name="ids")
         elif unknown := ids - {device.id for device in devices.get(resource, ())}:
             one.problem(
                 f'{resource} has no device "{min(unknown)}": expected ids of node.devices', name="ids"

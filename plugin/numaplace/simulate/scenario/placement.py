@@ -50,9 +50,11 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     keys.refuse_rest()
     if not valid:
         return scenario
+    states_closest = "prefer_closest" in top_level
     if goal is not None:
         top_level.setdefault("strategy", goal)
         top_level.setdefault("variables", True)
+        top_level.setdefault("prefer_closest", True)
     config = Config(**top_level, placement=PlacementConfig(**nested))
     if not given:
         enforcement = _enforcement(config, scenario.kubelet.policy, gated=goal is not None)
@@ -73,6 +75,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         machine=replace(scenario.machine, devices=devices),
         placement=placement_settings(config),
         variables=config.variables,
+        states_closest=states_closest,
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
         attached=frozenset(attached).intersection(devices),

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
@@ -15,9 +15,9 @@ from numaplace.adapters.kubelet.config.reservation import Reservation
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.core.model.device import Device
-from numaplace.core.model.known_plugin import KnownPlugin
+from numaplace.core.model.known_plugin import Choice, KnownPlugin
 from numaplace.core.model.located import Located, LocatedResources, locate
-from numaplace.core.model.names import Amounts, DeviceId, ResourceName, Unit
+from numaplace.core.model.names import NO_IDS, Amounts, DeviceId, Ids, ResourceName, Unit
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.placement.settings import PlacementSettings
@@ -70,6 +70,8 @@ class Machine:
         there = locate(resource, self.devices[resource])
         if resource in self.plugins:
             there = replace(there, plugin=self.plugins[resource])
+        if there.plugin is not None and there.plugin.choice is Choice.ADDRESSES:
+            there = replace(there, hives=_hives(there.masks, self.links.get(resource, {})))
         # A scenario's ids may be invented, such as gpu-0-3. Under a vendor's usual name they are whole cards.
         has_usual_name = there.plugin is not None and resource in there.plugin.own_resources[:1]
         if has_usual_name and there.stated_unit is None and there.sharing.unit in (Unit.WHOLE, Unit.UNKNOWN):
@@ -79,6 +81,13 @@ class Machine:
     @property
     def ids(self) -> tuple[int, ...]:
         return tuple(node.id for node in self.numa_nodes)
+
+
+def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
+    """Return the XGMI hives; none unless the links divide all GPUs into fully linked groups."""
+    hive_of = {gpu: NO_IDS.union(*(pair for pair in links if gpu in pair)) for gpu in gpus}
+    are_hives = all(hive and all(hive_of[gpu] == hive for gpu in hive) for hive in hive_of.values())
+    return tuple(dict.fromkeys(hive_of.values())) if are_hives else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +186,7 @@ class Scenario:
 
     ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
     ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
-    ``variables`` is the setting of that name.
+    ``variables`` is the setting of that name. ``states_closest``: the file sets ``preferClosestNUMANodes``.
 
     numaplace serves its ``own`` resources without a vendor's plugin. The other resources' plugins choose
     their devices, but only break ties for those in ``numaplace_first``.
@@ -196,3 +205,4 @@ class Scenario:
     variables: bool = False
     own: frozenset[ResourceName] = frozenset()
     numaplace_first: frozenset[ResourceName] = frozenset()
+    states_closest: bool = False

@@ -169,6 +169,9 @@ def _compared(
 def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     """Return the scenario under a setting. With NRI, numaplace has the kubelet's policies in its place."""
     placement = replace(scenario.placement, strategy=setting.strategy)
+    gains_goal = scenario.placement.strategy is Strategy.NONE and setting.strategy is not Strategy.NONE
+    if gains_goal and not scenario.states_closest:
+        placement = replace(placement, prefer_closest=True)
     if setting.enforcement is Enforcement.PREFERRED:
         # These columns compare strategies, so each has one for all resources.
         placement = replace(placement, strategies={})

@@ -38,6 +38,7 @@ class PciDevice:
     numa: int | None
     vendor: str = ""
     rdma: bool = True
+    manages_switches: bool = False
 
     @property
     def id(self) -> str:

@@ -22,6 +22,7 @@ from numaplace.core.model.ranges import ranges
 from numaplace.simulate.scenario.records import CpuGroups, NumaNode
 from numaplace.simulate.topology.attributes import MASK, attribute
 from numaplace.simulate.topology.hardware import Hardware, PciDevice, TopologyError, invalid
+from numaplace.simulate.topology.switch_ports import manages_switches
 
 _NUMBER = integer(0, 2**63 - 1)
 _PCI_TYPE = matching(
@@ -32,6 +33,8 @@ _INFINIBAND_CLASSES = ("0207", "0c06")
 _OPENFABRICS_TYPE, _OPENFABRICS_BIT = 3, 1 << 5
 """The ``osdev_type`` of an RDMA device: a number until version 2, and one bit of a mask from version 3."""
 _MAX_BASE_PAGE_BYTES = 64 << 10
+_TWO_LANES = "3.9"
+"""The first digits of the GB/s of two lanes of PCIe 4. The file does not count lanes."""
 
 
 def read_lstopo(topology: Element, *, source: str) -> Hardware:
@@ -134,10 +137,12 @@ class _Reader:
                 yield from self._devices(element, path, local=local)
                 continue
             pci_type = attribute(element, "pci_type", _PCI_TYPE, source=self._source)
-            pci_class, vendor, *_ = re.findall("[0-9a-f]{4}", pci_type.lower())
+            pci_class, vendor, *other_ids = re.findall("[0-9a-f]{4}", pci_type.lower())
             if (kind := kind_of_class(pci_class, vendor)) is not DeviceKind.OTHER:
                 rdma = pci_class in _INFINIBAND_CLASSES or any(map(self._is_rdma, element.findall("object")))
-                yield PciDevice(kind, path, min(local) if len(local) == 1 else None, vendor, rdma)
+                has_two_lanes = element.get("pci_link_speed", "").startswith(_TWO_LANES)
+                manages = manages_switches((vendor, *other_ids), has_two_lanes=has_two_lanes)
+                yield PciDevice(kind, path, min(local) if len(local) == 1 else None, vendor, rdma, manages)
 
     def _pci_name(self, element: Element) -> PciPath:
         """Return the object's part of a PCI path as sysfs names it; nothing for other objects."""

@@ -18,6 +18,7 @@ from numaplace.simulate.scenario.node import MAX_LINKS
 from numaplace.simulate.scenario.records import NumaNode
 from numaplace.simulate.topology.attributes import MASK, attribute
 from numaplace.simulate.topology.hardware import AMD, Hardware, PciDevice, TopologyError
+from numaplace.simulate.topology.switch_ports import manages_switches
 
 _NUMA_ID = integer(-1, MAX_NODE)
 """NCCL writes -1 where the kernel knows no NUMA node."""
@@ -49,7 +50,8 @@ def read_nccl(system: Element, *, source: str) -> Hardware:
             elif kind is not DeviceKind.OTHER:
                 # A scenario's pciPath allows no blanks.
                 parts = tuple(part.replace(" ", "-") for part in path)
-                devices.append(PciDevice(kind, parts, numa if numa >= 0 else None, _vendor(element)))
+                node, manages = numa if numa >= 0 else None, _manages_switches(element)
+                devices.append(PciDevice(kind, parts, node, _vendor(element), manages_switches=manages))
                 for link in (*element.findall("gpu/nvlink"), *element.findall("gpu/xgmi")):
                     pair = frozenset((address, link.get("target", "").lower()))
                     links[pair] = attribute(link, "count", _LINKS, source=source) if link.get("count") else 1
@@ -75,6 +77,12 @@ def _kind(pci: Element, source: str) -> DeviceKind | None:
         return DeviceKind.NIC
     pci_class = attribute(pci, "class", _CLASS, source=source).lower().removeprefix("0x")
     return kind_of_class(pci_class, _vendor(pci)) if pci_class else None
+
+
+def _manages_switches(pci: Element) -> bool:
+    names = ("vendor", "device", "subsystem_vendor", "subsystem_device")
+    ids = [pci.get(name, "").lower().removeprefix("0x") for name in names]
+    return manages_switches(ids, has_two_lanes=pci.get("link_width") == "2")
 
 
 def _vendor(pci: Element) -> str:

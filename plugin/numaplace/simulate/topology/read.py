@@ -15,6 +15,7 @@ from numaplace.simulate.topology.lstopo import read_lstopo
 from numaplace.simulate.topology.nccl import read_nccl
 from numaplace.simulate.topology.rocm_smi import read_rocm_smi
 from numaplace.simulate.topology.smi import read_smi
+from numaplace.simulate.topology.switch_ports import without_switch_ports
 from numaplace.util.errors import INVISIBLE, ConfigError
 
 _EXPECTED = "expected the output of nvidia-smi topo -m, rocm-smi --showtopo or lstopo --of xml, or NCCL's XML"
@@ -41,7 +42,7 @@ def read_hardware(file: Path) -> Hardware:
     for id_, times in Counter(device.id for device in hardware.devices).items():
         if times > 1:
             raise TopologyError((f"{source}: duplicate device {id_}: expected each PCI address once",))
-    return hardware
+    return without_switch_ports(hardware)
 
 
 def _parse(text: str, source: str) -> Hardware:

@@ -5,9 +5,11 @@ from __future__ import annotations
 import threading
 from dataclasses import replace
 
+import msgspec
 import pytest
 import servers
 from daemon_site import until
+from numaplace.api.state import State
 from numaplace.core.model.device import Device
 from numaplace.core.model.vendors import socket_patterns
 from numaplace.core.scheduling.labels import fit_labels
@@ -140,3 +142,40 @@ async def test_vfs_follow_gaudis_to_both_numa_nodes(root, api):
 
 def test_kubevirts_devices_without_hardware_are_not_attached():
     assert "kubevirt-kvm.sock" not in socket_patterns("devices.kubevirt.io/kvm")
+
+
+@pytest.mark.parametrize("order", [(VF, MODEL), (MODEL, VF)])
+async def test_a_port_that_manages_nvswitches_is_allocated_last_and_forms_no_pair(root, api, order):
+    layout = ["(GN) (G)", "N"]
+    gpu, switch_port, other_gpu, nic = (
+        Device(one.path[-1], (one.numa,)) for one in servers.functions(layout)
+    )
+    async with vendor_server(root, api, layout) as server:
+        server.site.host.connectx(switch_port.id, manages_switches=True)
+        server.site.host.connectx(nic.id)
+        async with server.serving(strategy="most-allocated", variables=True):
+            await attach(server, KUBEVIRT, [gpu, other_gpu])
+            await attach(server, SRIOV, [switch_port, nic])
+            for name, expected, listed in (("a", nic, nic.id), ("b", switch_port, None)):
+                admitted = await server.site.admit(name, {MODEL: 1, VF: 1}, resource_order=order)
+                assert list(admitted.containers["main"][VF]) == [expected.id]
+                assert admitted.edits["main"][order[-1]].env.get("NUMAPLACE_GPU_NIC_PCI") == listed
+            await server.sees(resources=2, pods=2)
+            matrix = await server.text("topology", "-o", "json")
+            assert (nic.id in matrix, switch_port.id in matrix) == (True, False)
+            assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
+
+
+async def test_the_commands_know_the_hives_of_amds_gpus(root, api):
+    amd = replace(SRIOV, name="amd", resource="amd.com/gpu", socket="amd.com_gpu")
+    gpus = [Device(card.path[-1], (card.numa,)) for card in CARDS]
+    async with vendor_server(root, api, LAYOUT) as server, server.serving(strategy="most-allocated"):
+        for gpu, hive in zip(gpus, (2**64 - 1, 7, 7, 2**64 - 1), strict=True):
+            server.site.host.xgmi_hive(gpu.id, hive)
+        await attach(server, amd, gpus)
+        await server.sees(resources=1)
+        links = (await server.document("simulate", "--from-node"))["node"]["links"]
+        _, state = await server.relay.served.page("/state")
+    assert [one["ids"] for one in links] == [[gpus[0].id, gpus[3].id], [gpus[1].id, gpus[2].id]]
+    there = msgspec.json.decode(state, type=State).view().located[amd.resource]
+    assert [{there.masks[gpu] for gpu in hive} for hive in there.hives] == [{0b01, 0b10}] * 2

@@ -61,6 +61,7 @@ class DeclaredSource:
             if not device.nodes and (node := self._places.stated_node(path[0])) is not None:
                 device = replace(device, nodes=(node,))
             place = self._places.place_of(path[0])
+            device = replace(device, hive=place.hive, manages_switches=place.manages_switches)
             path = place.path
             kind = place.kind if kind is DeviceKind.OTHER else kind
         return replace(device, pci_path=path, kind=self._kind if kind is DeviceKind.OTHER else kind)

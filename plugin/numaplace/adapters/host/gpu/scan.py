@@ -58,6 +58,7 @@ class GpuSource:
                     edits=unit.edits,
                     pci_path=place,
                     kind=DeviceKind.GPU,
+                    hive=self._places.hive_of(function.address),
                 )
                 for unit in units
             ]

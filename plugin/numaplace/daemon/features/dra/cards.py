@@ -56,6 +56,7 @@ def cards_of(
             pci_path=place.path,
             kind=place.kind,
             address=address,
+            manages_switches=place.manages_switches,
         )
         cards |= dict.fromkeys((part.key for part in parts), Card(resource, device))
     return cards

@@ -31,7 +31,7 @@ from numaplace.core.variables.function import Function
 from numaplace.core.variables.networks import Network
 from numaplace.core.variables.recipient import Recipient
 from numaplace.core.variables.values import IDS, NAMES, NIC_PCI, variables_of
-from numaplace.daemon.feature import Feature, NodeServices
+from numaplace.daemon.feature import Feature, NodeServices, Tasks
 from numaplace.daemon.features.variables.hardware import Hardware, Held
 from numaplace.daemon.features.variables.omission import OmittedError
 from numaplace.daemon.features.variables.recipients import Recipients
@@ -60,6 +60,13 @@ class VariablesFeature(Feature):
         self._recipients = Recipients(services)
         self._hardware = Hardware(services)
         self._set_by_plugins: set[str] = set()
+
+    def tasks(self) -> Tasks:
+        return {"switch-ports": self._find_switch_ports}
+
+    async def _find_switch_ports(self) -> None:
+        await self._hardware.find_switch_ports()
+        await asyncio.Event().wait()  # A task that returns is restarted.
 
     def after_list(self, state: NodeState) -> None:
         self._recipients.forget_ended()

@@ -5,9 +5,11 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 
 from numaplace.adapters.host.described import HostFunctions
+from numaplace.adapters.host.switch_ports import SwitchPorts
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.config.accept import accepted
 from numaplace.core.model.device import Device
@@ -42,11 +44,16 @@ class Hardware:
     def __init__(self, services: NodeServices) -> None:
         self._services = services
         self._roots = roots_of(services.config().host)
+        self._switch_ports = SwitchPorts(self._roots.sysfs)
         self._gpus: dict[ResourceName, Mapping[str, Function]] = {}
         self._gpus_expire_at = -math.inf
         self._responses: dict[ResourceName, tuple[frozenset[DeviceId], list[str]]] = {}
         self.has_rdma = False
         """Whether the host had any RDMA device when GPUs were last read."""
+
+    async def find_switch_ports(self) -> None:
+        """Read the NICs' VPD before the first pod arrives. That can take longer than Allocate may."""
+        await in_thread(self._switch_ports.read_ahead, name="switch-ports")
 
     def located(self, resource: ResourceName) -> Located:
         return self._services.state.now.located.get(resource, NOT_LOCATED)
@@ -103,7 +110,7 @@ class Hardware:
         stated = self._stated(resource, ids, DeviceKind.NIC)
         nics = await self._read(lambda host: host.completed(stated))
         if nics and all(nic.address and nic.path for nic in nics):
-            return nics
+            return [nic for nic in nics if nic.id not in self.located(resource).switch_ports]
         names = await self._rdma_devices(resource, ids)
         if shared := await self._read(lambda host: host.rdma_nics(names)):
             return one_per_port(shared)
@@ -127,7 +134,8 @@ class Hardware:
 
     async def _read(self, read: Callable[[HostFunctions], _T]) -> _T:
         numa_nodes = self._services.state.now.topology.nodes
-        return await in_thread(lambda: read(HostFunctions(self._roots, numa_nodes)), name="variables")
+        host = partial(HostFunctions, self._roots, numa_nodes, switch_ports=self._switch_ports)
+        return await in_thread(lambda: read(host()), name="variables")
 
 
 def _check_number(held: Held) -> None:

@@ -1,0 +1,51 @@
+"""The sets of GPUs among which a plugin that chooses by links sees no difference.
+
+Such a plugin overrules a placement that costs a link, and then breaks its ties without regard to NICs, CPUs
+or sockets. numaplace therefore chooses again, among these sets.
+
+For example, ``a b``, ``c d`` and ``e f`` are linked, and a pod requests two GPUs and the NICs beside ``d``
+and ``e``. Those GPUs have no link, so AMD's plugin would take ``a b``. With ``c d``, one GPU keeps its NIC.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from itertools import combinations
+from math import comb
+
+from numaplace.core.model.links import linked_pairs
+from numaplace.core.model.mask import width
+from numaplace.core.model.names import DeviceId, Ids
+from numaplace.core.placement.candidates import MAX_COMBINATIONS
+from numaplace.core.placement.index import DeviceIndex
+
+SetsByMask = dict[int, list[Ids]]
+
+
+def better_linked_sets(
+    chosen: Collection[DeviceId],
+    groups: Sequence[Ids],
+    *,
+    offered: Ids,
+    musts: Collection[DeviceId],
+    index: DeviceIndex,
+) -> SetsByMask:
+    """Return the sets with the most links, and of those the ones on the fewest NUMA nodes.
+
+    Each includes the ``musts``. There are none if ``chosen`` has as many links, or if there are too many sets
+    to compare, which takes more than ten GPUs.
+    """
+    count = len(chosen) - len(musts)
+    if len(chosen) < 2 or comb(len(offered), count) > MAX_COMBINATIONS:
+        return {}
+    sets = (frozenset((*musts, *more)) for more in combinations(index.ordered(offered), count))
+    links = {gpus: linked_pairs(gpus, groups) for gpus in sets}
+    most = max(links.values())
+    if most == linked_pairs(chosen, groups):
+        return {}
+    by_mask: SetsByMask = {}
+    for gpus, pairs in links.items():
+        if pairs == most:
+            by_mask.setdefault(index.mask_of(gpus), []).append(gpus)
+    narrowest = min(map(width, by_mask))
+    return {mask: by_mask[mask] for mask in sorted(by_mask) if width(mask) == narrowest}
