@@ -38,6 +38,19 @@ jobs:
             e2e/guest/logs
           if-no-files-found: ignore
 
+  # Each run has other seeds. A failure prints its seed, and the command that repeats it.
+  fresh-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.14"}
+      - run: make test T=tests/daemon/guarantee
+        env:
+          NUMAPLACE_TEST_FIRST_SEED: ${{ github.run_number }}000
+          NUMAPLACE_TEST_SEEDS: "9"
+
   coverage:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -7,7 +7,8 @@ from dataclasses import replace
 from itertools import combinations, count
 from random import Random
 
-from drawn_cases import SHAPES, draw_pod
+from best_choice import BestChoice
+from drawn_cases import MACHINES, SHAPES, draw_pod
 from drawn_node import DrawnNode
 from ground_truth import Outcome, Pod
 from guarantee_judge import Judge
@@ -34,6 +35,10 @@ class History:
         sizes = Counter(one.numa for one in gpus.devices.values())
         await self._step("last-free", {**node.free(), gpus.name: sizes[0]})
         filling = set(node.running)
+        if MACHINES[node.case.machine].per_socket > 1:
+            # The lowest free NUMA nodes are now on different sockets.
+            await self._step("last-free", {**node.free(), gpus.name: sizes[2] + sizes[3]})
+            await node.delete(*node.running.keys() - filling)
         if node.free()[gpus.name]:
             await self._step("last-free", {**node.free(), gpus.name: max(sizes[1] - 1, 1)})
         await node.delete(*filling.intersection(node.running))
@@ -53,6 +58,12 @@ class History:
 
     def _judge(self) -> Judge:
         return Judge(self._node.pools, [outcome for _, outcome in self._node.running.values()])
+
+    def _best_choice(self) -> BestChoice:
+        case, others = self._node.case, [outcome for _, outcome in self._node.running.values()]
+        return BestChoice(
+            self._node.pools, others, aligns=case.policy != "none", packs=case.strategy == "most-allocated"
+        )
 
     async def _create(self, pod: Pod, *, simulate: bool) -> Outcome:
         if len(pod.containers) > 1 or not pod.containers[0].devices:
@@ -78,11 +89,12 @@ class History:
 
     async def _admit(self, pod: Pod, *, simulate=False, fit=None, report=None) -> Outcome:
         """``fit`` is that command's verdict on the pod, and ``report`` a row whose advice was followed."""
-        node, judge = self._node, self._judge()
+        node, judge, best_choice = self._node, self._judge(), self._best_choice()
         before = [judge.text(outcome) for _, outcome in node.running.values()]
         twin, simulated = node.twin(pod), await node.simulate(pod) if simulate else None
         outcome, steered = await node.create(pod)
         faults = list(judge.guarantee(pod, outcome, twin, steered=steered))
+        faults += best_choice.faults(pod, outcome)
         for holding in outcome.values():
             faults += judge.variables(holding)
         if simulate:

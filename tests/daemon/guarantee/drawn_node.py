@@ -53,6 +53,7 @@ class DrawnNode(VendorServer):
             resources=[_source(plugin, pool) for plugin, pool in self._plugins if pool.way == "own"],
             strategy=case.strategy,
             variables=True,
+            preferClosestNUMANodes=True,
             gate={"serviceAccount": "infra/gate", "marker": case.marker},
             cluster={"events": False},
             **changes,
@@ -164,7 +165,8 @@ class DrawnNode(VendorServer):
     async def simulate(self, pod: Pod) -> Outcome:
         scenario = await self.document("simulate", "--from-node")
         gpus = next(iter(self.pools.values()))
-        for bridge in {one.bridge for one in gpus.devices.values()} - {None}:
+        # simulate.md: users add the NVLinks themselves
+        for bridge in () if gpus.has_hives else {one.bridge for one in gpus.devices.values()} - {None}:
             ids = [id_ for id_, one in gpus.devices.items() if one.bridge == bridge]
             scenario["node"].setdefault("links", []).append({"resource": gpus.name, "ids": ids, "count": 12})
         file = self.site.root / "scenario.json"
@@ -238,7 +240,7 @@ def _persona(plugin, pool):
         )
 
     def content(_resource, _devices):
-        nics = pool.devices.values() if pool.has_tickets else ()
+        nics = (*pool.devices.values(), *pool.switch_ports) if pool.has_tickets else ()
         paths = [one.rdma_name.replace("mlx5_", "/dev/infiniband/uverbs") for one in nics]
         return pb.ContainerAllocateResponse(devices=[pb.DeviceSpec(host_path=path) for path in paths])
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 CPUS_PER_NODE = 8
@@ -14,15 +14,20 @@ class Hardware:
     """The hardware behind a device id: a GPU, or the port of a VF.
 
     ``address`` is that of the GPU or the VF. ``switch`` is ``None`` on a flat bus, and ``bridge`` numbers
-    the GPU's NVLink bridge.
+    the GPU's NVLink bridge or XGMI hive.
     """
 
     card: str
     numa: int
+    socket: int
     address: str
     switch: str | None
     bridge: int | None = None
     rdma_name: str = ""
+
+
+Choose = Callable[[Mapping[str, Hardware], Sequence[str], Sequence[str], int], Sequence[str]]
+"""GetPreferredAllocation: all devices, the optional ids in the call's order, the required ids, the size."""
 
 
 @dataclass(frozen=True)
@@ -35,11 +40,23 @@ class Pool:
     is_gpu: bool = False
     has_shares: bool = False
     is_locatable: bool = True
-    has_preference: bool = False
+    choose: Choose | None = None
+    has_hives: bool = False
+    is_rail: bool = False
     is_booked: bool = False
     """A scheduler chooses the card, whichever id the kubelet allocates."""
     has_tickets: bool = False
     """Its ids are not those of ``devices``: each gives a container all of them."""
+    switch_ports: tuple[Hardware, ...] = ()
+    """A ticket also gives these ports, which manage NVSwitches and reach no network."""
+
+    @property
+    def has_preference(self) -> bool:
+        return self.choose is not None
+
+    @property
+    def network(self) -> str:
+        return "rails" if self.is_rail else self.name
 
 
 @dataclass(frozen=True)

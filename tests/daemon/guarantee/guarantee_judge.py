@@ -34,6 +34,8 @@ class Judge:
         costs = self._costs(pod, outcome)
         if steered:
             del costs["GPUs without an NVLink"]  # concepts.md: "may have had better-linked GPUs"
+        if any(self._pools[name].is_rail for one in pod.containers for name in one.devices):
+            del costs["NUMA nodes"]  # concepts.md: "Its GPUs follow the rails", and not the CPUs
         if outcome and self._gpus.way == "direct" and self._requested_gpus(pod):
             return  # The GPUs are random. gpudirect.md: a VF follows "only if the GPU is allocated first"
         suspects, no_better = {name for name in costs if costs[name]}, Counter()
@@ -126,11 +128,7 @@ class Judge:
         """Each entry is true, and none is missing that variables.md promises."""
         prefix, ids = "NUMAPLACE_GPU_", holding.devices.get(self._gpus.name, [])
         env = {key.removeprefix(prefix): text.split() for key, text in holding.env.items() if prefix in key}
-        networks = [
-            list(pool.devices.values()) if pool.has_tickets else self._devices(holding)[name]
-            for name, pool in self._pools.items()
-            if name in holding.devices and not pool.is_gpu
-        ]
+        networks = self._networks(holding)
         if not ids or self._gpus.is_booked:
             yield from [f"variables without a known GPU: {env}"] * bool(env)
             return
@@ -148,6 +146,14 @@ class Judge:
             entry = dict(zip(env, values, strict=True))
             for id_ in entry["IDS"].split(","):
                 yield from self._entry(entry, self._gpus.devices[id_], networks)
+
+    def _networks(self, holding: Holding) -> list[list[Hardware]]:
+        networks = {}
+        for name, pool in self._pools.items():
+            if name in holding.devices and not pool.is_gpu:
+                nics = pool.devices.values() if pool.has_tickets else self._devices(holding)[name]
+                networks.setdefault(pool.network, []).extend(nics)
+        return list(networks.values())
 
     def _entry(
         self, entry: Mapping[str, str], gpu: Hardware, networks: list[list[Hardware]]

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 from itertools import combinations
 
-from ground_truth import Hardware
-
-Choose = Callable[[Mapping[str, Hardware], Sequence[str], Sequence[str], int], Sequence[str]]
-"""GetPreferredAllocation: all devices, the optional ids in the call's order, the required ids, the size."""
+from ground_truth import Choose
 
 
 def best_linked(devices, optional, required, size):
@@ -36,7 +33,7 @@ def least_busy(devices, optional, required, size):
 def nearest_by_address(devices, optional, required, size):
     def distance(ids):
         pairs = combinations((devices[id_] for id_ in ids), 2)
-        return sum((one.card != other.card) + (one.numa != other.numa) for one, other in pairs)
+        return sum((a.card != b.card) + (a.numa != b.numa) + 3 * (a.bridge != b.bridge) for a, b in pairs)
 
     free = Counter(devices[id_].card for id_ in optional)
     ordered = sorted((id_ for id_ in devices if id_ in optional), key=lambda id_: free[devices[id_].card])

@@ -3,11 +3,15 @@
 ``drawn_cases`` draws a node, ``drawn_node`` runs the daemon on it, and ``drawn_history`` sends its pods. Each
 pod is also admitted by ``kubelet_twin``, in the same state without numaplace. ``guarantee_judge`` compares
 both, and checks the variables and the predictions of ``simulate``, ``fit`` and ``report``.
+``best_choice`` searches all free devices for a better result.
 
-A seed fixes everything, including the kubelet's random order. NUMAPLACE_TEST_SEEDS=20 tries many more.
+A seed fixes everything, including the kubelet's random order. NUMAPLACE_TEST_SEEDS=20 tries many more,
+and NUMAPLACE_TEST_FIRST_SEED=1000 others. A failure prints the command that repeats it.
 """
 
 from __future__ import annotations
+
+import os
 
 import pytest
 import stand_ins
@@ -18,15 +22,17 @@ from effort import part
 from numaplace.adapters.kubelet.plugin import service
 from numaplace.core.model.vendors import KNOWN_PLUGINS
 
-SEEDS = 28
+SEEDS = 36
+FIRST_SEED = int(os.environ.get("NUMAPLACE_TEST_FIRST_SEED") or 0)
 
 
-@pytest.mark.parametrize("seed", range(part(SEEDS)))
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + part(SEEDS)))
 async def test_no_pod_is_worse_off_and_all_predictions_hold(root, api, monkeypatch, seed):
     # The daemon would wait for further pods before it exits.
     monkeypatch.setattr(service, "NO_PODS_SECONDS", 0)
     monkeypatch.setattr(service, "QUIET_SECONDS", 0.01)
     case = draw_case(seed)
+    print(f"Repeat: NUMAPLACE_TEST_FIRST_SEED={seed} make test T=tests/daemon/guarantee")  # noqa: T201
     async with drawn_node(case, root, api) as node:
         history = History(node)
         await history.play()
@@ -45,3 +51,9 @@ def test_the_seeds_draw_each_value():
     assert {case.gpu_way for case in cases} == {case.nic_way for case in cases} == ways
     assert {case.misleading for case in cases} == {case.marker for case in cases} == {False, True}
     assert len({(case.policy, bool(case.pinned)) for case in cases}) == 2 * len(POLICIES)
+
+
+def test_a_quarter_of_the_seeds_has_the_setup_of_the_readme():
+    cases = [draw_case(seed) for seed in range(part(SEEDS))]
+    setups = [(case.gpus, case.gpu_way, case.nic_way, case.strategy, case.policy) for case in cases]
+    assert 4 * setups.count(("nvidia", "attached", "attached", "most-allocated", "none")) >= len(cases)
