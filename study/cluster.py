@@ -8,7 +8,7 @@ from __future__ import annotations
 import heapq
 import math
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 
@@ -68,12 +68,12 @@ class Fates:
 def play_cluster(setup: Setup, trace: Sequence[Job], *, seed: int, nodes: Sequence[Node] = ()) -> Fates:
     """``nodes`` replace the world's own."""
     nodes = nodes or [node_of(setup.world, setup.arm, f"{seed} {n}") for n in range(setup.nodes)]
-    cluster = _Cluster(setup, trace, nodes=nodes, seed=seed)
+    cluster = SimulatedCluster(setup, trace, nodes=nodes, seed=seed)
     cluster.run()
     return cluster.fates
 
 
-class _Cluster:
+class SimulatedCluster:
     """Pods and nodes are numbers. A pending pod is in one of two places, as in the scheduler.
 
     If no node's sums fit, the pod is *unschedulable*, and is tried again whenever a pod ends. If the gate has
@@ -81,9 +81,9 @@ class _Cluster:
     """
 
     def __init__(self, setup: Setup, trace: Sequence[Job], *, nodes: Sequence[Node], seed: int) -> None:
-        self._setup, self._trace, self._nodes = setup, trace, nodes
-        choice = setup.choice if setup.labels else Choice.NONE
-        self._scheduler = Scheduler(setup.world, setup.scoring, choice=choice, seed=seed)
+        self._setup, self._trace, self._nodes = setup, list(trace), nodes
+        self._choice = setup.choice if setup.labels else Choice.NONE
+        self._scheduler = Scheduler(setup.world, setup.scoring, seed=seed)
         self._is_strict = setup.arm.policy is PolicyName.SINGLE_NUMA_NODE
         self._device = setup.world.device
         self._now = 0.0
@@ -102,7 +102,7 @@ class _Cluster:
             self._write_labels(node)
 
     def run(self) -> None:
-        for pod, job in enumerate(self._trace):
+        for pod, job in enumerate(tuple(self._trace)):
             self._until(job.arrives)
             self._schedule(pod)
         self._until(math.inf)
@@ -117,9 +117,8 @@ class _Cluster:
         self._now = time
 
     def _schedule(self, pod: int) -> None:
-        job = self._trace[pod]
-        shape = tuple(job.amounts.items())
-        node = self._scheduler.choose(shape, self._nodes_of_service.get(job.service, ()))
+        shape = tuple(self._trace[pod].amounts.items())
+        node = self._choose(pod, shape)
         if node is None:
             self._failures[pod] += 1
             heapq.heappush(self._unschedulable.setdefault(shape, []), pod)
@@ -127,6 +126,16 @@ class _Cluster:
             self._deny(pod)
         else:
             self._start(pod, node)
+
+    def _choose(self, pod: int, shape: Shape) -> int | None:
+        return self._scheduler.choose(shape, self._choice, excluded=self._excluded(pod), siblings={})
+
+    def _excluded(self, pod: int) -> Collection[int]:
+        """Return the nodes that the pod may not use, although they may have room."""
+        return self._nodes_of_service.get(self._trace[pod].service, ())
+
+    def _end_time(self, job: Job) -> float:
+        return self._now + job.leaves - job.arrives
 
     def _is_denied(self, pod: int, node: int) -> bool:
         job = self._trace[pod]
@@ -169,7 +178,7 @@ class _Cluster:
         if self._can_split(job) and len(nodes_of(held, self._device)) > 1:
             self.fates.split.add(pod)
         self.fates.waits[pod] = self._now - job.arrives
-        self._at(self._now + job.leaves - job.arrives, self._end, pod)
+        self._at(self._end_time(job), self._end, pod)
 
     def _end(self, pod: int) -> None:
         node, held = self._running.pop(pod)
@@ -182,7 +191,7 @@ class _Cluster:
 
     def _retry(self, node: int) -> None:
         """Try the unschedulable pods that fit this node's sums, oldest first. No other node has new room."""
-        books, queues, beside_sibling = self._nodes[node].books, self._unschedulable, []
+        books, queues, excluded = self._nodes[node].books, self._unschedulable, []
         while fitting := [
             (queue[0], shape) for shape, queue in queues.items() if books.room_in_total(dict(shape))
         ]:
@@ -190,11 +199,11 @@ class _Cluster:
             heapq.heappop(queues[shape])
             if not queues[shape]:
                 del queues[shape]
-            if node in self._nodes_of_service.get(self._trace[pod].service, ()):
-                beside_sibling.append((pod, shape))
+            if node in self._excluded(pod):
+                excluded.append((pod, shape))
             else:
                 self._schedule(pod)
-        for pod, shape in beside_sibling:
+        for pod, shape in excluded:
             heapq.heappush(queues.setdefault(shape, []), pod)
 
     def _changed(self, node: int) -> None:

@@ -48,6 +48,7 @@ def setups(nodes: int) -> dict[str, Setup]:
         "with MostAllocated": replace(nvidia, scoring=Scoring.MOST_ALLOCATED),
         "`goal: pack`": jobs,
         "Jobs that wait": replace(jobs, wait_hours=1.0),
+        "Jobs that wait a day": replace(jobs, wait_hours=24.0),
         "Deployments": replace(jobs, choice=Choice.AVOID),
         "Deployments, packed": replace(jobs, distinct_nodes=True),
         "No affinity": replace(jobs, labels=False),
@@ -61,8 +62,7 @@ def replay(
     """Play each trace under each setup. Raises ``InputError`` before any trace is played."""
     traces = {file: read_trace(file) for file in files}
     for file, trace in traces.items():
-        if expected_pods(trace.jobs, nodes=nodes, load=load) > MAX_PODS:
-            raise InputError(f"{file}: more than {MAX_PODS} pods would fill {nodes} nodes; use fewer --nodes")
+        check_size(file, trace, nodes=nodes, load=load)
     with ProcessPoolExecutor(processes) as pool:
         for file, trace in traces.items():
             bursts = bursts_of(trace.jobs, gap_seconds)
@@ -76,11 +76,16 @@ def replay(
             yield Replay(name, "\n".join(_summary(trace, bursts)), measures)
 
 
+def check_size(file: Path, trace: TraceFile, *, nodes: int, load: float) -> None:
+    if expected_pods(trace.jobs, nodes=nodes, load=load) > MAX_PODS:
+        raise InputError(f"{file}: more than {MAX_PODS} pods would fill {nodes} nodes; use fewer --nodes")
+
+
 def as_text(replayed: Replay) -> str:
     """Return the summary, and a Markdown table of the means with their confidence intervals."""
     columns = list(replayed.measures.values())
     rows = [[replayed.trace.replace("|", r"\|"), *MEASURES.values()], ["---", *["---:"] * len(columns)]]
-    rows += ([title, *(_cell(column[title]) for column in columns)] for title in columns[0])
+    rows += ([title, *(cell(column[title]) for column in columns)] for title in columns[0])
     return f"{replayed.trace}: {replayed.read}\n\n" + "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
@@ -107,15 +112,15 @@ def _play(bursts: Sequence[Burst], *, nodes: int, load: float, seed: int) -> dic
     """Return the means by setup. All setups get the same pods."""
     pods = steady_load(bursts, nodes=nodes, load=load, seed=seed)
     return {
-        title: _means(pods, play_cluster(setup, pods, seed=seed)) for title, setup in setups(nodes).items()
+        title: means_of(pods, play_cluster(setup, pods, seed=seed)) for title, setup in setups(nodes).items()
     }
 
 
-def _means(pods: Sequence[Job], fates: Fates) -> dict[str, float]:
+def means_of(pods: Sequence[Job], fates: Fates) -> dict[str, float]:
     """Return the means of ``MEASURES``, except those without pods."""
     values: dict[str, list[float]] = {name: [] for name in MEASURES}
     for number, pod in enumerate(pods):
-        if pod.arrives < WEEK_HOURS:
+        if pod.arrives < WEEK_HOURS or number not in fates.waits:
             continue
         gpus, minutes = pod.amounts[GPU], 60 * fates.waits[number]
         values["wholeNodeWaitMinutes" if gpus == GPUS_OF_A_NODE else "smallerWaitMinutes"].append(minutes)
@@ -125,7 +130,7 @@ def _means(pods: Sequence[Job], fates: Fates) -> dict[str, float]:
     return {name: fmean(found) for name, found in values.items() if found}
 
 
-def _cell(values: Sequence[float]) -> str:
+def cell(values: Sequence[float]) -> str:
     if not values:
         return "no such pods"
     found = estimate(values)

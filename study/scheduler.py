@@ -1,9 +1,10 @@
-"""A model of the scheduler's plugins NodeResourcesFit and NodeAffinity, with the product's own terms."""
+"""Models the scheduler's NodeResourcesFit, NodeAffinity and default spreading, with the product's terms."""
 
 from __future__ import annotations
 
+import math
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum
 
 from numaplace.core.model.names import CPU, ResourceName
@@ -14,8 +15,10 @@ from numaplace.core.scheduling.request import request_of
 from study.play import pod_of
 from study.worlds import World
 
-AFFINITY_WEIGHT = 2
-"""Of NodeAffinity. NodeResourcesFit has 1, and both score from 0 to 100."""
+AFFINITY_WEIGHT = SPREADING_WEIGHT = 2
+"""Of NodeAffinity and PodTopologySpread. NodeResourcesFit has 1, and all score from 0 to 100."""
+NODE_SKEW, ZONE_SKEW = 3, 5
+"""The ``maxSkew`` of the scheduler's default constraints."""
 
 Shape = tuple[tuple[ResourceName, int], ...]
 """A pod's request."""
@@ -37,14 +40,14 @@ class _Group:
     def __init__(self, appearance: _Appearance) -> None:
         self.appearance = appearance
         self.nodes: list[int] = []
-        self.scores: dict[Shape, tuple[int, int] | None] = {}
+        self.scores: dict[tuple[Shape, Choice], tuple[int, int] | None] = {}
 
 
 class Scheduler:
     """Chooses among numbered nodes. A replay has millions of choices, so equal nodes are scored together."""
 
-    def __init__(self, world: World, scoring: Scoring, *, choice: Choice, seed: int) -> None:
-        self._world, self._scoring, self._choice = world, scoring, choice
+    def __init__(self, world: World, scoring: Scoring, *, seed: int) -> None:
+        self._world, self._scoring = world, scoring
         self._random = random.Random(seed)  # noqa: S311 - a repeatable run is wanted
         self._groups: dict[_Appearance, _Group] = {}
         self._occupied: list[_Group] = []
@@ -63,20 +66,32 @@ class Scheduler:
         group.nodes.append(node)
         self._group_of[node] = group
 
-    def choose(self, shape: Shape, excluded: Collection[int] = ()) -> int | None:
-        """Return a random one of the best nodes whose sums fit."""
+    def choose(
+        self, shape: Shape, choice: Choice, *, excluded: Collection[int], siblings: Mapping[int, int]
+    ) -> int | None:
+        """Return a random one of the best nodes whose sums fit.
+
+        ``siblings`` has the number of replicas on each node, if the default spreading applies to the pod.
+        """
         fitting: list[tuple[int, int, Sequence[int]]] = []
         most_preferred = 1
         for group in self._occupied:
             try:
-                scores = group.scores[shape]
+                scores = group.scores[shape, choice]
             except KeyError:
-                scores = group.scores[shape] = self._score(group.appearance, shape)
+                scores = group.scores[shape, choice] = self._score(group.appearance, shape, choice)
             if scores and (
                 nodes := [n for n in group.nodes if n not in excluded] if excluded else group.nodes
             ):
                 fitting.append((*scores, nodes))
                 most_preferred = max(most_preferred, scores[1])
+        if siblings and fitting:
+            spreading = _spreading([node for *_, nodes in fitting for node in nodes], siblings)
+            fitting = [
+                (fit + SPREADING_WEIGHT * spreading[node], preference, [node])
+                for fit, preference, nodes in fitting
+                for node in nodes
+            ]
         best: list[int] = []
         best_total = 0
         for fit, preference, candidates in fitting:
@@ -87,7 +102,7 @@ class Scheduler:
                 best += candidates
         return self._random.choice(best) if best else None
 
-    def _score(self, appearance: _Appearance, shape: Shape) -> tuple[int, int] | None:
+    def _score(self, appearance: _Appearance, shape: Shape, choice: Choice) -> tuple[int, int] | None:
         """Return the scores of NodeResourcesFit and NodeAffinity, or ``None`` if the pod does not fit.
 
         Pods without CPUs request them in step with devices.
@@ -99,7 +114,22 @@ class Scheduler:
         scored = CPU if CPU in amounts else world.device
         idle = 100 * (free[scored] - amounts[scored]) // (world.nodes * world.capacity[scored])
         fit = idle if self._scoring is Scoring.DEFAULT else 100 - idle
-        if self._choice is Choice.NONE:
+        if choice is Choice.NONE:
             return fit, 0
-        terms = preferred_terms(request_of(pod_of(0, amounts)), pack=self._choice is Choice.PACK)
+        terms = preferred_terms(request_of(pod_of(0, amounts)), pack=choice is Choice.PACK)
         return fit, score(terms, dict(labels))
+
+
+def _spreading(nodes: Sequence[int], siblings: Mapping[int, int]) -> dict[int, int]:
+    """Follow ``Score`` and ``NormalizeScore`` of PodTopologySpread, for nodes of one zone."""
+
+    def penalty(pods: int, *, domains: int, max_skew: int) -> float:
+        return pods * math.log(domains + 2) + max_skew - 1
+
+    of_zone = penalty(sum(siblings.values()), domains=1, max_skew=ZONE_SKEW)
+    penalties = {
+        node: round(of_zone + penalty(siblings.get(node, 0), domains=len(nodes), max_skew=NODE_SKEW))
+        for node in nodes
+    }
+    lowest, highest = min(penalties.values()), max(penalties.values())
+    return {node: 100 * (highest + lowest - own) // highest for node, own in penalties.items()}

@@ -51,7 +51,7 @@ class _Row:
 def read_trace(file: Path) -> TraceFile:
     """Raise ``InputError`` with the line of an invalid or ambiguous value."""
     try:
-        text = _text(file)
+        text = csv_text(file)
         delimiter = max(",;\t", key=text.lstrip().partition("\n")[0].count)
         rows = list(_rows(text, delimiter, file=file))
     except (OSError, EOFError, zlib.error, UnicodeError, csv.Error) as error:
@@ -68,7 +68,7 @@ def read_trace(file: Path) -> TraceFile:
     return TraceFile(jobs, len(rows) - len(jobs), total_lines)
 
 
-def _text(file: Path) -> str:
+def csv_text(file: Path) -> str:
     with gzip.open(file) if file.suffix == ".gz" else file.open("rb") as opened:
         data = opened.read(MAX_BYTES + 1)
     if len(data) > MAX_BYTES:

@@ -27,13 +27,19 @@ def test_the_production_traces() -> None:
     split, wait = ([means[column] for means in rows] for column in (0, 1))
     for means, template in (
         (split, "Jobs | {0} %, or {1} % with the scheduler's bin packing | **{2} %** with `pack`, or {3} %"),
-        (split, "Deployments | {0} % | **{4} %**, or {5} %"),
+        (split, "Deployments | {0} % | **{5} %**, or {6} %"),
         (wait, "Jobs | {0} min, or {1} min with bin packing | **{2} min**"),
-        (wait, "Deployments | {0} min | **{4} min**, or {5} min"),
+        (wait, "Deployments | {0} min | **{5} min**, or {6} min"),
     ):
         assert template.format(*means) in README
     _, *others = map(float, re.findall(r"^\| `goal: pack` \| (\S+) ±", text, re.MULTILINE))
     assert f"splits {min(others)} to {max(others)} % of the Jobs' pods" in README
+
+
+def test_large_services() -> None:
+    waits = re.findall(r"^\| [^|]+ \| [^|]+ \| (\S+) ±", section("Large services"), re.MULTILINE)
+    template = "| {0} min, or {1} min with bin packing | **{2} min**, or {4} min if you pack them, or {5} min"
+    assert template.format(*waits) in README
 
 
 def test_split_gpu_jobs_in_clusters() -> None:
