@@ -8,6 +8,10 @@ from doctor_site import CODES
 from numaplace.doctor import checks
 from numaplace.doctor.checks.steering import LASTING
 from numaplace.doctor.checks.table import CHECKS
+from yaml_text import read_yaml
+
+ROOT = Path(__file__).parents[2]
+REMEDIES = ROOT / "tests/cases/remedies"
 
 
 def read_names():
@@ -24,7 +28,7 @@ def read_names():
     return definitions, origins
 
 
-def literal_codes(check, definitions, origins):
+def literal_codes(check, definitions, origins, *, skipped_levels):
     """Yield the codes in a check, and in the functions and tables that it uses."""
     used = [(check.__module__, check.__name__)]
     for module, name in used:
@@ -34,6 +38,8 @@ def literal_codes(check, definitions, origins):
                     key = origins.get((module, other), (module, other))
                     if key in definitions and key not in used:
                         used.append(key)
+                case ast.Call(func=ast.Attribute(attr=level)) if level in skipped_levels:
+                    pass
                 case (
                     ast.Call(func=ast.Attribute(value=ast.Name(id="Finding")), args=[code, *_])
                     | ast.Call(func=ast.Name(id="Finding"), args=[_, code, *_])
@@ -43,10 +49,28 @@ def literal_codes(check, definitions, origins):
                     yield from (choice.value for choice in choices if isinstance(choice, ast.Constant))
 
 
-def codes_in_source():
+def codes_in_source(*, skipped_levels=()):
     names = read_names()
-    codes = {f"{name} {code}" for name, check in CHECKS.items() for code in literal_codes(check, *names)}
+    codes = {
+        f"{name} {code}"
+        for name, check in CHECKS.items()
+        for code in literal_codes(check, *names, skipped_levels=skipped_levels)
+    }
     return codes | {f"steering {reason}" for reason in LASTING}
+
+
+def test_the_remedy_of_each_warning_and_problem_is_listed():
+    listed = {case["finding"] for case in read_yaml((REMEDIES / "applied.yaml").read_text())["cases"]}
+    for by_check in read_yaml((REMEDIES / "others.yaml").read_text())["doctor"].values():
+        listed |= {f"{check} {code}" for check, codes in by_check.items() for code in codes}
+    missing = codes_in_source(skipped_levels=("ok", "unknown")) - listed
+    assert not missing, f"add {sorted(missing)} to a file in tests/cases/remedies"
+
+
+def test_the_tests_of_the_other_remedies_exist():
+    for test in read_yaml((REMEDIES / "others.yaml").read_text())["commands and Events"].values():
+        file, _, name = test.partition("::")
+        assert f"def {name}" in (ROOT / file).read_text(), test
 
 
 def test_codes_are_stable_and_well_formed():

@@ -22,6 +22,13 @@ def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
     return f"kubectl numaplace restart-plugins {facts.node_name or 'NODE'}{vendor}"
 
 
+def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
+    """Return how to leave a resource to its plugin. With an entry, it would wait for a redirection."""
+    if any(one.name == resource for one in facts.config.resources):
+        return "remove its entry from resources, and add it to relay.exclude"
+    return "add it to relay.exclude"
+
+
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
     """Return the smallest change that makes the plugin register with the relay.
 

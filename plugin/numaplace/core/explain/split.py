@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Collection
 from itertools import combinations
 
+from numaplace.core.explain.remedies import CLAIM_REMEDY
 from numaplace.core.model.mask import mask_of, union_of, width
 from numaplace.core.model.names import CPU, ResourceName, is_memory
 from numaplace.core.model.text import listed
@@ -34,10 +35,7 @@ def split_text(
     ``ours`` are the resources that numaplace assigns, CPUs included. The ``claimed`` ones come through DRA.
     """
     if scattered := _split_alone(split, snapshot, claimed):
-        return (
-            f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. "
-            "Remedy: request them with a claim that has a constraint on the NUMA node (docs/dra.md)"
-        )
+        return f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. Remedy: {CLAIM_REMEDY}"
     room = _Room(split, snapshot)
     # ``misaligned_in`` has walked these sets too, so their number is within its limit.
     masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
@@ -61,7 +59,7 @@ def split_text(
     if split.mask & ~beside and CPU not in ours:
         return (
             f"{cause} the kubelet took CPUs or memory from other NUMA nodes than the devices'. "
-            "Remedy: use a stricter Topology Manager policy or nri.mode: exclusive, and recreate the pod"
+            "Remedy: use a stricter Topology Manager policy, and recreate the pod"
         )
     return (
         f"{cause} it was not chosen, for the reasons that follow. "

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.config.schema import ClusterMode, Config
-from numaplace.core.model.names import CPU, Strategy
+from numaplace.core.model.names import CPU, MARKER, Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.findings import Finding
 
@@ -63,6 +63,6 @@ def _uneven(config: Config) -> Iterator[Finding]:
         "least-allocated spreads devices less than it could: the kubelet takes exclusive CPUs from the "
         f"lowest NUMA nodes first, and {' and '.join(causes)}",
         "cpuManagerPolicy static under topologyManagerPolicy none",
-        f"if an even spread of the devices matters most, set {' and '.join(settings)}; see "
-        "docs/strategies.md",
+        "for both an even spread and near CPUs, set topologyManagerPolicy: best-effort, and let pods request "
+        f"{MARKER}. If far CPUs are acceptable, set {' and '.join(settings)}; see docs/strategies.md",
     )

@@ -12,6 +12,7 @@ from numaplace.core.model.text import counted, listed, numbers
 from numaplace.core.topology_manager.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.vendors import how_to_exclude
 from numaplace.util.errors import InputError
 
 
@@ -71,7 +72,7 @@ def _too_many(facts: Facts) -> Iterator[Finding]:
             "numaplace-limit-exceeded",
             f"{found} NUMA nodes are more than maxAllowableNUMANodes ({allowed})",
             "numaplace aligns as a kubelet with such a limit would",
-            f"set maxAllowableNUMANodes: {found}",
+            f"set maxAllowableNUMANodes: {found}, if slower decisions are acceptable",
         )
     if settings is None:
         return
@@ -167,7 +168,7 @@ def _unpublished(facts: Facts) -> Iterator[Finding]:
             f"{name}: its plugin publishes no NUMA nodes: the devices follow no strategy, and no CPUs follow "
             "them",
             "the ids lead to NUMA nodes of this host" if rule else "the ids lead to no NUMA node",
-            f"{advice}. To leave the resource alone, add it to relay.exclude",
+            f"{advice}. To leave the resource alone, {how_to_exclude(facts, name)}",
         )
 
 

@@ -130,7 +130,7 @@ def _off(facts: Facts) -> Finding | None:
     gated = facts.config.gate.service_account and facts.policy != PolicyName.NONE
     attaches = facts.config.relay.attach and facts.policy in ("", PolicyName.NONE)
     if not (gated or attaches or facts.config.resources or facts.config.relay.accept):
-        return _no_resource(facts.config)
+        return _no_resource(facts.config, facts.policy)
     if facts.policy == PolicyName.NONE:
         return Finding.ok(
             "topology-manager-policy-none",
@@ -146,14 +146,20 @@ def _off(facts: Facts) -> Finding | None:
     return None
 
 
-def _no_resource(config: Config) -> Finding:
+def _no_resource(config: Config, policy: str) -> Finding:
     if config.nri.mode is NriMode.EXCLUSIVE:
         return Finding.ok("no-resource", "steering has nothing to do: no resource is served")
+    if policy in ("", PolicyName.NONE):
+        detail = "no devices are served or relayed, and the gate steers only under an aligning policy"
+        remedy = "set relay.attach"
+    else:
+        detail = f"under policy {policy} the kubelet chooses the NUMA nodes, and the gate is off"
+        remedy = "turn on gate.enabled and gate.marker"
     return Finding.problem(
         "no-resource",
         f"the strategy {config.strategy} places nothing on this node",
-        "no devices are served or relayed, and the gate steers only under an aligning policy",
-        "relay a vendor's plugin (docs/relay.md), set nri.mode: exclusive, or use the gate and such a policy",
+        detail,
+        f"{remedy}, as the chart's goals pack and spread do",
     )
 
 
@@ -286,6 +292,9 @@ def _advice(code: str, seen: Steering, config: Config) -> str:
         return _NOT_PREDICTED
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
         return f"{LASTING[Reason.POLICY_UNKNOWN]}. Unless the policy is none, also {more}"
+    # Under best-effort the missing settings have no requests, because steering can learn those from pods.
+    if code == Reason.REQUESTS_UNKNOWN and policy == PolicyName.BEST_EFFORT:
+        return _DECLARE
     if code in _OF_SETTINGS and (missing := advice(config, policy)):
         return missing
     return LASTING[Reason(code)]

@@ -11,7 +11,8 @@ from numaplace.metrics.labels import Omission
 _ADVICE: Mapping[str, str] = {
     Omission.CONTAINER: "the daemon needs PodResources, and pod specs from the API server or the Pods API",
     Omission.DEVICE: "the daemon's log names the resource; see the limits in docs/variables.md",
-    Omission.NOT_RELAYED: "relay the plugins of all GPUs and NICs (docs/relay.md), or set nri.mode",
+    Omission.NOT_RELAYED: "relay the plugins of all GPUs and NICs (docs/relay.md), or set nri.mode: "
+    "follow where neither the kubelet nor a DRA driver assigns CPUs",
     Omission.DEADLINE: "give the daemon more CPU, or raise deadline",
 }
 

@@ -51,7 +51,7 @@ class EventsFeature(Feature):
             claiming=claiming,
             now_seconds=services.clock(),
         )
-        ours = set(services.resources.topologies)
+        ours = set(services.resources.topologies).difference(services.resources.awaited)
         observes = not (ours or config.has_relay)
         view = services.view() if placed and not observes else None
         if view is None:

@@ -1,0 +1,292 @@
+# The remedies of doctor that tests/daemon/remedies/test_doctor_remedies.py applies to a running daemon.
+#   finding    the check and the code
+#   node       how the node differs from the recommended setup (described_node.py), as a merge patch
+#   remedies   words of the advice, and the change that a reader makes for them
+#   prices     for a remedy whose words name a trade-off, the finding that reports its other side
+# others.yaml lists the remaining findings.
+
+parts:
+  - &efa {vpc.amazonaws.com/efa: {socket: aws-efa-device-plugin.sock, ids: vfs}}
+  - &named-efa [{name: vpc.amazonaws.com/efa, relay: {socket: aws-efa-device-plugin.sock}}]
+  - &only-neuron {nvidia.com/gpu: null, aws.amazon.com/neuron: {socket: neuron-devplugin.sock, ids: opaque}}
+  - &only-amd {nvidia.com/gpu: null, amd.com/gpu: {socket: amd.com_gpu, ids: opaque}}
+  - &static-cpus {cpuManagerPolicy: static, reservedSystemCPUs: "0"}
+  - &best-effort {kubelet: {topologyManagerPolicy: best-effort}}
+  - &nri {nri: {mode: exclusive}}
+  - &nri-off {config: {nri: {mode: off}}}
+  - &own-vfs [{name: intel.com/vf, sriov: {drivers: [iavf]}}]
+
+cases:
+  - finding: relay not-attached
+    node: {plugins: *efa}
+    remedies:
+      name its socket: {config: {resources: *named-efa}}
+      add it to relay.exclude: {config: {relay: {exclude: [vpc.amazonaws.com/efa]}}}
+  - finding: relay not-attached
+    node: {version: v1.34.3, plugins: *efa}
+    remedies:
+      "topologyManagerPolicy: best-effort": *best-effort
+      add it to relay.exclude: {config: {relay: {exclude: [vpc.amazonaws.com/efa]}}}
+  - finding: relay not-attached
+    node: {version: v1.34.3, plugins: *efa, config: {resources: *named-efa}}
+    remedies:
+      upgrade the kubelet: {version: v1.37.2}
+      "topologyManagerPolicy: best-effort": *best-effort
+      remove its entry from resources, and add it to relay.exclude:
+        config: {resources: [], relay: {exclude: [vpc.amazonaws.com/efa]}}
+  - finding: relay not-attached
+    node: {version: v1.34.3, plugins: *only-amd}
+    remedies:
+      add amd to the chart's relay.vendors:
+        config: {relay: {accept: [amd.com/*]}}
+        plugins: {amd.com/gpu: {redirected: true}}
+  - finding: relay not-attached
+    node: {config: {cluster: {enabled: false}, gate: null}}
+    remedies:
+      cluster.enabled: {config: {cluster: null}}
+  - finding: configuration strategy-idle
+    node: {version: v1.34.3, plugins: *only-neuron}
+    remedies:
+      follow the advice of the check relay: *best-effort
+  - finding: relay plugin-not-redirected
+    node: {version: v1.34.3, plugins: *only-amd, config: {relay: {accept: [amd.com/*]}}}
+    remedies:
+      restart-plugins: {plugins: {amd.com/gpu: {redirected: true}}}
+  - finding: relay plugin-not-registered
+    node: {config: {relay: {attach: false}, resources: [{name: nvidia.com/gpu, relay: {}}]}}
+    remedies:
+      restart-plugins: {plugins: {nvidia.com/gpu: {redirected: true}}}
+  - finding: relay resource-not-relayed
+    node: {config: {relay: {attach: false, accept: [intel.com/*]}}}
+    remedies:
+      set relay.attach: {config: {relay: {attach: true}}}
+  - finding: relay plugin-stranded
+    node: {config: {relay: {attach: false, accept: [intel.com/*]}}, plugins: {nvidia.com/gpu: {redirected: true}}}
+    remedies:
+      undo that: {plugins: {nvidia.com/gpu: {redirected: false}}}
+      add its resource to relay.accept: {config: {relay: {accept: [intel.com/*, nvidia.com/gpu]}}}
+  - finding: other-plugins socket-conflict
+    node: {config: {resources: [{name: nvidia.com/gpu, gpu: {vendor: nvidia}}]}}
+    remedies:
+      stop the other plugin: {plugins: {nvidia.com/gpu: null}}
+      another resource name: {config: {resources: [{name: example.com/gpu, gpu: {vendor: nvidia}}]}}
+  - finding: other-plugins resource-conflict
+    node: {plugins: {intel.com/vf: {socket: other.sock, ids: vfs}}, config: {resources: *own-vfs}}
+    remedies:
+      stop the other plugin: {plugins: {intel.com/vf: null}}
+  - finding: relay registration-parked
+    node: {config: {relay: {attach: false, accept: [intel.com/*]}}, plugins: {nvidia.com/gpu: {redirected: true}}}
+    remedies:
+      Parked registrations: {config: {relay: {accept: [nvidia.com/gpu]}}}
+  - finding: configuration config-warning
+    node: {config: {nri: {requireExclusiveCPUs: true}}}
+    remedies:
+      remove the key: {config: {nri: null}}
+
+  - finding: dra cpu-driver-conflict
+    node: {draDrivers: [dra.cpu], config: *nri}
+    remedies:
+      "nri.mode: off": *nri-off
+      remove that driver: {draDrivers: []}
+  - finding: nri cpu-driver-conflict
+    node: {draDrivers: [dra.cpu], config: {nri: {mode: follow}}}
+    remedies:
+      "nri.mode: off": *nri-off
+      remove the driver: {draDrivers: []}
+  - finding: dra claims-not-aligned
+    node: {draDrivers: [gpu.nvidia.com], kubelet: {<<: *static-cpus, topologyManagerPolicy: best-effort}}
+    remedies:
+      "set nri.mode: exclusive, and turn off the kubelet's CPU, memory and topology policies":
+        config: *nri
+        kubelet: {cpuManagerPolicy: none, topologyManagerPolicy: none}
+  - finding: dra permission-denied
+    node: {draDrivers: [gpu.nvidia.com], forbidden: [deviceclasses]}
+    remedies:
+      allow list and watch of deviceclasses: {forbidden: []}
+  - finding: nri kubelet-managers-enabled
+    node: {config: *nri, kubelet: {<<: *static-cpus, topologyManagerPolicy: restricted}}
+    remedies:
+      "nri.mode: off": *nri-off
+      the kubelet's policies to none: {kubelet: {cpuManagerPolicy: none, topologyManagerPolicy: none}}
+  - finding: nri kubelet-managers-enabled
+    node: {config: {nri: {mode: follow}}, kubelet: *static-cpus}
+    remedies:
+      "nri.mode: off": *nri-off
+      "cpuManagerPolicy: none": {kubelet: {cpuManagerPolicy: none}}
+  - finding: nri settings-invalid
+    node: {config: {nri: {mode: exclusive, reservedCPUs: "99"}}}
+    remedies:
+      change the setting: {config: {nri: {reservedCPUs: "0"}}}
+      set nri.mode to follow: {config: {nri: {mode: follow}}}
+  - finding: nri socket-missing
+    node: {config: *nri, runtimeHasNri: false}
+    remedies:
+      disable = false: {runtimeHasNri: true}
+
+  - finding: kubelet-config cpus-not-aligned
+    node: {kubelet: *static-cpus, config: {followCPUs: false}}
+    remedies:
+      followCPUs: {config: {followCPUs: true}}
+      topologyManagerPolicy to best-effort: *best-effort
+      single-numa-node: {kubelet: {topologyManagerPolicy: single-numa-node}}
+  - finding: kubelet-config spread-reduced
+    node: {kubelet: *static-cpus, config: {strategy: least-allocated}}
+    remedies:
+      "topologyManagerPolicy: best-effort": *best-effort
+      If far CPUs are acceptable: {config: {followCPUs: false, weights: {cpu: 0}}}
+    prices:
+      If far CPUs are acceptable: kubelet-config cpus-not-aligned
+  - finding: kubelet-config policy-invalid
+    node: {kubelet: {topologyManagerPolicy: strict}}
+    remedies:
+      best-effort: *best-effort
+  - finding: kubelet-config key-unknown
+    node: {kubelet: {topologymanagerPolicy: none}}
+    remedies:
+      correct the key: {kubelet: {topologymanagerPolicy: null, topologyManagerPolicy: none}}
+  - finding: kubelet-config setting-invalid
+    node: {kubelet: {cpuManagerPolicy: static}}
+    remedies:
+      reservedSystemCPUs: {kubelet: *static-cpus}
+  - finding: kubelet-config pod-resources-disabled
+    node: {kubelet: {featureGates: {KubeletPodResourcesGetAllocatable: false}}}
+    remedies:
+      remove these gates: {kubelet: {featureGates: null}}
+
+  - finding: steering marker-without-gate
+    node: {config: {gate: {serviceAccount: null}}}
+    remedies:
+      install the gate: {config: {gate: {serviceAccount: infra/gate}}}
+      "gate.marker: false": {config: {gate: {marker: false}}}
+  - finding: steering turns-unavailable
+    node: {config: {cluster: {enabled: false}}}
+    remedies:
+      "do not set cluster.enabled: false": {config: {cluster: null}}
+  - finding: steering no-resource
+    node: {config: {relay: {attach: false}}}
+    remedies:
+      set relay.attach: {config: {relay: {attach: true}}}
+  - finding: steering no-resource
+    node: {<<: *best-effort, config: {gate: null}}
+    remedies:
+      turn on gate.enabled and gate.marker: {config: {gate: {serviceAccount: infra/gate, marker: true}}}
+  - finding: steering settings-missing
+    node: {<<: *best-effort, config: {steering: {mode: off}}}
+    remedies:
+      "steering: {mode: auto}": {config: {steering: {mode: auto}}}
+  - finding: steering kubelet-not-tested
+    node: {<<: *best-effort, version: v1.99.0}
+    remedies:
+      steering.kubeletVersions: {config: {steering: {kubeletVersions: ["1.99"]}}}
+  - finding: steering request-exceeds-capacity
+    node: {<<: *best-effort, config: {gate: null, resources: *own-vfs, steering: {requests: [{intel.com/vf: 99}]}}}
+    remedies:
+      correct it: {config: {steering: {requests: [{intel.com/vf: 1}]}}}
+  - finding: steering pods-without-marker
+    node:
+      <<: *best-effort
+      config: {strategy: least-allocated}
+      pods: {first: {nvidia.com/gpu: 1}, second: {nvidia.com/gpu: 1}}
+    remedies:
+      "add numaplace.io/numa: 1": {pods: {second: {numaplace.io/numa: 1}}}
+  - finding: steering several-sizes
+    node:
+      <<: *best-effort
+      config:
+        strategy: least-allocated
+        gate: null
+        resources: *own-vfs
+        steering: {requests: [{intel.com/vf: 1}, {intel.com/vf: 2}]}
+      pods: {first: {intel.com/vf: 1}}
+    remedies:
+      "mode: always": {config: {steering: {mode: always}}}
+  - finding: steering requests-unknown
+    node: {<<: *best-effort, config: {strategy: least-allocated, gate: null, resources: *own-vfs}}
+    remedies:
+      in steering.requests: {config: {steering: {requests: [{intel.com/vf: 1}]}}}
+  - finding: steering mixed-strategies
+    node:
+      <<: *best-effort
+      plugins: {nvidia.com/gpu: null}
+      config:
+        gate: null
+        resources:
+          - &own-gpus {name: nvidia.com/gpu, gpu: {vendor: nvidia}}
+          - {name: intel.com/vf, sriov: {drivers: [iavf]}, strategy: least-allocated}
+        steering: {requests: [{nvidia.com/gpu: 1, intel.com/vf: 1}]}
+    remedies:
+      the same strategy: {config: {resources: [*own-gpus, {name: intel.com/vf, sriov: {drivers: [iavf]}}]}}
+  - finding: steering nothing-steerable
+    node: {<<: *best-effort, config: {gate: null, resources: *own-vfs, steering: {requests: [{nvidia.com/gpu: 1}]}}}
+    remedies:
+      add to steering.requests: {config: {steering: {requests: [{nvidia.com/gpu: 1, intel.com/vf: 1}]}}}
+
+  - finding: numa numaplace-limit-exceeded
+    node: {numaNodes: 34}
+    remedies:
+      if slower decisions are acceptable: {config: {maxAllowableNUMANodes: 34}}
+    prices:
+      if slower decisions are acceptable: configuration config-warning
+  - finding: numa topology-manager-limit-exceeded
+    node: {<<: *best-effort, numaNodes: 9}
+    remedies:
+      'max-allowable-numa-nodes: "9"': {kubelet: {topologyManagerPolicyOptions: {max-allowable-numa-nodes: "9"}}}
+      "topologyManagerPolicy: none": {kubelet: {topologyManagerPolicy: none}}
+  - finding: numa memory-manager-limit-exceeded
+    node:
+      numaNodes: 17
+      kubelet: {memoryManagerPolicy: Static, reservedMemory: [{numaNode: 0, limits: {memory: 100Mi}}]}
+    remedies:
+      "memoryManagerPolicy: None": {kubelet: {memoryManagerPolicy: None}}
+  - finding: numa devices-without-numa-node
+    node: {plugins: {nvidia.com/gpu: {withoutNuma: true}}}
+    remedies:
+      "numaFrom: gpuUuid": {config: {resources: [{name: nvidia.com/gpu, relay: {numaFrom: gpuUuid}}]}}
+      add it to relay.exclude: {config: {relay: {exclude: [nvidia.com/gpu]}}}
+  - finding: numa devices-without-numa-node
+    node: {plugins: {nvidia.com/gpu: {withoutNuma: true}}, config: {resources: [{name: nvidia.com/gpu, relay: {}}]}}
+    remedies:
+      remove its entry from resources, and add it to relay.exclude:
+        config: {resources: [], relay: {exclude: [nvidia.com/gpu]}}
+  - finding: numa devices-on-one-numa-node
+    node: {config: {resources: [{name: intel.com/vf, sriov: {pfNames: [ens0]}}]}}
+    remedies:
+      see the selectors: {config: {resources: *own-vfs}}
+  - finding: devices no-devices
+    node: &no-such-port {config: {resources: [{name: intel.com/vf, sriov: {pfNames: [ens9]}}]}}
+    remedies:
+      change the selectors: {config: {resources: *own-vfs}}
+  - finding: devices scan-warning
+    node: *no-such-port
+    remedies:
+      correct the configuration: {config: {resources: *own-vfs}}
+  - finding: devices selectors-overlap
+    node:
+      config:
+        resources:
+          - &first-half {name: intel.com/a, sriov: {pfNames: ["ens0#0-3", "ens1#0-3"]}}
+          - {name: intel.com/b, sriov: {pfNames: [ens0, ens1]}}
+    remedies:
+      exclude each other:
+        config: {resources: [*first-half, {name: intel.com/b, sriov: {pfNames: ["ens0#4-7", "ens1#4-7"]}}]}
+  - finding: devices pci-path-unknown
+    node: {plugins: {nvidia.com/gpu: {ids: opaque}}, config: {resources: *own-vfs}}
+    remedies:
+      set closeness to off: {config: {closeness: off}}
+  - finding: devices topology-file-invalid
+    node: {config: {host: {topologyFile: /missing/topo.xml}}}
+    remedies:
+      remove the key: {config: {host: {topologyFile: null}}}
+  - finding: devices device-info-not-writable
+    node: {config: {resources: *own-vfs, host: {deviceInfoDirectory: /dev/null/devinfo}}}
+    remedies:
+      set it to "": {config: {host: {deviceInfoDirectory: ""}}}
+  - finding: daemon variables-omitted
+    node:
+      plugins: *efa
+      config: {variables: true}
+      pods: {train: {nvidia.com/gpu: 1, vpc.amazonaws.com/efa: 1}}
+    remedies:
+      relay the plugins of all GPUs and NICs: {config: {resources: *named-efa}}
+      nri.mode: {config: {nri: {mode: follow}}}
+      "variables: false": {config: {variables: false}}

@@ -1,0 +1,282 @@
+"""Runs the daemon on a node that plain values describe, so that a remedy is a change of those values.
+
+Each of the two NUMA nodes has 8 CPUs, 4 GPUs and 8 VFs. ``RECOMMENDED`` shows the keys of a description.
+"""
+
+from __future__ import annotations
+
+import json
+import socket
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from itertools import count
+
+from cluster_site import env_of, known, settled
+from daemon_site import MACHINE, build_site, http_anywhere, pod, until
+from doubles.apiserver import FakeApiServer
+from doubles.runtime import FakeRuntime
+from dra_objects import NUMA, entry, resource_slice
+from gated_site import TIMES, bound
+from nri_site import PATIENT_RUNTIME
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import MARKER
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.demo.emulator import ContainerSpec
+from personas import NVIDIA
+from relay_site import relay_site
+from turn_requests import manifest, post, turn
+from vendor_server import VendorServer
+from waiting import LIMIT_SECONDS
+
+RECOMMENDED = {
+    # The daemon's configuration under the chart's goal: pack.
+    "config": {
+        "strategy": "most-allocated",
+        "resources": [],
+        "relay": {"attach": True},
+        "gate": {"serviceAccount": "infra/gate", "marker": True},
+    },
+    "kubelet": {},
+    "version": "v1.37.2",
+    # By resource. ``ids`` are the host's ``gpus`` or ``vfs``, or ``opaque``. A plugin can also be
+    # ``redirected``, or list its devices ``withoutNuma``.
+    "plugins": {"nvidia.com/gpu": {"socket": "nvidia-gpu.sock", "ids": "gpus"}},
+    "draDrivers": [],
+    # The resources for which the API server denies the daemon's requests.
+    "forbidden": [],
+    "runtimeHasNri": True,
+    "numaNodes": 2,
+    # The limits of each pod, by name.
+    "pods": {},
+}
+POD_MEMORY_BYTES = 1 << 30
+
+
+def patched(document, patch):
+    """Apply a JSON merge patch (RFC 7386), in which null removes a key."""
+    if not isinstance(patch, dict):
+        return patch
+    merged = dict(document) if isinstance(document, dict) else {}
+    for key, value in patch.items():
+        if value is None:
+            merged.pop(key, None)
+        else:
+            merged[key] = patched(merged.get(key), value)
+    return merged
+
+
+class DescribedNode(VendorServer):
+    def __init__(self, description, relay, api):
+        super().__init__(relay, api, {})
+        self._description = description
+        self._uses_cluster = description["config"].get("cluster", {}).get("enabled", True)
+        self._aligns = description["kubelet"].get("topologyManagerPolicy", "none") != "none"
+        self._admissions = count(1)
+        self.set_version(description["version"])
+        self._ids = {
+            "gpus": {id_: numa for id_, numa in self.site.truth.items() if id_.startswith("GPU-")},
+            "vfs": {id_: numa for id_, numa in self.site.truth.items() if not id_.startswith("GPU-")},
+            "opaque": {f"device-{number}": number // 4 for number in range(8)},
+        }
+
+    async def start(self):
+        stack, nri_socket = self.relay.stack, self.site.root / "nri.sock"
+        self._fill_cluster()
+        if self._description["runtimeHasNri"]:
+            await stack.enter_async_context(FakeRuntime(nri_socket, PATIENT_RUNTIME).running())
+        await self._start_plugins(redirected=False)
+        env, config = env_of(self.site, self.api), self._config(nri_socket)
+        serving = self.site.serving(wait=False, env=env, times=TIMES, **config)
+        self.served = self.relay.served = await stack.enter_async_context(serving)
+        await self._start_plugins(redirected=True)
+        await until(self._is_settled, "the daemon to know the node")
+        await self._let_steering_decide()
+        for name, limits in self._description["pods"].items():
+            await self.create(name, limits)
+        await self._let_steering_decide()
+
+    def _fill_cluster(self):
+        metadata = {"namespace": "infra", "name": "gate", "uid": "g"}
+        spec = {"serviceAccountName": "gate", "containers": []}
+        self.api.put({"metadata": metadata, "spec": spec, "status": {"podIP": "127.0.0.1"}})
+        self.api.refuse.update(dict.fromkeys(self._description["forbidden"], 403))
+        registry = self.kubelet.device_plugins_dir.with_name("plugins_registry")
+        for driver in self._description["draDrivers"]:
+            devices = [entry(f"device-{numa}", {NUMA: numa}) for numa in (0, 1)]
+            self.api.put(resource_slice(devices, name=driver, driver=driver))
+            registry.mkdir(exist_ok=True)
+            listener = self.relay.stack.enter_context(socket.socket(socket.AF_UNIX))
+            listener.bind(str(registry / f"{driver}-reg.sock"))
+            listener.listen()
+
+    def _config(self, nri_socket):
+        """Add this test's paths where they have an effect: elsewhere they would cause a warning."""
+        file = self.site.kubelet_file(**self._description["kubelet"])
+        config = patched(self.site.document(http=http_anywhere()), {"kubelet": {"configFile": str(file)}})
+        config = patched(config, self._description["config"])
+        if config["relay"].get("accept") or any("relay" in one for one in config["resources"]):
+            config["relay"]["directory"] = str(self.relay.directory)
+        if config.get("nri", {}).get("mode"):
+            config["nri"]["socket"] = str(nri_socket)
+        return config
+
+    async def _start_plugins(self, *, redirected):
+        for resource, plugin in self._description["plugins"].items():
+            if plugin.get("redirected", False) != redirected:
+                continue
+            vendor = replace(NVIDIA, resource=resource, socket=plugin["socket"], prefer=None)
+            devices = [
+                Device(id_, () if plugin.get("withoutNuma") else (numa,))
+                for id_, numa in self._ids[plugin["ids"]].items()
+            ]
+            if redirected:
+                await self.relay.listening()
+            await (self.relay if redirected else self).vendor(vendor, devices=devices)
+
+    async def _is_settled(self):
+        """Return whether the daemon has finished starting. Until then, a missing finding proves nothing."""
+        served, config = self.served, self.served.node.services.config()
+        await served.poller.live_with_capacity(timeout_seconds=LIMIT_SECONDS)
+        view = served.node.services.view()
+        plugins = self._description["plugins"]
+        if view is None or not all(one.is_final for name, one in view.located.items() if name in plugins):
+            return False
+        if self._uses_cluster and not await self._knows_cluster():
+            return False
+        if config.nri.mode != "off" and self._description["runtimeHasNri"]:
+            nri = await self._page("/nri")
+            await served.page("/metrics")  # A scrape updates the gauge.
+            if not (nri["connected"] or served.count("numaplace_nri_inactive", reason="settings")):
+                return False
+        return not await self._undecided_resources(config)
+
+    async def _let_steering_decide(self):
+        """Skip the pauses of steering after the kubelet's start and after an admission."""
+
+        async def has_decided():
+            self.served.clock.skip(2)
+            await self.served.listed(1)
+            _, status = await self.served.page("/steering")
+            return "kubelet-just-started" not in status and "admission-under-way" not in status
+
+        if self._aligns:
+            await until(has_decided, "steering to decide")
+
+    async def _knows_cluster(self):
+        claims, forbidden = await self._page("/claims"), self._description["forbidden"]
+        return (
+            self.served.node.services.probe.latest.version
+            and self.served.count("numaplace_cluster_watch_connected")
+            and sorted(claims["drivers"]) == sorted(self._description["draDrivers"])
+            and all(claims["codes"].get(name) == "403" for name in forbidden)
+        )
+
+    async def _undecided_resources(self, config):
+        """Return the resources that the daemon should serve, and has neither registered nor given up."""
+        plugins, resources = self._description["plugins"], self.served.node.resources
+        names = {one.name for one in config.resources if one.relay is None}
+        names |= {MARKER} if config.gate.marker else set()
+        for name, plugin in plugins.items():
+            if plugin.get("redirected") or (config.relay.attach and name not in config.relay.exclude):
+                names.add(name)
+        names -= {name for name, done in resources.registered.items() if done and self._has_list(name)}
+        names -= set(resources.served_elsewhere)
+        if config.has_relay:
+            relay = await self.relay.page()
+            transient = "kubelet-unknown" if self._uses_cluster else None
+            names -= {one["resource"] for one in relay["unattached"] if one["code"] != transient}
+            names -= {one["resource"] for one in relay["parked"]}
+        return names
+
+    def _has_list(self, resource):
+        """Return whether the kubelet has received a list of the resource's devices."""
+        return resource in self._registered
+
+    async def _page(self, path):
+        return json.loads((await self.served.page(path))[1])
+
+    async def warnings(self):
+        """Return the warnings and problems of ``doctor`` by check and code."""
+        findings = (await self.document("doctor"))["findings"]
+        return {
+            f"{one['check']} {one['code']}": one for one in findings if one["level"] in ("warning", "problem")
+        }
+
+    async def create(self, name, limits):
+        """Bind and admit a pod, and wait until the daemon has seen its result."""
+        document = manifest(_pod(name, limits))
+        document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
+        for container in document["spec"]["containers"]:
+            container["resources"]["requests"] = container["resources"]["limits"]
+        if self._aligns and "gate" in self._description["config"]:
+            await self._announce(document)
+        self.api.put(document | bound(document))
+        await known(self.served, name)
+        admission = await self.kubelet.admit(_pod(name, limits))
+        assert admission.admitted, admission.message
+        await settled(self.served)
+        await self.served.listed(1)
+
+    async def _announce(self, document):
+        """Request the pod's turn, as the gate does."""
+        self.api.put(document)
+        _, response = await post(self.served, json.dumps({"pod": document, "waitSeconds": 8}).encode())
+        assert json.loads(response)["verdict"] == "allow"
+
+    async def delete(self, name):
+        await self.kubelet.remove(("default", name))
+        self.api.delete("default", name)
+        await until(lambda: not self.served.knows(name))
+        await settled(self.served)
+
+    async def would_wait(self, name, limits):
+        """Return whether the gate would hold a pod that has the label to wait for alignment."""
+        response = await turn(self.served, _pod(name, limits), check=True, alignmentWait={"hold": True})
+        return response["verdict"] == "split"
+
+    async def split_event(self, name):
+        """Return the message of the pod's first Event, which must report a split."""
+
+        def found():
+            events = tuple(self.api.events.values())
+            return next((one for one in events if one["involvedObject"]["name"] == name), None)
+
+        event = await until(found, f"an Event of {name}")
+        assert event["reason"] == "NUMASplit", event
+        return event["message"]
+
+
+def _pod(name, limits):
+    devices, cpus = {key: amount for key, amount in limits.items() if key != "cpu"}, limits.get("cpu", 0)
+    main = ContainerSpec("main", devices, cpus=cpus, memory_bytes=POD_MEMORY_BYTES if cpus else 0)
+    return pod(name, containers=(main,))
+
+
+@asynccontextmanager
+async def described_node(root, *patches):
+    """Start a new node below ``root``: the recommended one with these changes."""
+    description = RECOMMENDED
+    for patch in patches:
+        description = patched(description, patch)
+    kubelet = description["kubelet"]
+    policy = kubelet.get("topologyManagerPolicy")
+    machine = replace(
+        MACHINE,
+        reserved_cpus=frozenset({0}),
+        static_cpus=kubelet.get("cpuManagerPolicy") == "static",
+        static_memory=kubelet.get("memoryManagerPolicy") == "Static",
+        topology_policy=PolicyName(policy) if policy in list(PolicyName) else PolicyName.NONE,
+    )
+    # A socket's path has at most 107 bytes, so the directory gets a short name.
+    directory = root / str(len(list(root.iterdir())))
+    directory.mkdir()
+    site = build_site(directory, machine=machine, root_ports=True)
+    site.poll_seconds, site.pods_api = 0.1, True
+    for numa in range(2, description["numaNodes"]):
+        site.host.numa_node(numa)
+    api = FakeApiServer()
+    with api.serving():
+        async with site.kubelet, relay_site(site) as relay:
+            node = DescribedNode(description, relay, api)
+            await node.start()
+            yield node
