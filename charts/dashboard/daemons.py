@@ -182,6 +182,8 @@ RELAY = Row(
                 "{{resource}}: connected": f"sum by (resource) ({CONNECTED})",
                 "{{resource}}: relayed": f"count by (resource) ({CONNECTED})",
                 "{{resource}}: attached": f"sum by (resource) (numaplace_vendor_attached{{{OURS}}})",
+                "{{resource}}: not attached, {{reason}}": "sum by (resource, reason) "
+                f"(numaplace_vendor_attach_obstacle{{{OURS}}})",
                 "stranded": f"sum(numaplace_vendor_stranded{{{HERE}}})",
             },
             decimals=0,

@@ -96,6 +96,7 @@ def work(metrics: Metrics) -> None:
     metrics.vendor_registered(GPU, VendorRegistrationResult.ACCEPTED)
     metrics.set_vendor_connected(GPU, connected=True)
     metrics.set_attached({GPU: True})
+    metrics.set_attach_obstacles({GPU: "socket-unknown"})
     metrics.set_stranded(without_relay=0)
     metrics.fit_labels_written(failed=False)
     metrics.vendor_chose(GPU, VendorChoice.TAKEN)

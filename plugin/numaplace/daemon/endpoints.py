@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -27,6 +28,9 @@ from numaplace.daemon.resources.sources import roots_of
 from numaplace.daemon.server.http import HttpServer, Pages, Post
 from numaplace.util.listener import listen_on
 
+STARTING_SECONDS = 30.0
+"""The longest time for which ``Feature.starting`` delays the readiness, and with it a rollout."""
+
 
 class NodeEndpoints:
     """The node's own endpoints, and those of its features.
@@ -39,6 +43,7 @@ class NodeEndpoints:
         self._features = tuple(features)
         self._handover = handover
         self.waiting = self.serving = False
+        self._starting_until = services.clock() + STARTING_SECONDS
         self._listen: tuple[str, int] | None = None
         self._server: HttpServer | None = None
 
@@ -47,6 +52,8 @@ class NodeEndpoints:
         self, listen: tuple[str, int] | None, *, former: NodeEndpoints | None = None
     ) -> AsyncIterator[int | None]:
         """Serve while the context is open. Reuses the socket of ``former`` if the address is the same."""
+        if former is not None:
+            self._starting_until = former._starting_until  # noqa: SLF001
         if listen is None:
             yield None
             return
@@ -184,7 +191,16 @@ class NodeEndpoints:
 
         A missing List does not count: pods are placed without it. A waiting daemon is ready, because
         Kubernetes stops the old daemon only then.
+
+        A new daemon also waits for its features, so that the first pod after ``helm install --wait`` is
+        placed. They cannot make it unready again.
         """
+        is_ready, text = self._readiness()
+        if is_ready:
+            self._starting_until = -math.inf
+        return is_ready, text
+
+    def _readiness(self) -> tuple[bool, str]:
         if self.waiting:
             return True, f"ready; {WAITING}"
         if not self.serving:
@@ -205,6 +221,8 @@ class NodeEndpoints:
             )
         if missing:
             reasons.append(f"not registered with the kubelet: {', '.join(missing)}")
+        if self._services.clock() < self._starting_until:
+            reasons.extend(filter(None, (feature.starting() for feature in self._features)))
         if reasons:
             return False, "; ".join(reasons) + state
         return True, f"ready{state}"

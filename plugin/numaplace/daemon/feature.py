@@ -85,6 +85,10 @@ class Feature:
         """Return the POST endpoints, by path."""
         return {}
 
+    def starting(self) -> str:
+        """Return the unfinished work for which a new daemon delays its readiness; empty if there is none."""
+        return ""
+
     def inactive(self) -> Iterable[InactiveFeature]:
         """Return the reasons why the feature cannot act now, for ``/state``."""
         return ()

@@ -69,7 +69,7 @@ FEATURES: tuple[Row[Any], ...] = (
     Row(
         f"{_IN}.events.feature:EventsFeature",
         lambda config: config.cluster.events,
-        {"steering": STEERING},
+        {"steering": STEERING, "relay": RELAY},
         api_server=True,
     ),
     Row(f"{_IN}.rejections.reporter:RejectionsFeature", api_server=True),

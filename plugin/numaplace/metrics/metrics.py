@@ -96,6 +96,12 @@ class Metrics:
             "1 while numaplace is attached to the resource's plugin; 0 if it cannot attach.",
             "resource",
         )
+        self._attach_obstacle = families.gauge(
+            "vendor_attach_obstacle",
+            "1 for the reason why numaplace is not attached to the resource's plugin.",
+            "resource",
+            "reason",
+        )
         self._bypasses = families.counter(
             "vendor_bypasses", "Times that the kubelet stopped calling the attached daemon.", "resource"
         )
@@ -237,6 +243,11 @@ class Metrics:
         self._attached.clear()
         for resource, is_attached in attached.items():
             self._attached.at(resource).set(int(is_attached))
+
+    def set_attach_obstacles(self, reasons: Mapping[ResourceName, str]) -> None:
+        self._attach_obstacle.clear()
+        for resource, reason in reasons.items():
+            self._attach_obstacle.at(resource, reason).set(1)
 
     def vendor_bypassed(self, resource: ResourceName) -> None:
         self._bypasses.at(resource).inc()

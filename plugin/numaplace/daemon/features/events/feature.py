@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Protocol
 
@@ -24,13 +24,22 @@ class Steering(Protocol):
     def effect_text(self, resource: ResourceName, ids: Collection[DeviceId], mask: int) -> str: ...
 
 
+class Relay(Protocol):
+    """Names the resources whose devices numaplace should choose and does not, with the reasons."""
+
+    def not_chosen(self) -> Mapping[ResourceName, str]: ...
+
+
 class EventsFeature(Feature):
     """Also runs the sender that the other features queue their Events with."""
 
-    def __init__(self, services: NodeServices, *, cluster: Cluster, steering: Steering) -> None:
+    def __init__(
+        self, services: NodeServices, *, cluster: Cluster, steering: Steering, relay: Relay | None
+    ) -> None:
         super().__init__(services)
         self._sender = cluster.sender
         self._steering = steering
+        self._relay = relay
         self._placed = PlacedPodsLog()
         self._answers = Answers(services.clock)
 
@@ -61,6 +70,7 @@ class EventsFeature(Feature):
         # As in ``report``, the CPUs from NRI and the claimed devices count for a split.
         snapshot, kinds = view.with_claims(state.claims).snapshot, kinds_of(view.located)
         joined = {pod.key: pod for pod in snapshot.pods}
+        not_chosen = self._relay.not_chosen() if self._relay else {}
         for pod in placed:
             spec = specs[pod.key]
             notes = list(
@@ -68,6 +78,7 @@ class EventsFeature(Feature):
                     pod,
                     spec,
                     ours=ours,
+                    not_chosen=not_chosen,
                     claimed=state.claims.devices.keys() - ours,
                     snapshot=snapshot,
                     answers=self._answers,

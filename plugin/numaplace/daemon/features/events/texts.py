@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from numaplace.adapters.apiserver.events import Note
@@ -11,6 +11,7 @@ from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
+from numaplace.core.model.text import listed
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import numa_text, pairs_text, why
@@ -22,6 +23,7 @@ from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.util.recent import Recent
 
 PLACED, SPLIT, IGNORED = "NUMAPlaced", "NUMASplit", "NUMAOverrideIgnored"
+NOT_PLACED = "NUMANotPlaced"
 MAX_ANSWERS = 512
 REMEMBERED_SECONDS = 300.0
 """An answer that no List has shown by then was not followed; the devices may be another pod's later."""
@@ -59,6 +61,7 @@ def notes_of(
     spec: Pod,
     *,
     ours: Collection[ResourceName],
+    not_chosen: Mapping[ResourceName, str],
     snapshot: Snapshot,
     answers: Answers,
     steered: Steered,
@@ -66,21 +69,33 @@ def notes_of(
     splits: Iterable[Misaligned],
     claimed: Collection[ResourceName] = (),
 ) -> Iterator[Note]:
-    """Yield an Event for each container with devices of ``ours``, and for each split one with any devices."""
+    """Yield an Event for each container with devices of ``ours``, and for each split one with any devices.
+
+    ``not_chosen`` are the resources that should be ours, with the reasons. Their containers get a warning.
+    """
+    ours = set(ours).difference(not_chosen)
     by_container = {split.container.name: split for split in splits}
     for container in use.containers:
         split = by_container.get(container.name)
         # A split container also has its devices of the ``claimed`` resources, which come through DRA.
         blocks = _blocks(split.container if split else container)
         own = [block for block in blocks if block.resource in ours]
-        if not (own or (split and blocks)):
+        missed = {
+            block.resource: not_chosen[block.resource] for block in blocks if block.resource in not_chosen
+        }
+        if not (own or missed or (split and blocks)):
             continue
         sentences = [
             ", ".join(_where(block, snapshot) for block in blocks),
             *_reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered),
         ]
+        # A long message is cut at its end, so the remedy goes before the devices' ids.
+        reason = PLACED
+        if missed:
+            reason = NOT_PLACED
+            sentences.insert(0, _not_placed_text(missed))
         if split:
-            # A long message is cut at its end, so the remedy goes before the devices' ids.
+            reason = SPLIT
             extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
             sentences = [extent, split_text(split, snapshot, ours=ours, claimed=claimed), *sentences]
         yield Note(
@@ -88,10 +103,10 @@ def notes_of(
             pod=use.name,
             uid=spec.uid,
             container=container.name,
-            reason=SPLIT if split else PLACED,
+            reason=reason,
             message=f"Container {container.name}: {'. '.join(sentences)}",
             identity=" ".join(sorted(f"{block.resource}/{one}" for block in blocks for one in block.ids)),
-            warning=split is not None,
+            warning=reason != PLACED,
         )
 
 
@@ -111,6 +126,11 @@ def override_note(spec: Pod, allowed: Collection[PodOverride]) -> Note | None:
         identity=text,
         warning=True,
     )
+
+
+def _not_placed_text(causes: Mapping[ResourceName, str]) -> str:
+    distinct = "; ".join(dict.fromkeys(causes.values()))
+    return f"numaplace did not choose {listed(causes)}: {distinct} (see kubectl numaplace doctor)"
 
 
 def _blocks(container: ContainerUse) -> list[DeviceBlock]:

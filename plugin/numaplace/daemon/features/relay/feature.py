@@ -6,16 +6,22 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from numaplace.api.relay import (
     IgnoredRegistration,
+    NotAttached,
     RelayStatus,
     VendorPlugin,
     VendorWarning,
 )
 from numaplace.api.state import InactiveFeature
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.names import ResourceName
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.text import listed
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
 from numaplace.daemon.features.relay.bridges import BridgeLearner
 from numaplace.daemon.features.relay.relay import Relay
 from numaplace.daemon.features.relay.relayed import RelayedResource
+from numaplace.daemon.kubelet_probe import NOT_ASKED
 
 
 class RelayFeature(Feature):
@@ -49,10 +55,45 @@ class RelayFeature(Feature):
             if name not in obstacles:
                 yield InactiveFeature("relay", f"no device plugin has registered {name} yet")
 
+    def starting(self) -> str:
+        if not self.relay.rules.attach:
+            return ""
+        if self.services.state.now.observation is None:
+            return "the kubelet's devices are not known yet"
+        pending = self._pending()
+        return f"not attached to the plugin of {listed(sorted(pending))} yet" if pending else ""
+
+    def not_chosen(self) -> Mapping[ResourceName, str]:
+        """Return the resources whose devices numaplace should choose and does not, with the reasons.
+
+        An unknown plugin, such as EFA's, counts only if it serves GPUs.
+        """
+        kinds = kinds_of(self.services.state.now.located)
+        reasons = {
+            name: obstacle.reason
+            for name, obstacle in self.relay.attacher.obstacles.items()
+            if obstacle.code != NotAttached.SOCKET_UNKNOWN or kinds.get(name) is DeviceKind.GPU
+        }
+        return reasons | dict.fromkeys(self._pending(), "the daemon has not attached to the plugin yet")
+
+    def _pending(self) -> set[ResourceName]:
+        """Return the kubelet's resources that the attacher has neither attached nor found an obstacle for."""
+        seen, kubelet = self.services.state.now.observation, self.services.probe.known
+        settled = {name for name, registered in self.services.resources.registered.items() if registered}
+        # The first scan can precede the lookup of the kubelet's version, which then causes another scan.
+        lookup_failed = kubelet is not NOT_ASKED and not kubelet.version
+        for name, obstacle in self.relay.attacher.obstacles.items():
+            if obstacle.code != NotAttached.KUBELET_UNKNOWN or lookup_failed:
+                settled.add(name)
+        with_numa = {block.resource for block in seen.allocatable.devices if block.nodes} if seen else set()
+        return set(filter(self.relay.rules.attaches, with_numa - settled))
+
     def refresh_metrics(self) -> None:
         resources = self.services.resources
         attached = {name: resources.registered.get(name, False) for name in resources.attached}
-        self.services.metrics.set_attached(attached | dict.fromkeys(self.relay.attacher.obstacles, False))
+        obstacles = self.relay.attacher.obstacles
+        self.services.metrics.set_attached(attached | dict.fromkeys(obstacles, False))
+        self.services.metrics.set_attach_obstacles({name: one.code for name, one in obstacles.items()})
         if self.relay.rules.listens:
             self.services.metrics.set_stranded(without_relay=0, parked=self.relay.stranded)
 

@@ -1,0 +1,100 @@
+"""Readiness and Events show that numaplace is not attached to a plugin."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from attach_site import attach_site
+from cluster_site import created, known, settled
+from daemon_site import GPU, until
+from numaplace.daemon.endpoints import STARTING_SECONDS
+from numaplace.daemon.feature_table import RELAY
+from numaplace.daemon.kubelet_probe import KubeletOfNode
+from personas import NVIDIA, SRIOV
+
+GKE = replace(NVIDIA, socket="nvidiaGPU-{started}.sock", prefer=None)
+UNKNOWN_GPU = replace(NVIDIA, socket="unknown.sock")
+EFA = replace(SRIOV, socket="aws-efa-device-plugin.sock", resource="vpc.amazonaws.com/efa")
+
+
+@pytest.fixture
+async def node(site, api):
+    site.poll_seconds = 0.2
+    async with attach_site(site, api) as made:
+        yield made
+
+
+@pytest.fixture
+def lookup(monkeypatch):
+    """The daemon learns the kubelet's version only when this event is set."""
+    allowed, find = asyncio.Event(), KubeletOfNode.find
+
+    async def find_later(self):
+        await allowed.wait()
+        return await find(self)
+
+    monkeypatch.setattr(KubeletOfNode, "find", find_later)
+    return allowed
+
+
+async def test_a_new_daemon_is_ready_once_it_has_attached(node, lookup):
+    await node.vendor(NVIDIA)
+    async with node.serving() as served:
+        ready = served.node.endpoints.ready
+        assert not ready()[0]
+        await served.listed(1)
+        await node.obstacle(GPU, "kubelet-unknown")
+        assert ready() == (False, "not attached to the plugin of nvidia.com/gpu yet")
+        lookup.set()
+        await until(lambda: ready()[0])
+        assert node.front(GPU)
+
+
+@pytest.mark.usefixtures("lookup")
+async def test_attaching_delays_the_readiness_only_for_a_while(node):
+    await node.vendor(NVIDIA)
+    async with node.serving() as served:
+        served.clock.skip(STARTING_SECONDS)
+        assert served.node.endpoints.ready()[0]
+
+
+@pytest.mark.usefixtures("lookup")
+async def test_a_later_plugin_does_not_make_the_daemon_unready(node):
+    async with node.serving() as served:
+        await until(lambda: served.node.endpoints.ready()[0])
+        await node.vendor(NVIDIA)
+        relay = served.node.features[RELAY]
+        relay.services.poller.refresh_allocatable()
+        await until(relay.starting)
+        assert served.node.endpoints.ready()[0]
+
+
+@pytest.mark.parametrize(
+    ("vendors", "exclude", "cause"),
+    [
+        pytest.param([GKE], [], "attaching to this plugin needs kubelet 1.37", id="GKE's GPUs"),
+        pytest.param([GKE, SRIOV], [], "attaching to this plugin needs kubelet 1.37", id="beside chosen VFs"),
+        pytest.param([UNKNOWN_GPU], [], "no socket has a name that numaplace knows", id="unknown GPUs"),
+        pytest.param([GKE, SRIOV], [GPU], "", id="excluded GPUs"),
+        pytest.param([NVIDIA, EFA], [], "", id="unknown NICs"),
+    ],
+)
+async def test_a_pod_is_told_that_its_gpus_were_not_chosen(node, vendors, exclude, cause):
+    node.set_version("v1.34.3")
+    for vendor in vendors:
+        await node.vendor(vendor)
+    limits = {vendor.resource: 1 for vendor in vendors}
+    async with node.serving(relay={"exclude": exclude}) as served:
+        await until(lambda: served.node.endpoints.ready()[0])
+        created(node.api, "job", limits)
+        await known(served, "job")
+        await node.site.admit("job", limits, affinity=0b01)
+        await settled(served)
+        await until(lambda: node.api.events)
+    (event,) = node.api.events.values()
+    assert (event["reason"], event["type"]) == (
+        ("NUMANotPlaced", "Warning") if cause else ("NUMAPlaced", "Normal")
+    )
+    assert (f"numaplace did not choose {GPU}: {cause}" in str(event)) == bool(cause)
