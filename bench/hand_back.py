@@ -1,4 +1,4 @@
-"""The time for which a kubelet before 1.37 lacks its devices after a kill of the attached daemon."""
+"""The time until a kubelet before 1.37 allocates devices again, after a kill of the attached daemon."""
 
 from __future__ import annotations
 
@@ -20,5 +20,5 @@ def measure_hand_back() -> Iterator[Row]:
     command = [str(ROOT / "e2e/run.sh"), "--capture=no", "test_hand_back.py::test_figures"]
     env = os.environ | {"NUMAPLACE_E2E_HAND_BACK_KILLS": str(KILLS), "NUMAPLACE_KUBELET": ""}
     outage, version = printed_figures(command, env)["outage"]
-    name = "a kill until the devices are back, beside `numaplace version`: p50"
+    name = "a kill until a new pod has a device, beside `numaplace version`: p50"
     yield Row(name, "ms", outage, version, max_value=version + MAX_ADDED_MS)

@@ -32,12 +32,12 @@ def text() -> str:
         _template(
             "numaplace.vendors.alwaysAttached",
             "The vendors whose plugins are attached on each supported kubelet.",
-            _makers(several_streams=True),
+            _makers(can_be_handed_back=True),
         ),
         _template(
             "numaplace.vendors.laterAttached",
             "The vendors whose plugins are attached only on newer kubelets.",
-            _makers(several_streams=False),
+            _makers(can_be_handed_back=False),
         ),
         _template(
             "numaplace.vendors.importance",
@@ -61,8 +61,8 @@ def _pods(redirection: Redirection) -> dict[str, list[str]]:
     return values
 
 
-def _makers(*, several_streams: bool) -> str:
-    plugins = (one for one in attachable_plugins() if one.several_streams == several_streams)
+def _makers(*, can_be_handed_back: bool) -> str:
+    plugins = (one for one in attachable_plugins() if one.can_be_handed_back == can_be_handed_back)
     *others, last = dict.fromkeys(one.maker for one in plugins)
     return f"{', '.join(others)} and {last}" if others else last
 

@@ -38,8 +38,8 @@ SUITES = {
     ),
     "handing back": (
         "test_hand_back.py::test_an_upgrade_and_an_exit_leave_no_gap",
-        "test_hand_back.py::test_the_watchdog_hands_back_after_a_kill",
-        "test_hand_back.py::test_after_a_kill_of_the_container_even_a_start_that_fails_hands_back",
+        "test_hand_back.py::test_the_plugin_serves_alone_after_a_kill_of_the_container",
+        "test_hand_back.py::test_a_kill_just_after_the_plugins_restart_is_repaired",
     ),
     "ended pods": ("test_ended_pods.py",),
     "feature gates": ("test_feature_gates.py",),

@@ -78,10 +78,7 @@ def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(site):
     site.wait_attached(times=3)
     assert_spread(site)
 
-    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
-        site.daemon.crash()
-    else:
-        site.daemon.kill()
+    site.daemon.kill()
     assert not failed(site, run(site, len(SPREAD)))
 
 
@@ -124,6 +121,8 @@ def test_a_newer_plugin_keeps_the_kubelets_calls(site):
 
 
 def test_the_devices_go_when_the_plugins_stream_ends(site):
+    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+        pytest.skip("this kubelet keeps the connection for 30 minutes")
     plugin = site.personas[NVIDIA.name]
     plugin.signal(signal.SIGUSR1)
     until(lambda: GPU not in site.node.allocatable(), "the devices to go", detail=site.daemon.tail)
@@ -156,8 +155,6 @@ def decisions(daemon):
 
 @long
 def test_a_kill_in_a_burst_fails_few_pods_and_none_later(site, report):
-    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
-        pytest.skip("this kubelet rejects all pods until the resource is handed back")
     many_gpus(site)
     failures, daemon = [], site.daemon
     for number in range(5):

@@ -53,20 +53,33 @@ def rejected(site, pods):
     return [found for pod in pods if (found := site.node.rejected(pod.name))]
 
 
+def streams(site):
+    return site.personas[NVIDIA.name].log.read_text().count('"ListAndWatch"')
+
+
+def start_with_an_invalid_file(daemon):
+    daemon.config_file.write_text(daemon.config_file.read_text() + "this: [is no YAML\n")
+    daemon.start()
+    assert until(lambda: daemon.process.exit_code, "the daemon to exit") == 2
+
+
+def doctor(daemon):
+    command = [COMMAND, "doctor", "--config", daemon.config_file, "-o", "json"]
+    return subprocess.run(command, env={}, capture_output=True, text=True, check=False).stdout
+
+
 def assert_the_plugin_serves_alone(site):
-    """Pods run, and the kubelet learns of a failure on each of the plugin's streams, and of its exit."""
+    """Pods run, and the kubelet learns of a failure on each of the plugin's streams."""
     plugin = site.personas[NVIDIA.name]
     site.wait_full()
     assert not rejected(site, create(site, 1))
     devices = list(NVIDIA.devices(SPREAD))
     # NVIDIA's plugin uses its streams in turn, and loses the list for a stream that the kubelet has closed.
-    for number in range(plugin.log.read_text().count('"ListAndWatch"')):
+    for number in range(streams(site)):
         devices[number] = failed = replace(devices[number], healthy=False)
         plugin.set_devices(devices)
         plugin.signal(signal.SIGHUP)
         until(lambda failed=failed: failed.id not in site.node.allocatable()[GPU], f"failure {number}")
-    plugin.kill()
-    until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
 
 
 def test_an_upgrade_and_an_exit_leave_no_gap(site):
@@ -78,6 +91,7 @@ def test_an_upgrade_and_an_exit_leave_no_gap(site):
             pods = create(site, 3)
             assert old.terminate() == 0
             site.wait_attached()
+            assert streams(site) == 1
             pods += create(site, 3)
             assert site.daemon.terminate() == 0
             assert not rejected(site, pods)
@@ -85,35 +99,40 @@ def test_an_upgrade_and_an_exit_leave_no_gap(site):
         site.daemon.kill()
     assert capacity.dip(GPU, len(SPREAD)) is None
     assert_the_plugin_serves_alone(site)
+    assert streams(site) == (2 if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR else 1)
+    site.personas[NVIDIA.name].kill()
+    until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
 
 
-def test_the_watchdog_hands_back_after_a_kill(site):
+def test_the_plugin_serves_alone_after_a_kill_of_the_container(site):
     assert not rejected(site, pods := create(site, 2))
     assert sorted(numa for pod in pods for numa in site.nodes_of(pod, NVIDIA)) == [0, 1]
-    site.daemon.crash()
+    site.daemon.kill()
     assert_the_plugin_serves_alone(site)
+    assert streams(site) == 1
+
+    site.personas[NVIDIA.name].kill()
+    assert ("plugin-exit-missed" in doctor(site.daemon)) is (site.node.kubelet.minor < FALLS_BACK_FROM_MINOR)
+    start_with_an_invalid_file(site.daemon)
+    until(lambda: GPU not in site.node.allocatable(), "the devices to go with their plugin")
 
 
 def test_a_freeze_fails_only_the_pod_under_admission(site):
     site.daemon.process.signal(signal.SIGSTOP)
     assert len(rejected(site, create(site, 4))) == 1
-    until(lambda: "handed the resource back" in site.daemon.log.read_text(), "the watchdog's last step")
     assert_the_plugin_serves_alone(site)
+    assert streams(site) == 1
 
 
-def test_after_a_kill_of_the_container_even_a_start_that_fails_hands_back(site):
-    daemon = site.daemon
-    daemon.kill()
-    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
-        until(lambda: GPU not in site.node.allocatable(), "the devices to go")
-    command = [COMMAND, "doctor", "--config", daemon.config_file]
-    said = subprocess.run(command, env={}, capture_output=True, text=True, check=False).stdout
-    assert ("not handed" in " ".join(said.split())) is (site.node.kubelet.minor < FALLS_BACK_FROM_MINOR), said
-
-    daemon.config_file.write_text(daemon.config_file.read_text() + "this: [is no YAML\n")
-    daemon.start()
-    assert until(lambda: daemon.process.exit_code, "the daemon to exit") == 2
-    assert_the_plugin_serves_alone(site)
+def test_a_kill_just_after_the_plugins_restart_is_repaired(site):
+    """Before 1.37, the kill disconnects the new plugin. The watchdog hands the resource back to it."""
+    plugin = site.personas[NVIDIA.name]
+    site.daemon.process.signal(signal.SIGSTOP)
+    plugin.kill()
+    plugin.start()
+    until(lambda: streams(site) == 2, "the new plugin to register")
+    site.daemon.crash()
+    assert not rejected(site, create(site, 1))
 
 
 @pytest.mark.parametrize("leave", [Daemon.terminate, Daemon.crash], ids=["exit", "kill"])
@@ -124,8 +143,9 @@ def test_a_newer_plugin_keeps_the_resource(site, leave):
     newer.start()
     try:
         until(lambda: devices[0].id in site.node.allocatable()[GPU], "the newer plugin's devices")
-        if leave is Daemon.crash:
-            until(lambda: "left the resource" in site.daemon.log.read_text(), "the daemon to notice")
+        if leave is Daemon.crash and site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+            log = site.node.kubelet.log
+            until(lambda: log.read_text().count("Failed to connect to new") == 2, "the daemon to yield")
         leave(site.daemon)
         # From 1.37, the kubelet itself picks one of the two plugins.
         if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
@@ -137,14 +157,17 @@ def test_a_newer_plugin_keeps_the_resource(site, leave):
 
 @pytest.mark.skipif(not KILLS, reason="make bench sets NUMAPLACE_E2E_HAND_BACK_KILLS")
 def test_figures(site):
-    """Print the time from a kill until the devices are back, and that of ``numaplace version``."""
+    """Print the time from a kill until a new pod has a device, and that of ``numaplace version``."""
     outages, references = [], []
     for number in range(KILLS):
-        with watched(site.node) as capacity:
-            began = time.monotonic()
-            site.daemon.crash()
-            until(lambda: capacity.full_since({GPU: len(SPREAD)}), "the devices")
-        outages.append(capacity.dip(GPU, len(SPREAD)).end - began)
+        log = site.personas[NVIDIA.name].log
+        began = time.monotonic()
+        site.daemon.kill()
+        pods = create(site, 1)
+        until(lambda log=log, number=number: log.read_text().count('"Allocate"') > number, "the Allocate")
+        outages.append(time.monotonic() - began)
+        assert not rejected(site, pods)
+        site.node.clear()
         began = time.monotonic()
         run_command("version")
         references.append(time.monotonic() - began)

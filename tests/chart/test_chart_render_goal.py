@@ -115,7 +115,7 @@ def test_cleanup_suspects_only_plugins_that_are_handed_back(plugin):
     for pattern in plugin.own_resources or plugin.redirection.accept:
         command = ["sh", "-c", f'{function}\n)\njudge_missing_devices "$0" ""', f" {pattern}=0=8"]
         printed = subprocess.run(command, text=True, capture_output=True, check=False).stdout
-        assert printed.split()[1:] == [plugin.vendor] * plugin.several_streams
+        assert printed.split()[1:] == [plugin.vendor] * plugin.can_be_handed_back
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):

@@ -65,18 +65,16 @@ class AttachSite:
             yield served
 
     def endpoints(self, resource):
-        """Return the names of the resource's sockets at the kubelet; the one that it calls comes first.
-
-        The links that a hand-back has registered are left out.
-        """
+        """Return the names of the resource's sockets at the kubelet; the one that it calls comes first."""
         found = sorted((one for one in self.kubelet.endpoints if one.resource == resource), key=_is_standby)
-        names = (one.socket_path.rpartition("/")[2] for one in found)
-        return [name for name in names if not name.startswith("back-")]
+        return [one.socket_path.rpartition("/")[2] for one in found]
 
     def front(self, resource):
         """Return numaplace's socket if the kubelet calls it, and one plugin stands behind it."""
         names = self.endpoints(resource)
-        return len(names) == 2 and names[0].startswith("numaplace-") and names[0]
+        # A link behind it leads to the plugin, after a hand-back.
+        behind = [name for name in names[1:] if not name.endswith(".link")]
+        return len(behind) == 1 and names[0].startswith("numaplace-") and names[0]
 
     async def attached(self, resource, *, but=None):
         def found():

@@ -60,23 +60,25 @@ def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None,
     return Path(name) if name else None, flags
 
 
-def _hand_back_first(arguments: Namespace, env: Mapping[str, str]) -> None:
-    """Restore the devices of a daemon that was killed with its watchdog, even if this start then fails."""
+def _recover_first(arguments: Namespace, env: Mapping[str, str]) -> None:
+    """Correct the kubelet's devices after a kill of the whole container, even if this start then fails."""
     from numaplace.adapters.kubelet.attach_records import pending_records
-    from numaplace.daemon.watchdog.program import hand_back
+    from numaplace.core.attaching import Plugin
+    from numaplace.daemon.watchdog.program import recover
 
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):
-        if pending_records(directory):
+        records = pending_records(directory)
+        if any(not one.uses_link or one.plugin_now(directory) is not Plugin.SAME for one in records):
             # If the pod is being deleted, no later start would do it.
             mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-            hand_back(bytes(directory))
+            recover(bytes(directory))
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def main(argv: Sequence[str], console: Console) -> int:
     command = parser()
-    _hand_back_first(command.parse_known_args(argv)[0], console.env)
+    _recover_first(command.parse_known_args(argv)[0], console.env)
     loader = config_loader(command.parse_args(argv), console.env)
     # Imported after the arguments are checked: a usage error is reported at once.
     from numaplace.daemon.watchdog.link import running_watchdog

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
+from numaplace.adapters.kubelet.attach_records import record_files
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.adapters.kubelet.hand_back import hand_back_abandoned
 from numaplace.adapters.kubelet.plugin.server import socket_path
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.config.schema import Config
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from numaplace.daemon.features.relay.relay import Relay
 
 ABANDONED_SECONDS, LONGEST_ABANDONED_SECONDS = 2.0, 30.0
-"""The interval between two searches for abandoned records. It grows while handing back fails."""
+"""The interval between two searches for abandoned records. It grows while their steps fail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +88,7 @@ class DevicePlugins:
         self.watch = SocketWatch(config.kubelet.device_plugin_directory, self.directories)
         self.resources = ResourcesInService(self.watch)
         self.handover = handover.Handover(metrics=metrics, log=log)
+        self._abandoned = AbandonedRecords()
         self._relay: Relay | None = None
         self._relay_running = AsyncExitStack()
         self._attachment: Attachment
@@ -150,6 +152,16 @@ class DevicePlugins:
         if relayed:
             await asyncio.sleep(handover.RECONNECT_SECONDS)
 
+    async def close(self) -> None:
+        """End the daemon's part in the node. The last daemon hands the resources back to their plugins."""
+        # Unlock first: of two daemons that exit together, at least one then finds no watcher.
+        self.handover.stop_watching()
+        try:
+            if record_files(self.watch.directory) and not self.handover.has_watcher:
+                await self._abandoned.visit(self.watch.directory, is_last=True)
+        finally:
+            self.handover.close()
+
     async def _attach(self, config: Config, attachment: Attachment) -> None:
         if not self._tasks:
             self._metrics.set_inotify(available=True)
@@ -157,7 +169,7 @@ class DevicePlugins:
                 self._supervised("directory-watch", self.directories.run),
                 self._supervised("socket-watch", self.watch.run),
                 self._supervised("accepted-resources", self._follow_accepted),
-                self._supervised("hand-back", self._hand_back_abandoned),
+                self._supervised("hand-back", self._watch_left_plugins),
                 self._supervised("handover", partial(self.handover.hold, registered=self._registered)),
             ]
         self.watch.move(config.kubelet.device_plugin_directory)
@@ -205,11 +217,11 @@ class DevicePlugins:
                 ):
                     await self._serve(self._given)
 
-    async def _hand_back_abandoned(self) -> None:
-        """Repeat failed hand-backs, and do those of a daemon that was killed beside this one."""
+    async def _watch_left_plugins(self) -> None:
+        """Watch the plugins that this daemon or an earlier one has left, and is not attached to again."""
         backoff = Backoff(first_seconds=ABANDONED_SECONDS, longest_seconds=LONGEST_ABANDONED_SECONDS)
         while True:
-            if await hand_back_abandoned(self.watch.directory):
+            if await self._abandoned.visit(self.watch.directory):
                 backoff.reset()
             await asyncio.sleep(backoff.pause())
 

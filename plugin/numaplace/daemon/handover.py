@@ -14,6 +14,9 @@ share none of these parts run side by side, and an observing daemon locks nothin
     disconnects the vendors, unlocks own        -> connects to the vendors
     ends its streams to the kubelet, exits
 
+Each daemon with ``relay.attach`` also shares the lock ``watch``, from its start to its exit. So the old
+daemon knows whether the new daemon will watch the plugins (``core.attaching``). Version 0.6.0 will not.
+
 Version 0.1 takes no locks, so a daemon also waits while another one listens on a socket of its parts.
 """
 
@@ -73,8 +76,14 @@ class _Parts:
 
     def files(self, lock: str) -> list[Path]:
         """Return the paths of one lock, and create their directory. Raises ``OSError``."""
+        return self._paths([f"{name}{lock}" for name in (*self.prefixes, *self.others)])
+
+    def watch_files(self) -> list[Path]:
+        return self._paths(["watch"])
+
+    def _paths(self, names: list[str]) -> list[Path]:
         folder = self.directory / OWN_FOLDER / LOCKS_FOLDER
-        paths = [folder / f"{name}{lock}" for name in (*self.prefixes, *self.others)]
+        paths = [folder / name for name in names]
         if paths and not folder.is_dir():
             folder.parent.mkdir(mode=0o700, exist_ok=True)
             folder.mkdir(mode=0o700, exist_ok=True)
@@ -100,6 +109,7 @@ class Handover:
         self._metrics = metrics
         self._log = log
         self._serve, self._own, self._next = FileLocks(), FileLocks(), FileLocks(shared=True)
+        self._watch = FileLocks(shared=True)
         self._parts: _Parts
         self._serving = False
         self._waited = False
@@ -109,6 +119,9 @@ class Handover:
     def begin(self, config: Config) -> bool:
         """Return whether this daemon may serve the configuration now; ask again if not."""
         self._parts = _Parts.of(config)
+        if config.relay.attach:
+            with suppress(OSError):
+                self._watch.take(self._parts.watch_files())
         if self._serving:
             if self.owned.is_set():
                 self._renew()
@@ -153,6 +166,17 @@ class Handover:
         with suppress(TimeoutError):
             async with asyncio.timeout(SUCCESSOR_SECONDS):
                 await _until(lambda: not self.has_successor)
+
+    def stop_watching(self) -> None:
+        self._watch.close()
+
+    @property
+    def has_watcher(self) -> bool:
+        """Whether any daemon watches the plugins that numaplace has left."""
+        try:
+            return any_locked(self._parts.watch_files())
+        except OSError:
+            return False
 
     def close(self) -> None:
         # In this order, a daemon that gets ``serve`` finds no sign of a predecessor.

@@ -147,6 +147,12 @@ class Node:
             planner=lambda: None if pinning is None else pinning.planner,
             live_list=config.kubelet.live_list,
         )
+        self._kubelet_facts = KubeletFacts(
+            self._poller,
+            self._kubelet_version,
+            lambda: self._probe.aligns,
+            config.kubelet.pod_resources_socket,
+        )
         self._context = ResourceContext(
             self._node_state,
             decider,
@@ -161,6 +167,7 @@ class Node:
             on_accepted=self._accepted,
             before_first=None if pinning is None else pinning.until_connected,
             variables=self.features.get(VARIABLES),
+            kubelet=self._kubelet_facts,
         )
         self.endpoints = NodeEndpoints(self.services, self.features, self._plugins.handover)
         self.port: int | None = None
@@ -209,7 +216,7 @@ class Node:
             finally:
                 await end_tasks([*tasks, *self._until_released, *self._acting])
                 if not self._replaced:
-                    self._plugins.handover.close()
+                    await self._plugins.close()
                 await self._kubelet.close()
                 await self._pods.close()
                 if self._cluster is not None:
@@ -218,8 +225,7 @@ class Node:
     async def _start(self, attached: AsyncExitStack) -> None:
         async with self._starting:
             self._acts = True
-            kubelet = KubeletFacts(self._poller, self._kubelet_version, lambda: self._probe.aligns)
-            attachment = Attachment(self._context, self._relay, self._changed, kubelet)
+            attachment = Attachment(self._context, self._relay, self._changed, self._kubelet_facts)
             await attached.enter_async_context(self._plugins.attached(self._config, attachment))
             for feature in self.features:
                 self._acting += self._supervise(feature.acting_tasks())

@@ -24,7 +24,7 @@ from numaplace.adapters.host.places import topology_file_problems
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.host.scan import Scan, Source
 from numaplace.adapters.host.sriov.device_info import why_not_writable
-from numaplace.adapters.kubelet.attach_records import pending_records
+from numaplace.adapters.kubelet.attach_records import further_streams, pending_records
 from numaplace.adapters.kubelet.config.differences import differences
 from numaplace.adapters.kubelet.config.distributions import USUAL_ROOT, distribution_of
 from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletFact, look_at_kubelet
@@ -109,7 +109,8 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         uid=os.geteuid() if options.uid is None else options.uid,
         folder=look_at_folder(folder, procfs=options.own_procfs),
         registry=look_at_folder(folder.parent / "plugins_registry", procfs=options.own_procfs),
-        pending_hand_backs=tuple(pending_records(folder)),
+        left_plugins={record: record.plugin_now(folder) for record in pending_records(folder)},
+        further_streams=tuple(further_streams(folder)),
         kubelet_socket=look_at_socket(folder / KUBELET_SOCKET, procfs=options.own_procfs),
         pod_resources=pod_resources,
         pods_api=await _pods_api(options),

@@ -20,6 +20,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
+from numaplace.core.attaching import Plugin
 from numaplace.core.managers.cpu.topology import CpuTopology
 from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import Amounts, DeviceId, ResourceName
@@ -184,7 +185,9 @@ class Facts:
     """Where the running kubelet contradicts its file; ``kubelet`` is then from configz."""
     kubelet_program: str = ""
     node_name: str = ""
-    pending_hand_backs: tuple[AttachRecord, ...] = ()
+    left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)
+    """The plugins that numaplace has left without handing their resources back."""
+    further_streams: tuple[AttachRecord, ...] = ()
     cluster_objects: ClusterObjects | None = None
     """Known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None

@@ -3,6 +3,7 @@ from __future__ import annotations
 import asyncio
 import json
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import grpc
 import pytest
@@ -346,7 +347,7 @@ async def test_in_a_slow_stream_of_pods_the_streams_end_after_the_next_allocate(
     for pause in (10, 0.2, 10):
         await served.allocate(["d0"])
         skipped[0] += pause
-    leaving = asyncio.create_task(served.service.drain_between_calls(60))
+    leaving = asyncio.create_task(served.service.drain_between_calls(60, AsyncMock(return_value=False)))
     await asyncio.sleep(0)
     assert not leaving.done()
     await served.allocate(["d0"])

@@ -1,8 +1,8 @@
-"""The files that let another process hand a resource back after the daemon was killed (see ``hand_back``).
+"""The records of the plugins whose exit a kubelet before 1.37 would miss (see ``core.attaching``).
 
 The daemon writes a record before it registers in front of a plugin, and holds a lock on the file until it
-has handed the resource back. A record without a lock is *abandoned*. Records are not synced to the disk,
-because they mean nothing after a restart of the kubelet.
+has left. A record without a lock is *abandoned*. Records are not synced to the disk, because they mean
+nothing after a restart of the kubelet.
 
 Other releases read these files after an upgrade or a rollback, so a new field needs a default.
 """
@@ -10,6 +10,7 @@ Other releases read these files after an upgrade or a rollback, so a new field n
 from __future__ import annotations
 
 import os
+from collections.abc import Collection
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -17,20 +18,24 @@ from pathlib import Path
 import msgspec
 
 from numaplace.adapters.kubelet.constants import ATTACH_RECORDS, KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
-    foreign_listener,
+    has_listener,
+    is_served_by_numaplace,
     socket_identity,
     socket_prefix,
-    some_listener,
 )
 from numaplace.config.yamlfile.files import read_regular
-from numaplace.core.model.names import Ids, ResourceName
+from numaplace.core.attaching import Plugin
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
 from numaplace.util.file_lock import FileLocks
 
 MAX_BYTES = 8 << 20
 """Twice the size of the largest device list."""
 MAX_RECORDS = 256
+FURTHER_STREAMS = "handed-back"
+"""The directory of the records of the plugins that have a further stream, in ``OWN_FOLDER``."""
 
 
 class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
@@ -44,33 +49,64 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
     """The plugin's healthy devices."""
     socket_names: frozenset[str]
     """Those of all plugins."""
-    daemon: str
-    """The writer's ``process_name``."""
+    daemon: str = ""
+    """Only version 0.6.0 uses this field, and it rejects a record without it."""
+    uses_link: bool = False
+    """False in the records of version 0.6.0."""
+    pod_resources: str = "../pod-resources/kubelet.sock"
+    """The kubelet's PodResources socket, for the watchdog, which reads no configuration."""
 
     def plugin_socket(self, directory: Path) -> Path:
         return Path(os.path.normpath(directory / self.socket))
 
+    def pod_resources_socket(self, directory: Path) -> str:
+        return os.path.normpath(directory / self.pod_resources)
+
     def has_same_kubelet(self, directory: Path) -> bool:
-        return socket_identity(directory / KUBELET_SOCKET) == self.kubelet
+        return _listening(directory / KUBELET_SOCKET) == self.kubelet
 
-    def has_same_peers(self, directory: Path) -> bool:
-        """Return whether kubelet and plugin still run. After a restart, the plugin registers itself."""
-        socket = self.plugin_socket(directory)
-        is_same = self.has_same_kubelet(directory) and socket_identity(socket) == self.plugin
-        return is_same and not foreign_listener(socket)
+    def is_outdated(self, directory: Path) -> bool:
+        """Return whether the kubelet has exited, or a registration of numaplace serves the resource."""
+        return not self.has_same_kubelet(directory) or is_served_by_numaplace(directory, self.resource)
 
-    def is_pending(self, directory: Path) -> bool:
-        """Return whether the resource still has to be handed back, and no numaplace serves it."""
-        own_sockets = f"{socket_prefix(self.resource)}*.sock"
-        return not some_listener(directory, own_sockets) and self.has_same_peers(directory)
+    def listening_plugin(self, directory: Path) -> SocketIdentity | None:
+        return _listening(self.plugin_socket(directory))
+
+    def plugin_now(self, directory: Path) -> Plugin:
+        if (socket := self.listening_plugin(directory)) is None:
+            return Plugin.GONE
+        return Plugin.SAME if socket == self.plugin else Plugin.RESTARTED
+
+    def has_none_of(self, ids: Collection[DeviceId]) -> bool:
+        """Return whether these devices are another plugin's. An empty list on either side proves nothing."""
+        return bool(ids and self.device_ids) and self.device_ids.isdisjoint(ids)
 
 
-def process_name(pid: int) -> str:
-    """Return a name for a process of our PID namespace. Daemons in two containers have the same PID."""
-    try:
-        return f"{Path('/proc/self/ns/pid').readlink()} {pid}"
-    except OSError:
-        return str(pid)
+def _listening(socket: Path) -> SocketIdentity | None:
+    """Return ``None`` also for the socket that a killed process has left behind."""
+    return socket_identity(socket) if has_listener(socket) else None
+
+
+def new_record(
+    directory: Path,
+    resource: ResourceName,
+    *,
+    socket: Path,
+    kubelet: SocketIdentity,
+    device_ids: Ids,
+    pod_resources: Path,
+) -> AttachRecord:
+    """Describe the node as it is now."""
+    return AttachRecord(
+        resource=resource,
+        socket=os.path.relpath(socket, directory),
+        plugin=socket_identity(socket),
+        kubelet=kubelet,
+        device_ids=device_ids,
+        socket_names=frozenset(path.name for path in plugin_sockets(directory)),
+        uses_link=True,
+        pod_resources=os.path.relpath(pod_resources, directory),
+    )
 
 
 class RecordFile:
@@ -79,43 +115,42 @@ class RecordFile:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._lock = FileLocks()
+        self._draft_lock = FileLocks()
         self._locked = False
 
     @classmethod
-    def of(cls, directory: Path, resource: ResourceName) -> RecordFile:
-        return cls(directory / OWN_FOLDER / ATTACH_RECORDS / f"{socket_prefix(resource)}record.json")
+    def of(cls, directory: Path, resource: ResourceName, *, folder: str = ATTACH_RECORDS) -> RecordFile:
+        return cls(directory / OWN_FOLDER / folder / f"{socket_prefix(resource)}record.json")
 
     def exists(self) -> bool:
         return os.path.lexists(self._path)
 
     def read(self) -> AttachRecord | None:
-        """Return the record; ``None`` if it is unreadable, such as after a kill while it was written."""
+        """Return the record; ``None`` if it is unreadable, or was locked and never written."""
         try:
             content = read_regular(self._path, max_bytes=MAX_BYTES, follow=False)
             return msgspec.json.decode(content, type=AttachRecord)
         except (OSError, ValueError, RecursionError):
             return None
 
-    def write(self, record: AttachRecord) -> bool:
-        """Lock and write the file; return False if it has another holder. Raises ``OSError``."""
-        for directory in (self._path.parent.parent, self._path.parent):
-            directory.mkdir(mode=0o700, exist_ok=True)
-        if not self.lock():
-            return False
-        try:
-            self._path.write_bytes(msgspec.json.encode(record))
-        except OSError:
-            self.remove()
-            raise
-        return True
+    def write(self, record: AttachRecord) -> None:
+        """Replace the locked file. After an ``OSError`` or a kill, the previous record is still whole."""
+        draft = self._path.parent.with_name(f"{self._path.name}.draft")
+        # A lock belongs to the file, not to its name.
+        self._draft_lock.take([draft])
+        draft.write_bytes(msgspec.json.encode(record))
+        draft.replace(self._path)
 
     def lock(self) -> bool:
         """Return False if the file has another holder. Raises ``OSError``."""
+        for directory in (self._path.parent.parent, self._path.parent):
+            directory.mkdir(mode=0o700, exist_ok=True)
         self._locked = self._lock.take([self._path])
         return self._locked
 
     def unlock(self) -> None:
         self._lock.close()
+        self._draft_lock.close()
         self._locked = False
 
     def remove(self) -> None:
@@ -125,16 +160,36 @@ class RecordFile:
         self.unlock()
 
 
-def record_files(directory: Path) -> list[RecordFile]:
+def record_files(directory: Path, *, folder: str = ATTACH_RECORDS) -> list[RecordFile]:
     """Return the records' files; none if their directory cannot be read."""
     try:
-        with os.scandir(directory / OWN_FOLDER / ATTACH_RECORDS) as entries:
+        with os.scandir(directory / OWN_FOLDER / folder) as entries:
             return [RecordFile(Path(entry.path)) for entry in islice(entries, MAX_RECORDS)]
     except OSError:
         return []
 
 
 def pending_records(directory: Path) -> list[AttachRecord]:
-    """Return the records of the resources that no process has handed back yet. This changes nothing."""
+    """Return the records of the plugins that numaplace has left, and not handed back. Changes nothing."""
     records = (file.read() for file in record_files(directory))
-    return [record for record in records if record is not None and record.is_pending(directory)]
+    return [record for record in records if record is not None and not record.is_outdated(directory)]
+
+
+def note_further_stream(directory: Path, record: AttachRecord) -> None:
+    """Let ``doctor`` find the plugin, whose resource has just been handed back. Never raises."""
+    file = RecordFile.of(directory, record.resource, folder=FURTHER_STREAMS)
+    plugin = record.listening_plugin(directory)
+    with suppress(OSError):
+        if file.lock():
+            file.write(msgspec.structs.replace(record, plugin=plugin, device_ids=NO_IDS))
+    file.unlock()
+
+
+def further_streams(directory: Path) -> list[AttachRecord]:
+    """Return the plugins that have a further stream. It stays until the plugin or the kubelet restarts."""
+    records = (file.read() for file in record_files(directory, folder=FURTHER_STREAMS))
+    return [
+        record
+        for record in records
+        if record and record.has_same_kubelet(directory) and record.plugin_now(directory) is Plugin.SAME
+    ]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
@@ -21,10 +21,41 @@ from numaplace.adapters.kubelet.constants import (
 )
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
 from numaplace.core.model.names import ResourceName
-from numaplace.core.model.vendors import allows_several_streams, own_plugin_at, socket_patterns
+from numaplace.core.model.vendors import can_be_handed_back, own_plugin_at, socket_patterns
 
 MAX_ENTRIES = 1024
 """Of one directory."""
+
+
+def match_sockets(
+    resources: Collection[ResourceName], sockets: Sequence[Path], *, named: Mapping[ResourceName, str]
+) -> tuple[dict[ResourceName, list[Path]], set[Path]]:
+    """Return the sockets whose names fit each resource, and those that fit several resources.
+
+    A pattern in ``named`` replaces the names of the known plugins.
+    """
+    found = {}
+    for resource in resources:
+        patterns = [named[resource]] if resource in named else socket_patterns(resource)
+        found[resource] = [path for path in sockets if any(fnmatchcase(path.name, one) for one in patterns)]
+    uses = Counter(path for paths in found.values() for path in paths)
+    return found, {path for path, count in uses.items() if count > 1}
+
+
+def surplus_sockets(
+    resources: Collection[ResourceName],
+    sockets: Sequence[Path],
+    *,
+    named: Mapping[ResourceName, str],
+    is_endpoint: Callable[[Path], object] = has_listener,
+) -> list[Path]:
+    """Return the endpoints with unknown names, if they outnumber the resources that lack a known socket."""
+    found, _ = match_sockets(resources, sockets, named=named)
+    without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
+    unknown = set(sockets).difference(*found.values())
+    # The sockets in plugins_registry cannot be counted: most belong to CSI and DRA drivers.
+    endpoints = sorted(path for path in unknown if path.parent.name != REGISTRY_FOLDER and is_endpoint(path))
+    return endpoints if len(endpoints) > without_socket else []
 
 
 def certain_sockets(
@@ -37,12 +68,12 @@ def certain_sockets(
     """
     places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
     sockets = [path for place in places for path in _sockets_in(place)]
-    matches = {}
-    for resource in resources:
-        patterns = [named[resource]] if resource in named else socket_patterns(resource)
-        paths = [path for path in sockets if any(fnmatchcase(path.name, one) for one in patterns)]
-        # A plugin that was killed leaves its socket behind.
-        matches[resource] = list(filter(has_listener, paths)) if len(paths) > 1 else paths
+    found, _ = match_sockets(resources, sockets, named=named)
+    # A plugin that was killed leaves its socket behind.
+    matches = {
+        resource: list(filter(has_listener, paths)) if len(paths) > 1 else paths
+        for resource, paths in found.items()
+    }
     uses = Counter(path for paths in matches.values() for path in paths)
     return {
         resource: paths[0] for resource, paths in matches.items() if len(paths) == 1 and uses[paths[0]] == 1
@@ -51,7 +82,7 @@ def certain_sockets(
 
 def attaches_from_minor(socket: Path, resource: ResourceName) -> int:
     """Return the oldest kubelet on which numaplace attaches to the plugin at this socket."""
-    return ATTACH_FROM_MINOR if allows_several_streams(socket.name, resource) else FALLS_BACK_FROM_MINOR
+    return ATTACH_FROM_MINOR if can_be_handed_back(socket.name, resource) else FALLS_BACK_FROM_MINOR
 
 
 def socket_names(directories: Iterable[Path]) -> list[str]:

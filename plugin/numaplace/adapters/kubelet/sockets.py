@@ -138,6 +138,11 @@ def some_listener(directory: Path, pattern: str, *, but: Path | None = None) -> 
         return False
 
 
+def is_served_by_numaplace(directory: Path, resource: ResourceName) -> bool:
+    """Return whether any daemon listens for the resource in the kubelet's directory."""
+    return some_listener(directory, f"{socket_prefix(resource)}*.sock")
+
+
 def has_listener(path: Path) -> bool:
     """Return whether a socket can be connected to: it is bound before its process listens."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:

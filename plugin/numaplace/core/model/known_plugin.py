@@ -79,12 +79,15 @@ class KnownPlugin(NamedTuple):
     choice: Choice = Choice.NONE
     pci_vendor: str = ""
     """The PCI vendor of the cards that it usually serves, for machines that are read from a file."""
-    several_streams: bool = False
-    """Its source shows that several open ListAndWatch streams do no harm, which ``hand_back`` needs.
+    can_be_handed_back: bool = False
+    """Its source shows that it keeps working with a further ListAndWatch stream (``core.attaching``).
 
     Each new stream starts with the current list, each change reaches at least one stream as a whole list,
-    and the plugin stops cleanly. Its socket also keeps its name across restarts.
+    and the plugin stops cleanly. Its socket also keeps its name across restarts, and it responds to
+    GetPreferredAllocation even if its options do not offer that call.
     """
+    races_on_streams: bool = False
+    """Devices that fail together are sent on different streams, so the kubelet may keep some of them."""
     redirection: Redirection | None = None
 
     @property

@@ -39,7 +39,8 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         ),
         choice=Choice.LINKS,
         pci_vendor="10de",
-        several_streams=True,
+        can_be_handed_back=True,
+        races_on_streams=True,
         redirection=Redirection(
             "nvidia",
             accept=("nvidia.com/*",),
@@ -125,7 +126,7 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         "SR-IOV",
         resources="*",
         socket="{prefix}_{name}.sock",
-        several_streams=True,
+        can_be_handed_back=True,
         redirection=Redirection(
             "sriov",
             accept=("openshift.io/*", "intel.com/*"),
@@ -250,10 +251,10 @@ def own_plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
     return plugin if plugin and plugin.may_serve(resource) else None
 
 
-def allows_several_streams(socket: str, resource: ResourceName) -> bool:
-    """Return whether the socket has the name of a vendor's own plugin with ``several_streams``."""
+def can_be_handed_back(socket: str, resource: ResourceName) -> bool:
+    """Return whether the socket has the name of a vendor's own plugin with ``can_be_handed_back``."""
     plugin = own_plugin_at(socket, resource)
-    return plugin is not None and plugin.several_streams
+    return plugin is not None and plugin.can_be_handed_back
 
 
 def title_at(socket: str, resource: ResourceName) -> str:

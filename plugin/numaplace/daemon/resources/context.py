@@ -14,6 +14,7 @@ from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
+from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.daemon.resources.other_plugin import OtherPlugins
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
@@ -75,6 +76,7 @@ class ResourceContext:
     on_accepted: Callable[[], None] = lambda: None
     before_first: Callable[[], Awaitable[None]] | None = None
     variables: Variables | None = None
+    kubelet: KubeletFacts | None = None
 
 
 @dataclass(frozen=True, slots=True)

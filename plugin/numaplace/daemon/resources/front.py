@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
-from numaplace.adapters.kubelet.hand_back import HandBack
+from numaplace.adapters.kubelet.attach_records import AttachRecord
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.adapters.kubelet.podresources.poller import Poller
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import SocketIdentity
+from numaplace.adapters.kubelet.versions import minor_number
+from numaplace.core.attaching import Cause
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,34 +24,43 @@ class KubeletFacts:
     poller: Poller
     version: Callable[[], str]
     aligns: Callable[[], bool]
+    pod_resources_socket: Path
+
+    @property
+    def falls_back(self) -> bool:
+        """Whether the kubelet is known to return to a plugin when a newer endpoint disconnects."""
+        return minor_number(self.version()) >= FALLS_BACK_FROM_MINOR
 
 
 class Front:
     """One registration in front of a plugin that serves this ``kubelet``. It is never renewed.
 
     ``ended`` says why it must leave; ``at_once``: without waiting for a pause, because all calls fail.
-    ``refusal`` says why the registration has failed. Without ``hand_back``, the kubelet has to return
-    to the plugin by itself.
+    ``refusal`` says why the registration has failed. ``record`` is for a kubelet that does not return to
+    the plugin by itself.
     """
 
     def __init__(self, kubelet: SocketIdentity) -> None:
         self.kubelet = kubelet
-        self.hand_back: HandBack | None = None
+        self.record: AttachRecord | None = None
         self.changed = Signal()
         self.ended = self.refusal = ""
         self.at_once = self.in_use = self.bypassed = False
         self._ignored: int | None = None
+        self._causes: asyncio.Queue[Cause] = asyncio.Queue()
 
-    def end(self, reason: str, *, at_once: bool = False) -> None:
-        self.ended = self.ended or reason
+    def end(self, reason: str, *, cause: Cause = Cause.LEAVE, at_once: bool = False) -> None:
+        if not self.ended:
+            self.ended = reason
+            self._causes.put_nowait(cause)
         self.at_once = self.at_once or at_once
         self.changed.notify()
 
-    def end_without_handing_back(self, reason: str) -> None:
-        """Leave a plugin that no longer serves the kubelet, although its socket may still respond."""
-        if self.hand_back is not None and not self.ended:
-            self.hand_back.due = False
-        self.end(reason)
+    def yield_to_second_plugin(self) -> None:
+        self._causes.put_nowait(Cause.SECOND_PLUGIN)
+
+    async def next_cause(self) -> Cause:
+        return await self._causes.get()
 
     @contextmanager
     def used(self) -> Iterator[None]:

@@ -8,8 +8,9 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
+from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
 from numaplace.adapters.kubelet.channel import to_the_end
-from numaplace.adapters.kubelet.hand_back import for_returned_plugin
+from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 from numaplace.adapters.kubelet.plugin.registration import Registrar
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.adapters.kubelet.signals import Signal
@@ -29,7 +30,7 @@ TURN_SECONDS = 5.0
 """How long a first scan waits for those before it: a driver that hangs holds up its own resource only."""
 
 _PREFERRED = "GetPreferredAllocation"
-_SOCKET_TOKEN = re.compile(r"-[0-9a-f]+\.sock")
+_SOCKET_TOKEN = re.compile(r"-[0-9a-f]+\.(sock|link)")
 
 
 class RunningResource:
@@ -57,6 +58,7 @@ class RunningResource:
         self._after = _before_in_turn(supply, after)
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
+        self._kubelet = context.kubelet
         self._metrics = context.metrics
         self._log = context.log
         self._refused = TroubleLog(context.log, "registration failed; will retry", clock=time.monotonic)
@@ -69,6 +71,8 @@ class RunningResource:
             on_error=self._caught,
             before_first=self._until_ready,
         )
+        self._in_front: FrontRegistration | None = None
+        self._was_in_front = self._retired = False
         self._looked = asyncio.Event()
         self._shown = asyncio.Event()
         self._offered = False
@@ -89,7 +93,11 @@ class RunningResource:
     @property
     def registered(self) -> bool:
         """Whether the kubelet has accepted the present server and been sent the devices."""
-        return self._registrar.registered and self._service.board.shown
+        return self._endpoint.registered and self._service.board.shown
+
+    @property
+    def _endpoint(self) -> FrontRegistration | Registrar:
+        return self._in_front or self._registrar
 
     @property
     def awaited(self) -> bool:
@@ -119,6 +127,7 @@ class RunningResource:
         """Serve for another node, which learns the devices at once. The kubelet notices nothing."""
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
+        self._kubelet = context.kubelet
         self._vacancy.others = context.others
         # The new node has not been asked for any of the devices that pods hold.
         self._rival.registered()
@@ -150,10 +159,11 @@ class RunningResource:
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, after the time limit at last."""
-        await self._registrar.idle(timeout_seconds)
+        await self._endpoint.idle(timeout_seconds)
 
     async def retire(self) -> None:
         """Only answer calls from now on: another list or registration would displace the next daemon's."""
+        self._retired = True
         self._registrar.retire()
         await _end(self._scan)
 
@@ -184,7 +194,7 @@ class RunningResource:
         self._offered, self._front = devices is not None, self._supply.front
         self._offer_changed.notify()
         self._looked.set()
-        if self._registrar.registered:
+        if self._endpoint.registered:
             self._shown.set()
 
     async def _turn(self) -> None:
@@ -216,11 +226,7 @@ class RunningResource:
     async def _register_in_front(self, front: Front) -> None:
         with front.used():
             self._service.in_front = True
-            registering = asyncio.ensure_future(
-                self._registrar.run_in_front(
-                    front.kubelet, at_once=lambda: front.at_once, hand_back=front.hand_back
-                )
-            )
+            registering = asyncio.ensure_future(self._run_in_front(front))
             registering.add_done_callback(lambda _: front.changed.notify())
             try:
                 await front.changed.until(lambda: registering.done() or front.ended or None)
@@ -229,8 +235,24 @@ class RunningResource:
             finally:
                 # First, so that an open call stops waiting for the plugin's preference.
                 front.end("the registration with the kubelet has ended")
-                await _end(registering)
+                # The daemon may stop while the registration leaves, and must not overtake it.
+                await to_the_end(_end(registering))
                 self._service.in_front = False
+
+    async def _run_in_front(self, front: Front) -> None:
+        """Register once. A cancellation takes effect after leaving, so the front must be ended with it."""
+        if not self._was_in_front:
+            await self._until_ready()
+        if self._retired or front.ended or self._watch.kubelet() != front.kubelet:
+            return
+        self._was_in_front = True
+        self._in_front = FrontRegistration(
+            front, self._service, self._watch, on_registered=self._registered, on_error=self._caught
+        )
+        try:
+            await to_the_end(self._in_front.run())
+        finally:
+            self._in_front = None
 
     async def _register_until_withdrawn(self) -> None:
         """Stay registered, then end the stream without a list: to the kubelet, the plugin has exited."""
@@ -246,10 +268,15 @@ class RunningResource:
             await _end(registering)
 
     async def _leave_to_returned_plugin(self, registering: asyncio.Task[None]) -> None:
-        if hand_back := for_returned_plugin(self._watch.directory, self._service.resource):
-            await hand_back.begin()
+        if self._kubelet is None or self._kubelet.falls_back:
+            return
+        async with sparing_returned_plugin(
+            self._watch.directory,
+            self._service.resource,
+            pod_resources=self._kubelet.pod_resources_socket,
+            is_older_kubelet=bool(self._kubelet.version()),
+        ):
             await _end(registering)
-            await hand_back.finish()
 
     async def _until_ready(self) -> None:
         if self._before_first is not None:

@@ -4,7 +4,7 @@
 of the *record*, an empty file whose modification time tells the next daemon of a kill. ``STACKS`` is the
 descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
 
-When the daemon has gone for whichever reason, the watchdog hands back the resources that it left attached.
+After a kill or a crash of an attached daemon, the watchdog runs ``recover``.
 
 This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
@@ -35,7 +35,7 @@ ATTACH_RECORDS = b"attached"
 """A copy of the kubelet adapter's constant. That directory is beside the record of a kill."""
 
 _REPORT_SECONDS = 3.0
-"""The longest delay of a kill by its log line, its record and the first steps of handing back."""
+"""The longest delay of a kill by its log line and its record."""
 _STACKS_SECONDS = 1.0
 """The stacks have no end marker: they count as complete after a pause of this length."""
 _STACKS_BYTES = 10_000
@@ -136,7 +136,7 @@ def _is_readable(descriptor: int, *, timeout_seconds: float) -> bool:
 
 
 def _kill(pid: int, *, stacks: int, record: bytes) -> None:
-    """Write the record and the log line, begin to hand back, and then kill the daemon.
+    """Write the record and the log line, and then kill the daemon.
 
     That work is done in threads, which are left behind if the disk or the log blocks. It precedes the kill,
     because a container or a systemd unit ends with its daemon.
@@ -144,14 +144,10 @@ def _kill(pid: int, *, stacks: int, record: bytes) -> None:
     until = time.monotonic() + _REPORT_SECONDS
     try:
         reporting = _in_thread(lambda: _touch(record)), _in_thread(lambda: _log(pid, stacks))
-        handing_back = _in_thread(lambda: _hand_back_if_attached(record, str(pid)))
-        for running in (*reporting, handing_back):
-            if running.acquire(timeout=max(until - time.monotonic(), 0)):
-                running.release()
+        for running in reporting:
+            running.acquire(timeout=max(until - time.monotonic(), 0))
     finally:
         _send(pid, signal.SIGKILL)
-    # The last step of handing back must not overtake the first ones.
-    handing_back.acquire()
 
 
 def _in_thread(function: Callable[[], None]) -> _thread.LockType:
@@ -207,20 +203,20 @@ def _send(pid: int, number: int) -> None:
             os.kill(pid, number)
 
 
-def hand_back(plugin_directory: bytes, *arguments: str) -> None:
+def recover(plugin_directory: bytes) -> None:
     """Run ``recover`` for a device-plugin directory, and wait for it. Its calls have deadlines."""
     # -P keeps the working directory out of the module search path.
     command = [sys.executable, "-Pm", "numaplace.daemon.watchdog.recover", os.fsdecode(plugin_directory)]
     # In PID 1, the handler of SIGCHLD may reap the process first.
     with suppress(OSError):
-        os.waitpid(os.posix_spawn(sys.executable, [*command, *arguments], os.environ), 0)
+        os.waitpid(os.posix_spawn(sys.executable, command, os.environ), 0)
 
 
-def _hand_back_if_attached(record: bytes, *arguments: str) -> None:
+def _recover_if_attached(record: bytes) -> None:
     own_folder = os.path.dirname(record)
     with suppress(OSError):
         if record and os.listdir(os.path.join(own_folder, ATTACH_RECORDS)):
-            hand_back(os.path.dirname(own_folder), *arguments)
+            recover(os.path.dirname(own_folder))
 
 
 class _Init:
@@ -256,7 +252,8 @@ def _main() -> None:
     # The daemon holds its sockets and locks until it has exited.
     while (init.exit_code is None) if init else (os.getppid() == pid):
         time.sleep(_EXIT_POLL_SECONDS)
-    _hand_back_if_attached(record)
+    if init is None or init.exit_code:
+        _recover_if_attached(record)
     # A thread of the report may still be blocked.
     os._exit((init and init.exit_code) or 0)
 

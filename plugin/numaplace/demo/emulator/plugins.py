@@ -8,7 +8,7 @@ publish, the last message counts, and the newest is the one that is called.
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``plugin/v1beta1/{server,handler,client}.go``,
 ``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``. Without
 ``falls_back``, it follows ``connectClient`` and ``runClient`` of v1.36.8, which
-``adapters.kubelet.hand_back`` explains.
+``core.attaching`` explains.
 """
 
 from __future__ import annotations
@@ -147,7 +147,10 @@ class PluginServer(RegistrationServicer):
         # Go joins paths lexically: an absolute endpoint stays below the folder.
         socket_path = f"{self._folder}/{request.endpoint.lstrip('/')}"
         try:
-            client = await self._dial(resource, socket_path)
+            channel = aio.insecure_channel(unix_target(socket_path), options=_CLIENT_OPTIONS)
+            client = PluginClient(resource, socket_path, channel, pb.DevicePluginOptions())
+            self._current[resource] = client
+            await self._dial(client)
         except (PeerError, InputError) as error:
             # The kubelet drops all its clients of that path, including one that still serves.
             self._give_up(resource, socket_path)
@@ -155,18 +158,18 @@ class PluginServer(RegistrationServicer):
             return str(error)
         self._clients.append(client)
         self._connected.setdefault(resource, {})[socket_path] = client
-        self._primary[resource] = self._current[resource] = client
+        self._primary[resource] = client
         stream = self._tasks.create_task(self._watch(client))
         self._streams.add(stream)
         stream.add_done_callback(self._streams.discard)
         return ""
 
-    async def _dial(self, resource: ResourceName, socket_path: str) -> PluginClient:
-        channel = aio.insecure_channel(unix_target(socket_path), options=_CLIENT_OPTIONS)
+    async def _dial(self, client: PluginClient) -> None:
+        resource, socket_path, channel = client.resource, client.socket_path, client.channel
         try:
             async with asyncio.timeout(self._limits.dial_seconds):
                 await channel.channel_ready()
-            options = await answer_of(
+            client.options = await answer_of(
                 DevicePluginStub(channel).GetDevicePluginOptions(
                     pb.Empty(), timeout=self._limits.call_seconds
                 ),
@@ -180,7 +183,6 @@ class PluginServer(RegistrationServicer):
         except BaseException:
             await channel.close()
             raise
-        return PluginClient(resource, socket_path, channel, options)
 
     async def _watch(self, client: PluginClient) -> None:
         try:
@@ -199,14 +201,17 @@ class PluginServer(RegistrationServicer):
                 # Dropped by a refused registration at its socket: the kubelet misses its end, keeps its
                 # devices healthy and the connection open, and refuses that socket until it is restarted.
                 await asyncio.Event().wait()
+            self._give_up(client.resource, client.socket_path)
+            if self._falls_back():
+                self._disconnect(client)
+            else:
+                await self._disconnect_current(ended=client)
+            self._changes.notify()
+            if not client.stopped:
+                # The client may still be the endpoint. Its next call then dials the same path again.
+                await asyncio.Event().wait()
         finally:
             await client.channel.close()
-        self._give_up(client.resource, client.socket_path)
-        if self._falls_back():
-            self._disconnect(client)
-        else:
-            await self._disconnect_current(ended=client)
-        self._changes.notify()
 
     def _give_up(self, resource: ResourceName, socket_path: str) -> None:
         self._clients = [
@@ -214,12 +219,11 @@ class PluginServer(RegistrationServicer):
         ]
 
     async def _disconnect_current(self, *, ended: PluginClient) -> None:
-        ended.stopped = True
         connected = self._connected[ended.resource]
         if connected.get(ended.socket_path) is ended:
             del connected[ended.socket_path]
         if (current := self._current.pop(ended.resource, None)) is not None:
-            current.stopped = True
+            current.stopped = self._primary[ended.resource].stopped = True
             self._node.devices.lose(ended.resource)
             await current.channel.close()
 

@@ -8,6 +8,7 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.relay import NotAttached, RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.config.accept import accepted
+from numaplace.core.attaching import Plugin
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.vendors import own_plugin_at, plugin_at, title_at
@@ -24,6 +25,7 @@ REPEATED_BYPASSES = 3
 
 def relay(facts: Facts) -> Iterator[Finding]:
     yield from _not_handed_back(facts)
+    yield from _further_streams(facts)
     yield from _stranded(facts)
     if not facts.config.has_relay:
         yield Finding.ok("not-configured", "no vendor plugin is configured to register with numaplace")
@@ -77,15 +79,37 @@ def relay(facts: Facts) -> Iterator[Finding]:
 
 
 def _not_handed_back(facts: Facts) -> Iterator[Finding]:
-    for record in facts.pending_hand_backs:
-        if record.resource not in _kubelets_resources(facts):
-            socket = record.plugin_socket(facts.folder.path)
+    for record, plugin in facts.left_plugins.items():
+        socket = record.plugin_socket(facts.folder.path).name
+        has_devices = record.resource in _kubelets_resources(facts)
+        restart = restart_command(facts, plugin_at(socket, record.resource))
+        advice = f"start the daemon, or see its log if it runs. A restart of the plugin also helps: {restart}"
+        if plugin is not Plugin.GONE and not has_devices:
             yield Finding.problem(
                 "not-handed-back",
                 f"{record.resource}: numaplace has not handed these devices back, so the node lacks them",
-                f"an attached daemon has gone, and the plugin still listens at {socket.name}",
-                "start the daemon, or see its log if it runs. A restart of the plugin also returns the "
-                f"devices: {restart_command(facts, plugin_at(socket.name, record.resource))}",
+                f"an attached daemon has gone, and the plugin still listens at {socket}",
+                advice,
+            )
+        elif plugin is Plugin.GONE and has_devices:
+            yield Finding.warning(
+                "plugin-exit-missed",
+                f"{record.resource}: the plugin has exited, but the kubelet still offers devices",
+                f"no process listens at {socket}; pods fail unless another plugin serves the resource",
+                advice,
+            )
+
+
+def _further_streams(facts: Facts) -> Iterator[Finding]:
+    for record in facts.further_streams:
+        plugin = plugin_at(record.plugin_socket(facts.folder.path).name, record.resource)
+        if plugin is not None and plugin.races_on_streams:
+            yield Finding.warning(
+                "further-stream",
+                f"{record.resource}: if several devices fail together, the kubelet may keep offering some",
+                f"numaplace has handed the resource back, which opened a further stream to {plugin.title}",
+                "restart the plugin while all devices are healthy, because it forgets the failed devices: "
+                f"{restart_command(facts, plugin)}",
             )
 
 

@@ -65,9 +65,7 @@ async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_streams(node, v
         await served.shows(1, "numaplace_vendor_attached", resource=vendor.resource)
         assert not node.relay.directory.exists()
         assert plugin.service.streams == 1
-    streams = 3 if vendor in (NVIDIA, SRIOV) else 1
-    await until(lambda: plugin.service.streams == streams)
-    assert [call.method for call in plugin.service.calls].count("ListAndWatch") == streams
+    assert [call.method for call in plugin.service.calls].count("ListAndWatch") == 1
     await until(lambda: node.endpoints(vendor.resource) == [plugin.endpoint])
     assert len(node.kubelet.allocatable(vendor.resource)) == 8
     await node.site.admit("after", {vendor.resource: 1})
@@ -428,6 +426,25 @@ async def test_numaplace_waits_for_a_call_in_flight_before_it_leaves(node):
         await called.wait()
         asyncio.get_running_loop().call_later(RegistrationTimes().stop_grace_seconds + 2, go.set)
     await admission
+
+
+@pytest.mark.parametrize("version", ["v1.34.3", "v1.37.2"])
+async def test_an_exit_fails_no_pod_although_the_kubelet_never_pauses(node, version):
+    node.set_version(version)
+    plugin, has_left = await node.vendor(NVIDIA), asyncio.Event()
+    plugin.service.allocate_hook = lambda _: asyncio.sleep(0.05)
+
+    async def admit_pods():
+        while not has_left.is_set():
+            await node.site.admit("p", {GPU: 1})
+            await node.kubelet.remove(pod("p", {GPU: 1}))
+
+    async with node.serving():
+        await node.attached(GPU)
+        admitting = asyncio.create_task(admit_pods())
+        await until(lambda: plugin.asked("Allocate"))
+    has_left.set()
+    await admitting
 
 
 async def test_numaplace_leaves_in_spite_of_an_allocate_that_never_returns(node, monkeypatch):

@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-import os
+import json
 import socket
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack
 from dataclasses import replace
 
 import pytest
 from attach_site import attach_site
 from daemon_site import GPU, until
+from numaplace.adapters.kubelet.attach import inspector
+from numaplace.adapters.kubelet.attach.links import Links
+from numaplace.adapters.kubelet.attach.registrations import Registrations
+from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
 from numaplace.adapters.kubelet.attach_records import RecordFile, pending_records, record_files
-from numaplace.adapters.kubelet.constants import ATTACH_RECORDS, OWN_FOLDER
-from numaplace.adapters.kubelet.hand_back import HandBack, begin_for_frozen_daemon, hand_back_abandoned
+from numaplace.adapters.kubelet.constants import ATTACH_RECORDS, CHECKPOINT, OWN_FOLDER
 from numaplace.adapters.kubelet.plugin.server import PluginServer
+from numaplace.adapters.kubelet.sockets import socket_identity
+from numaplace.daemon import device_plugins
 from numaplace.daemon.features.relay.attach import attacher
+from numaplace.daemon.handover import Handover
 from numaplace.daemon.watchdog import program
 from personas import AMD, NVIDIA, SRIOV
 from relay_site import QUICK
@@ -28,6 +34,9 @@ KUBEVIRT = replace(NVIDIA, socket="kubevirt-nvidia.com-gpu.sock")
 async def node(site, api, monkeypatch):
     for name, value in {"TICK_SECONDS": 0.2, "UNCALLED_SECONDS": 0.2, "SCANS_PER_SECOND": 20}.items():
         monkeypatch.setattr(attacher, name, value)
+    monkeypatch.setattr(inspector, "RESTART_SECONDS", 0.5)
+    monkeypatch.setattr(device_plugins, "ABANDONED_SECONDS", 0.2)
+    monkeypatch.setattr("numaplace.adapters.kubelet.plugin.service.NO_PODS_SECONDS", 0.1)
     async with attach_site(site, api) as made:
         made.set_version("v1.34.3")
         yield made
@@ -42,8 +51,20 @@ def losses(node, monkeypatch):
     return lost
 
 
+def opened_streams(plugin):
+    return [call.method for call in plugin.service.calls].count("ListAndWatch")
+
+
 def closed_streams(plugin):
-    return [call.method for call in plugin.service.calls].count("ListAndWatch") - plugin.service.streams
+    return opened_streams(plugin) - plugin.service.streams
+
+
+def clearings(node):
+    return sum(one.endpoint == "kubelet.sock" for one in node.kubelet.registrations)
+
+
+async def visit(node):
+    return await AbandonedRecords().visit(node.kubelet.device_plugins_dir)
 
 
 async def assert_serves_alone(node, plugin):
@@ -58,25 +79,33 @@ async def assert_serves_alone(node, plugin):
     await until(lambda: not node.kubelet.allocatable(plugin.resource))
 
 
-@contextmanager
-def as_if_killed():
-    """A daemon that leaves in this context only ends its stream, and unlocks its record."""
-
-    async def nothing(_):
-        return False
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(HandBack, "begin", nothing)
-        patch.setattr(HandBack, "finish", nothing)
-        yield
-
-
 async def abandon(node):
-    with as_if_killed():
+    """Attach, and leave for a successor that never serves. The node is then as after a kill."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Handover, "has_watcher", True)
         async with node.serving():
             await node.attached(GPU)
-    await until(lambda: not node.kubelet.allocatable(GPU))
     return node.kubelet.device_plugins_dir
+
+
+async def kill_version_0_6(node, plugin):
+    """Leave the record that 0.6.0 wrote, and end a stream as its kill does."""
+    directory = node.kubelet.device_plugins_dir
+    kubelet = socket_identity(directory / "kubelet.sock")
+    record = {
+        "resource": GPU,
+        "socket": plugin.endpoint,
+        "plugin": socket_identity(directory / plugin.endpoint),
+        "kubelet": kubelet,
+        "deviceIds": [device.id for device in plugin.service.devices],
+        "socketNames": [plugin.endpoint],
+        "daemon": "pid:[4026532801] 7",
+    }
+    (records := directory / OWN_FOLDER / ATTACH_RECORDS).mkdir(parents=True)
+    (records / "numaplace-b81425dbf3-record.json").write_text(json.dumps(record))
+    await Registrations(directory, GPU, kubelet).connect_and_disconnect()
+    await until(lambda: len(node.kubelet.endpoints) == 1)
+    return directory
 
 
 async def newer_plugin(node, old, suffix):
@@ -95,10 +124,11 @@ async def test_an_exit_leaves_no_gap(node, losses, vendor, version):
         homes = [await node.site.nodes(f"p{n}", {vendor.resource: 1}) for n in range(4)]
     assert (homes, losses) == ([{0}, {1}, {0}, {1}], [])
     assert not list((node.kubelet.device_plugins_dir / OWN_FOLDER).glob("*.sock"))
+    await until(lambda: opened_streams(plugin) == (1 if node.kubelet.falls_back else 2))
     await assert_serves_alone(node, plugin)
 
 
-async def test_an_upgrade_and_a_reload_leave_no_gap(node, losses):
+async def test_an_upgrade_and_a_reload_leave_no_gap_and_add_no_stream(node, losses):
     plugin = await node.vendor(NVIDIA)
     async with AsyncExitStack() as old:
         await old.enter_async_context(node.serving())
@@ -108,9 +138,11 @@ async def test_an_upgrade_and_a_reload_leave_no_gap(node, losses):
             await node.attached(GPU, but=first)
             http = {"address": served.node.services.config().http.address}
             assert await served.node.apply(node.site.config(**node.settings({"exclude": [GPU]}, http=http)))
-            await until(lambda: not record_files(node.kubelet.device_plugins_dir))
-            assert not losses
-            await assert_serves_alone(node, plugin)
+            await until(lambda: pending_records(node.kubelet.device_plugins_dir))
+            await node.site.admit("alone", {GPU: 1})
+            assert (losses, opened_streams(plugin)) == ([], 1)
+            await plugin.kill()
+            await until(lambda: not node.kubelet.allocatable(GPU), "the report of the exit")
 
 
 async def test_an_exit_during_the_registration_leaves_no_gap(node, losses, monkeypatch):
@@ -130,7 +162,9 @@ async def test_a_plugin_that_may_not_bear_several_streams_is_left_alone(node, ve
     assert len(node.kubelet.registrations) == 1
 
 
-async def test_a_redirected_plugin_returns_to_the_kubelet_without_a_gap(node, losses):
+@pytest.mark.parametrize("version", ["v1.34.3", "v1.37.2"])
+async def test_a_redirected_plugin_returns_to_the_kubelet_without_a_gap(node, losses, version):
+    node.set_version(version)
     async with node.serving(relay={"accept": [GPU]}, relay_times=replace(QUICK, grace=1000)) as served:
         await node.relay.listening()
         redirected = await node.relay.vendor(NVIDIA)
@@ -143,6 +177,7 @@ async def test_a_redirected_plugin_returns_to_the_kubelet_without_a_gap(node, lo
         served.clock.skip(1000)
         relayed.changed.notify()
         await node.attached(GPU, but=former)
+        assert opened_streams(plugin) == 1
     assert not losses
     await assert_serves_alone(node, plugin)
 
@@ -151,66 +186,96 @@ async def test_numaplace_does_not_attach_without_a_record(node):
     await node.vendor(NVIDIA)
     (own := node.kubelet.device_plugins_dir / OWN_FOLDER).mkdir()
     (own / ATTACH_RECORDS).touch()
-    async with node.serving():
-        assert "cannot be written" in (await node.obstacle(GPU, "unreachable"))["reason"]
+    async with node.serving() as served:
+        assert "File exists" in (await node.obstacle(GPU, "unreachable"))["reason"]
         assert len(node.kubelet.registrations) == 1
         (own / ATTACH_RECORDS).unlink()
+        served.clock.skip(attacher.REFUSED_SECONDS)
         await node.attached(GPU)
 
 
-async def test_the_devices_stay_away_after_the_plugin_has_ended_its_stream(node):
+async def test_a_link_that_cannot_be_turned_never_becomes_the_endpoint(node, losses, monkeypatch):
+    def fail(*_):
+        raise OSError("No space left on device")
+
+    monkeypatch.setattr(Links, "turn", fail)
     plugin = await node.vendor(NVIDIA)
     async with node.serving():
+        assert "No space" in (await node.obstacle(GPU, "unreachable"))["reason"]
+        assert (node.endpoints(GPU), losses) == ([plugin.endpoint], [])
+    await assert_serves_alone(node, plugin)
+
+
+async def test_the_devices_go_when_the_kubelet_has_closed_its_connection_to_the_plugin(node):
+    node.show_connections()
+    plugin = await node.vendor(NVIDIA)
+    client = node.kubelet._plugins.primary(GPU)
+    async with node.serving() as served:
         await node.attached(GPU)
         plugin.service.end_streams()
-        await until(lambda: not record_files(node.kubelet.device_plugins_dir))
-    assert len(node.kubelet.registrations) == 2
-    assert not node.kubelet.allocatable(GPU)
+        # The kubelet does so when the connection has been idle for 30 minutes.
+        await client.channel.close()
+        await until(
+            lambda: (
+                served.clock.skip(attacher.CONNECTIONS_SECONDS)
+                or not record_files(node.kubelet.device_plugins_dir)
+            )
+        )
+    assert (node.kubelet.allocatable(GPU), opened_streams(plugin)) == (set(), 1)
 
 
-@pytest.mark.parametrize("returns", [False, True], ids=["exits", "restarts"])
-async def test_the_kubelet_learns_the_state_of_a_plugin_that_exits_between_the_steps(
-    node, monkeypatch, returns
+@pytest.mark.parametrize("step", ["clear_client", "connect_and_disconnect"])
+async def test_a_plugin_that_returns_while_numaplace_leaves_keeps_its_only_stream(
+    node, losses, monkeypatch, step
 ):
-    plugin, finish_calls = await node.vendor(NVIDIA), PluginServer.finish_calls
+    old, real, new = await node.vendor(NVIDIA), getattr(Registrations, step), []
 
-    async def after_step_two(server):
-        await plugin.kill()
-        await until(lambda: len(node.kubelet.endpoints) == 1)
-        assert node.kubelet.allocatable(GPU), "the kubelet has missed the exit"
-        if returns:
-            plugin.start()
-            await until(lambda: plugin.registered == 2)
-        await finish_calls(server)
+    async def beside_the_return(registrations, **more):
+        monkeypatch.setattr(Registrations, step, real)
+        if step == "clear_client":
+            await real(registrations)
+        new.append(await node.vendor(NVIDIA))
+        if step == "connect_and_disconnect":
+            await real(registrations, **more)
 
-    monkeypatch.setattr(PluginServer, "finish_calls", after_step_two)
+    async with node.serving():
+        first = await node.attached(GPU)
+        monkeypatch.setattr(Registrations, step, beside_the_return)
+        await old.kill()
+        await node.attached(GPU, but=first)
+        assert (losses, opened_streams(new[0]), closed_streams(new[0])) == ([], 1, 0)
+
+
+@pytest.mark.parametrize("old_exits", [False, True], ids=["beside", "instead"])
+@pytest.mark.parametrize("suffix", ["::0", ""], ids=["other ids", "same ids"])
+async def test_a_newer_plugin_keeps_the_resource_and_its_stream(node, losses, suffix, old_exits):
+    old = await node.vendor(NVIDIA)
+    directory = await abandon(node)
+    if old_exits:
+        await old.kill()
+        await until(lambda: not node.kubelet.endpoints)
+    new = await newer_plugin(node, old, suffix)
+    await AbandonedRecords().visit(directory, is_last=True)
+    await node.site.admit("p", {GPU: 1})
+    assert (losses, closed_streams(new), len(new.asked("Allocate"))) == ([], 0, 1)
+
+
+async def test_an_exit_does_not_disconnect_a_newer_plugin(node, losses):
+    old = await node.vendor(NVIDIA)
     async with node.serving():
         await node.attached(GPU)
-    await until(lambda: bool(node.kubelet.allocatable(GPU)) is returns)
-    if returns:
-        await node.site.admit("p", {GPU: 1})
-
-
-@pytest.mark.parametrize(
-    ("suffix", "leaves"), [("::0", "at once"), ("::0", "killed"), ("", "after a pod"), ("", "killed")]
-)
-async def test_a_newer_plugin_keeps_the_resource_and_its_stream(node, losses, suffix, leaves):
-    old = await node.vendor(NVIDIA)
-    node.site.poll_seconds = 0.1
-    async with AsyncExitStack() as stack, node.serving() as served:
-        await node.attached(GPU)
-        await served.listed(2)
-        new = await newer_plugin(node, old, suffix)
-        if not suffix:
-            await node.site.admit("unseen", {GPU: 1})
-        if leaves != "at once":
-            await until(lambda: node.kubelet.registrations[-1].problem, "step 2")
-        if leaves == "killed":
-            stack.enter_context(as_if_killed())
-    await hand_back_abandoned(node.kubelet.device_plugins_dir)
+        new = await newer_plugin(node, old, "")
     await node.site.admit("p", {GPU: 1})
-    assert (losses, closed_streams(new)) == ([], 0)
-    assert not old.asked("Allocate")
+    assert (losses, closed_streams(new), len(new.asked("Allocate"))) == ([], 0, 1)
+
+
+async def test_a_plugin_that_renames_its_resource_is_no_second_plugin(node):
+    plugin = await node.vendor(NVIDIA)
+    await abandon(node)
+    await plugin.kill()
+    await node.vendor(replace(NVIDIA, resource=f"{GPU}.shared", socket="nvidia-gpu.shared.sock"))
+    await visit(node)
+    await until(lambda: not node.kubelet.allocatable(GPU))
 
 
 async def test_the_plugin_gets_the_resource_back_when_the_newer_one_has_gone(node):
@@ -218,7 +283,7 @@ async def test_the_plugin_gets_the_resource_back_when_the_newer_one_has_gone(nod
     async with node.serving():
         first = await node.attached(GPU)
         new = await newer_plugin(node, old, "::0")
-        await until(lambda: node.kubelet.registrations[-1].problem, "step 2")
+        await until(lambda: clearings(node) == 2, "the daemon to yield")
         await new.kill()
         await node.attached(GPU, but=first)
     await assert_serves_alone(node, old)
@@ -235,13 +300,51 @@ async def test_another_programs_new_socket_is_no_newer_plugin(node, losses):
     await assert_serves_alone(node, plugin)
 
 
-async def test_a_daemon_that_does_not_attach_hands_an_abandoned_resource_back(node):
+async def test_a_daemon_that_does_not_attach_hands_an_abandoned_resource_back_when_it_exits(node, losses):
     plugin = await node.vendor(NVIDIA)
     directory = await abandon(node)
     assert [record.resource for record in pending_records(directory)] == [GPU]
     async with node.serving(relay={"attach": False}):
-        await until(lambda: not record_files(directory))
+        await node.site.admit("through-the-link", {GPU: 1})
+        assert (losses, opened_streams(plugin)) == ([], 1)
     await assert_serves_alone(node, plugin)
+
+
+@pytest.mark.parametrize(("version", "streams"), [("v1.34.3", 2), ("v1.37.2", 1)])
+async def test_a_record_of_version_0_6_is_handed_back_where_the_kubelet_needs_that(node, version, streams):
+    node.set_version(version)
+    plugin = await node.vendor(NVIDIA)
+    await kill_version_0_6(node, plugin)
+    assert await visit(node)
+    await assert_serves_alone(node, plugin)
+    assert opened_streams(plugin) == streams
+
+
+async def test_an_empty_checkpoint_is_no_sign_of_a_newer_plugin(node):
+    plugin = await node.vendor(NVIDIA)
+    directory = await kill_version_0_6(node, plugin)
+    await node.vendor(SRIOV)
+    devices = {GPU: [], SRIOV.resource: ["vf"]}
+    (directory / CHECKPOINT).write_text(json.dumps({"Data": {"RegisteredDevices": devices}}))
+    assert await visit(node)
+    await assert_serves_alone(node, plugin)
+
+
+async def test_a_record_has_the_keys_that_version_0_6_requires(node):
+    await node.vendor(NVIDIA)
+    [file] = (await abandon(node) / OWN_FOLDER / ATTACH_RECORDS).iterdir()
+    required = {"resource", "socket", "plugin", "kubelet", "deviceIds", "socketNames", "daemon"}
+    assert json.loads(file.read_text()).keys() >= required
+
+
+async def test_a_record_that_cannot_be_removed_adds_only_one_stream(node, monkeypatch):
+    await node.vendor(NVIDIA)
+    directory, records = await abandon(node), AbandonedRecords()
+    monkeypatch.setattr(RecordFile, "remove", RecordFile.unlock)
+    before = len(node.kubelet.registrations)
+    for _ in range(3):
+        await records.visit(directory, is_last=True)
+    assert len(node.kubelet.registrations) == before + 1
 
 
 async def test_the_record_of_a_running_daemon_is_left_alone(node):
@@ -249,29 +352,28 @@ async def test_the_record_of_a_running_daemon_is_left_alone(node):
     async with node.serving():
         await node.attached(GPU)
         directory = node.kubelet.device_plugins_dir
-        assert await hand_back_abandoned(directory)
+        assert await visit(node)
         assert RecordFile.of(directory, GPU).read().socket == NVIDIA.socket
         assert not pending_records(directory)
-        await begin_for_frozen_daemon(directory, os.getppid())
-        assert len(node.kubelet.registrations) == 2
+        assert len(node.kubelet.registrations) == 3
 
 
 async def test_the_record_stays_while_the_plugin_does_not_respond(node):
     plugin = await node.vendor(NVIDIA)
-    directory = await abandon(node)
+    await kill_version_0_6(node, plugin)
     plugin.stop()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("numaplace.adapters.kubelet.hand_back.CALL_SECONDS", 0.1)
-        assert not await hand_back_abandoned(directory)
+        patch.setattr("numaplace.adapters.kubelet.attach.way_back.CALL_SECONDS", 0.1)
+        assert not await visit(node)
     plugin.cont()
-    assert await hand_back_abandoned(directory)
+    assert await visit(node)
     await assert_serves_alone(node, plugin)
 
 
 @pytest.mark.parametrize("change", ["kubelet", "plugin", "newer plugin", "content"])
 async def test_an_outdated_record_is_removed_without_a_registration(node, change):
     plugin = await node.vendor(NVIDIA)
-    directory = await abandon(node)
+    directory = await kill_version_0_6(node, plugin)
     match change:
         case "kubelet":
             await node.kubelet.restart()
@@ -284,7 +386,7 @@ async def test_an_outdated_record_is_removed_without_a_registration(node, change
         case "content":
             next((directory / OWN_FOLDER / ATTACH_RECORDS).iterdir()).write_text('{"resource": "nvi')
     before = node.kubelet.registrations
-    assert await hand_back_abandoned(directory)
+    assert await visit(node)
     assert (node.kubelet.registrations, record_files(directory)) == (before, [])
 
 

@@ -148,12 +148,9 @@ async def test_going_back_to_the_kubelet_leaves_all_devices_healthy(relay, vendo
         direct = await in_kubelet_directory(relay, replace(vendor, list_every_seconds=None))
         await soon(lambda: direct.registered and direct.service.lists_sent)
         resource.look_again()
-        # Handing back registers the plugin's socket twice more.
-        streams = 3 if (vendor, when) == (NVIDIA, "in the grace") else 1
 
         def serves_alone():
-            names = endpoints(relay)
-            return len(names) == streams and [one for one in names if "back-" not in one] == [direct.endpoint]
+            return endpoints(relay) == [direct.endpoint]
 
         if when == "in the grace":
             served.clock.skip(times.grace)
@@ -161,9 +158,9 @@ async def test_going_back_to_the_kubelet_leaves_all_devices_healthy(relay, vendo
             await soon(serves_alone)
         await relay.at_kubelet(vendor.resource)
         await relay.site.admit("p", {vendor.resource: 1})
-    await soon(lambda: serves_alone() and direct.service.streams == streams)
+    await soon(lambda: serves_alone() and direct.service.streams == 1)
     assert relay.allocatable(vendor.resource) == 8
-    assert [call.method for call in direct.service.calls].count("ListAndWatch") == streams
+    assert [call.method for call in direct.service.calls].count("ListAndWatch") == 1
     await relay.site.admit("q", {vendor.resource: 1})
 
 

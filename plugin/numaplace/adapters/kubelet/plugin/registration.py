@@ -33,9 +33,8 @@ from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.adapters.kubelet.channel import answer_of, to_the_end
+from numaplace.adapters.kubelet.channel import answer_of
 from numaplace.adapters.kubelet.constants import VERSION
-from numaplace.adapters.kubelet.hand_back import HandBack
 from numaplace.adapters.kubelet.plugin.server import PluginServer, socket_path
 from numaplace.adapters.kubelet.plugin.service import ErrorCallback, PluginHandler
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
@@ -119,7 +118,6 @@ class Registrar:
         self._registrations = 0
         self._retired = False
         self._hurried = False
-        self._silent = False
 
     @property
     def registered(self) -> bool:
@@ -160,53 +158,6 @@ class Registrar:
                     await self._pause(kubelet, backoff.pause())
         finally:
             await self._stop(self._times.stop_grace_seconds)
-
-    async def run_in_front(
-        self, kubelet: SocketIdentity, *, at_once: Callable[[], bool], hand_back: HandBack | None
-    ) -> None:
-        """Register once with this kubelet, without a list; return when that has failed or is lost.
-
-        When cancelled, leave with ``hand_back``, or else in a pause of the calls. If ``at_once`` returns
-        true, no call is waited for.
-        """
-        self._silent = True
-        holding: asyncio.Task[bool] | None = None
-        try:
-            if self._before_first is not None and not self._registrations:
-                await self._before_first()
-            if not self._retired and self._watch.kubelet() == kubelet and await self._prepare():
-                if hand_back is not None:
-                    hand_back.due = True
-                holding = asyncio.create_task(self._register_and_hold(kubelet))
-                await asyncio.shield(holding)
-        finally:
-            await to_the_end(self._leave_front(holding, at_once=at_once(), hand_back=hand_back))
-
-    async def _leave_front(
-        self, holding: asyncio.Task[bool] | None, *, at_once: bool, hand_back: HandBack | None
-    ) -> None:
-        if holding is not None:
-            await self._stop_holding(holding)
-        self._silent = self._registered = False
-        if hand_back is not None and (server := self._server) is not None:
-            if server.stream_ended:
-                # The kubelet has closed the stream, because it exits or a plugin's stream has ended.
-                # The devices would have gone without numaplace, too.
-                hand_back.due = False
-            elif await hand_back.begin() and not at_once:
-                await server.finish_calls()
-        await self._stop(0 if at_once else self._times.stop_grace_seconds)
-        if hand_back is not None:
-            await hand_back.finish()
-
-    async def _stop_holding(self, holding: asyncio.Task[bool]) -> None:
-        """Let an open Register call end first: cancelling it stops a server that the kubelet may use."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._times.handover_seconds):
-                while self._server is None and not holding.done():
-                    await asyncio.wait({holding}, timeout=self._times.first_retry_seconds)
-        holding.cancel()
-        await asyncio.gather(holding, return_exceptions=True)
 
     async def _stop(self, grace_seconds: float) -> None:
         self._registered = False
@@ -256,7 +207,7 @@ class Registrar:
             return False
         accepted_at = self._clock()
         stream_due_at = accepted_at + self._times.stream_start_seconds
-        if self._hurried and not self._silent:
+        if self._hurried:
             seconds = self._times.repair_stream_seconds
             await self._watch_until(lambda: server.had_stream or None, seconds=seconds)
             stream_due_at = accepted_at
@@ -279,7 +230,7 @@ class Registrar:
 
     async def _prepare(self) -> PluginServer | None:
         """Return a server that is ready to be registered; ``None`` if there can be none."""
-        if self._next is not None and self._outdated(self._next):
+        if self._next is not None and self._next.why_outdated(self._watch.directory):
             former, self._next = self._next, None
             await former.stop(0)
         if self._next is None:
@@ -288,7 +239,6 @@ class Registrar:
                 self._watch.directory,
                 on_error=self._on_error,
                 on_streams=self._watch.notify,
-                silent=self._silent,
             )
             if not await self._worked(server, server.start()):
                 return None
@@ -368,7 +318,7 @@ class Registrar:
     def _loss(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
         if self._watch.kubelet() not in (None, kubelet):
             return "the kubelet's socket was replaced"
-        if outdated := self._outdated(server):
+        if outdated := server.why_outdated(self._watch.directory):
             return outdated
         if server.socket_lost:
             return "the plugin's socket was removed"
@@ -377,11 +327,6 @@ class Registrar:
         if server.had_stream:
             return STREAM_ENDED
         return "the kubelet opened no stream" if self._clock() >= stream_due_at else None
-
-    def _outdated(self, server: PluginServer) -> str:
-        if server.path.parent != self._watch.directory:
-            return "the kubelet's directory changed"
-        return "the options changed" if server.options != self._handler.options else ""
 
     async def _pause(self, kubelet: SocketIdentity, seconds: float) -> None:
         """Wait; a kubelet other than the one that was tried ends the pause."""

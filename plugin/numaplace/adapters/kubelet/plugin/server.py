@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import secrets
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 
 from numaplace.adapters.kubelet.channel import new_server, start_server, to_the_end, unix_target
 from numaplace.adapters.kubelet.constants import OWN_FOLDER
-from numaplace.adapters.kubelet.plugin.service import DevicePluginService, ErrorCallback, PluginHandler
+from numaplace.adapters.kubelet.plugin.service import (
+    QUIET_SECONDS,
+    DevicePluginService,
+    ErrorCallback,
+    PluginHandler,
+)
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity, socket_name
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
@@ -35,7 +41,7 @@ class PluginServer:
     """Serves from ``start`` to ``stop``, once; at ``path`` from ``publish`` on.
 
     Until then its socket is where a kubelet that starts does not remove it. ``on_streams`` is called when a
-    stream opens or ends. A ``silent`` server stands in front of another endpoint, and sends no list.
+    stream opens or ends. ``in_front`` is that of ``DevicePluginService``.
     """
 
     def __init__(
@@ -45,15 +51,17 @@ class PluginServer:
         *,
         on_error: ErrorCallback,
         on_streams: Callable[[], None],
-        silent: bool = False,
+        in_front: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        self._silent = silent
+        self._handler = handler
         self.path = socket_path(directory, handler.resource)
         self.options = handler.options
         self.streams = 0
         self.had_stream = False
         self._changed = on_streams
-        self._service = DevicePluginService(handler, on_error=on_error, on_streams=self._count, silent=silent)
+        self._service = DevicePluginService(
+            handler, on_error=on_error, on_streams=self._count, in_front=in_front
+        )
         self._server = new_server()
         self._socket: SocketIdentity | None = None
 
@@ -63,9 +71,11 @@ class PluginServer:
         found = socket_identity(self.path)
         return found is None or found != self._socket
 
-    @property
-    def stream_ended(self) -> bool:
-        return self.had_stream and not self.streams
+    def why_outdated(self, directory: Path) -> str:
+        """Return why the kubelet in this directory needs another server; empty if it does not."""
+        if self.path.parent != directory:
+            return "the kubelet's directory changed"
+        return "the options changed" if self.options != self._handler.options else ""
 
     async def start(self) -> None:
         """Serve; ``PeerError`` (code ``UNAVAILABLE``) when the socket cannot be made."""
@@ -90,15 +100,39 @@ class PluginServer:
         """Return when no call is in flight, after the time limit at last."""
         await self._service.idle(timeout_seconds)
 
-    async def finish_calls(self) -> None:
-        """Answer the open calls and end the streams, after the kubelet has turned to another endpoint."""
-        await self._service.drain_after_calls()
+    def end_streams(self) -> None:
+        self._service.drain()
+
+    async def disconnect_between_calls(
+        self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
+    ) -> None:
+        """End the streams when the kubelet is unlikely to call (``drain_between_calls``)."""
+        await self._service.drain_between_calls(timeout_seconds, divert)
+        # The kubelet calls here until it has seen the stream's end: a stopped server would fail those calls.
+        await self.idle(STREAMS_SECONDS)
+        await self._server.stop(STREAMS_SECONDS)
+
+    async def close_between_calls(self, timeout_seconds: float) -> None:
+        """Close the connection, so that the kubelet dials again for its next call.
+
+        grpcio cancels a call that arrives just as the server stops. While pods arrive, the stop therefore
+        begins during an Allocate: the kubelet makes no other call then, and still gets the response.
+        """
+        stopping: list[asyncio.Task[None]] = []
+
+        async def begin_to_stop() -> bool:
+            stopping.append(asyncio.create_task(self._server.stop(timeout_seconds)))
+            await asyncio.sleep(QUIET_SECONDS)
+            return False
+
+        await self._service.drain_between_calls(timeout_seconds, begin_to_stop)
+        await asyncio.gather(*stopping)
+        await self._server.stop(STREAMS_SECONDS)
 
     async def stop(self, grace_seconds: float) -> None:
         """Let calls in flight finish, end the streams without a message, remove the socket.
 
-        A cancellation takes effect afterwards, so at most ``grace_seconds`` later. A silent server waits
-        longer for an open call (``drain_between_calls``).
+        A cancellation takes effect afterwards, so at most ``grace_seconds`` later.
         """
         try:
             await to_the_end(self._end(grace_seconds))
@@ -110,13 +144,8 @@ class PluginServer:
     async def _end(self, grace_seconds: float) -> None:
         # The streams end last: when one does, the kubelet closes the connection, and with it every call. And
         # grpcio cancels calls that have arrived and were not given to us yet.
-        if self._silent and self.streams and grace_seconds:
-            await self._service.drain_between_calls(grace_seconds)
-            # The kubelet calls here until it has seen the stream's end: a stopped server would fail those.
-            await self.idle(STREAMS_SECONDS)
-        else:
-            await self.idle(0 if self._silent else grace_seconds)
-            self._service.drain()
+        await self.idle(grace_seconds)
+        self._service.drain()
         await self._server.stop(min(grace_seconds, STREAMS_SECONDS))
 
     def _count(self, streams: int) -> None:

@@ -97,7 +97,8 @@ class PluginHandler(Protocol):
 class DevicePluginService:
     """Serves one start of a resource's server. ``on_streams`` gets the number of open streams.
 
-    A ``silent`` server sends no list: the kubelet would take it in place of another endpoint's.
+    A server with ``in_front`` stands in front of another endpoint. It awaits that function before it sends
+    its options. It sends no list, because the kubelet would take it in place of the other endpoint's.
     """
 
     def __init__(
@@ -107,9 +108,9 @@ class DevicePluginService:
         on_error: ErrorCallback,
         on_streams: Callable[[int], None] = lambda _: None,
         preferred_limit_seconds: float = PREFERRED_LIMIT_SECONDS,
-        silent: bool = False,
+        in_front: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        self._silent = silent
+        self._in_front = in_front
         self._handler = handler
         self._on_error = on_error
         self._on_streams = on_streams
@@ -117,7 +118,8 @@ class DevicePluginService:
         self._streams = 0
         self._rendered_last: tuple[DeviceList, pb.ListAndWatchResponse] | None = None
         self._calls = _CallsInFlight()
-        self._leaving = self._draining = False
+        self._draining = False
+        self._divert: Callable[[], Awaitable[bool]] | None = None
 
     def add_to(self, server: aio.Server) -> None:
         """Have the server answer with this service.
@@ -145,28 +147,29 @@ class DevicePluginService:
         self._draining = True
         self._handler.board.wake()
 
-    async def drain_after_calls(self) -> None:
-        """End the streams once the open calls are answered, or after ``LAST_CALL_SECONDS``."""
-        await self.idle(LAST_CALL_SECONDS)
-        self.drain()
-
-    async def drain_between_calls(self, timeout_seconds: float) -> None:
+    async def drain_between_calls(
+        self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
+    ) -> None:
         """End the streams when the kubelet is least likely to call, because it then cancels its calls.
 
         While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A pause
         like the recent pauses is no sign, because the next pod ends it.
 
+        ``divert`` is awaited before the response to each Allocate. It returns whether the next pods may go to
+        another endpoint. In that case the streams stay open until the calls pause.
+
         ``timeout_seconds`` limits the search for such a moment. A call that is open then would fail its pod,
         so it has until ``LAST_CALL_SECONDS``, as has the Allocate that follows a preference.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
-        self._leaving, began = True, clock()
+        self._divert, began = divert, clock()
         no_pods_seconds = max([NO_PODS_SECONDS, *(2 * one for one in calls.pauses if one < timeout_seconds)])
-        while not self._draining and (now := clock()) < began + LAST_CALL_SECONDS:
+        while self._divert is divert and (now := clock()) < began + LAST_CALL_SECONDS:
             pause_seconds = no_pods_seconds if now < began + timeout_seconds else NO_PODS_SECONDS
             if not calls.number and now - calls.last_ended_at > pause_seconds:
                 break
             await asyncio.sleep(QUIET_SECONDS / 4)
+        self._divert = None
         self.drain()
 
     async def idle(self, timeout_seconds: float) -> None:
@@ -181,6 +184,8 @@ class DevicePluginService:
     async def GetDevicePluginOptions(  # noqa: N802 - the protocol's name
         self, request: pb.Empty, context: _Context
     ) -> pb.DevicePluginOptions:
+        if self._in_front is not None:
+            await self._in_front()
         return self._handler.options
 
     async def ListAndWatch(  # noqa: N802
@@ -202,7 +207,7 @@ class DevicePluginService:
                 except Exception as error:
                     self._report("ListAndWatch", error)
                     raise
-                if message != sent and not self._silent:
+                if message != sent and self._in_front is None:
                     sent = message
                     yield message
                 self._handler.board.written(follower, current.version)
@@ -230,12 +235,14 @@ class DevicePluginService:
         try:
             with self._calls:
                 replies = [await self._handler.allocate(one) for one in _per_container(request)]
+                is_last = self._divert is not None and not await self._divert()
         except Exception as error:  # noqa: BLE001 - a failure of ours must name its reason in the pod's status
             await self._abort("Allocate", error, context)
         reply = replies[0] if replies else pb.AllocateResponse()
         for another in replies[1:]:
             reply.MergeFrom(another)
-        if self._leaving and not self._calls.number:
+        if is_last and not self._calls.number:
+            self._divert = None
             # The response is written in this step of the loop, the streams' ends in a later one.
             self.drain()
         return reply

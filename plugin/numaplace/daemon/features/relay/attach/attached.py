@@ -84,7 +84,7 @@ class AttachedPlugin:
             if self.rivals:
                 # An endpoint has disconnected. If it was this plugin's, the rival must get the calls back.
                 # A kubelet before 1.37 never returns to an endpoint, so there the rival was none.
-                self.end_passivity("the kubelet has returned to numaplace from another plugin")
+                self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 
     async def preferred(
@@ -104,17 +104,6 @@ class AttachedPlugin:
             return None
         finally:
             self._open_choices.remove(limit)
-
-    def end_passivity(self, reason: str) -> None:
-        """Leave, and hand the resource back unless the kubelet still has a rival's device ids."""
-        if self.front.hand_back is not None:
-            self.front.hand_back.superseded = False
-        self.front.end(reason)
-
-    async def close(self) -> None:
-        if self.front.hand_back is not None:
-            self.front.hand_back.close()
-        await self.vendor.close()
 
     def limit_choices(self) -> None:
         """Prepare to leave: soon, numaplace chooses without the plugin, also in calls that are open.

@@ -3,7 +3,7 @@
 From 1.37 the kubelet keeps several endpoints for a resource (``PluginConnected``, ``PluginDisconnected``).
 It calls the newest one, and an arbitrary remaining one after any of them has disconnected. It keeps the
 devices healthy until the last one disconnects, also if that is numaplace's. An older kubelet also calls the
-newest endpoint, but numaplace has to hand the resource back when it leaves (``hand_back``). So:
+newest endpoint, but numaplace has to prepare its return to the plugin (``core.attaching``). So:
 
 - Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
   That also makes an old daemon leave before the new one registers.
@@ -29,29 +29,29 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.attach_records import RecordFile
+from numaplace.adapters.kubelet.attach_records import new_record
+from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.connections import closed_connections
-from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.adapters.kubelet.hand_back import HandBack, new_record
-from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, plugin_sockets
+from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, match_sockets, plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
+    is_served_by_numaplace,
     socket_identity,
     socket_prefix,
-    some_listener,
 )
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.api.relay import NotAttached, UnattachedResource
+from numaplace.core.attaching import Cause
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.text import listed
-from numaplace.core.model.vendors import allows_several_streams
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
-from numaplace.daemon.features.relay.attach.find import healthy_devices, match_sockets
+from numaplace.daemon.features.relay.attach.find import healthy_devices
 from numaplace.daemon.features.relay.attach.survey import Survey, take_survey
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
@@ -73,8 +73,7 @@ SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
 UNCALLED_SECONDS = 1.0
 """An endpoint that was called more recently is not bypassed."""
 REFUSED_SECONDS, LONGEST_REFUSED_SECONDS = 10.0, 3600.0
-"""The pause after a failed registration with the same kubelet. It doubles with each failure in a row,
-because each can leave the plugin another stream."""
+"""The pause after a failed registration with the same kubelet. It doubles with each failure in a row."""
 CONNECTIONS_SECONDS = 5.0
 """The interval between two readings of the kubelet's connections."""
 READ_SECONDS = 5.0
@@ -171,7 +170,7 @@ class Attacher:
                 followed.update(self._directories)
                 for directory in self._directories:
                     directories.follow(directory, self.wake)
-                await self._leave_where_due()
+                self._leave_where_due()
                 await self._leave_disconnected_plugins()
                 self._crash_loop.clear_if_stable()
                 if self._due.is_set() or self._retry or self._stamp() != seen:
@@ -206,7 +205,7 @@ class Attacher:
         facts = self._context.kubelet()
         return changes, self._relay.rules, facts.version(), facts.aligns(), self._clock() // RESCAN_SECONDS
 
-    async def _leave_where_due(self) -> None:
+    def _leave_where_due(self) -> None:
         rules, kubelet = self._relay.rules, self._kubelet()
         for name, (plugin, _) in list(self._attached.items()):
             front, vendor = plugin.front, plugin.vendor
@@ -216,22 +215,22 @@ class Attacher:
             elif not (fits and rules.attaches(name)) or self._needs_list(name):
                 front.end("the configuration has changed")
             elif self._is_redirected(name):
-                front.end_without_handing_back("a plugin has registered the resource with numaplace")
+                front.end("a plugin has registered the resource with numaplace", cause=Cause.REDIRECTED)
             elif plugin.rivals:
                 plugin.rivals = self._rivals(plugin)
                 if not plugin.rivals:
-                    plugin.end_passivity("the second plugin has gone")
+                    front.end("the second plugin has gone")
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
             elif self._is_bypassed(plugin):
-                await self._bypassed(plugin)
+                self._bypassed(plugin)
 
     def _is_bypassed(self, plugin: AttachedPlugin) -> bool:
         if plugin.front.ended or self._clock() - plugin.called_at <= UNCALLED_SECONDS:
             return False
         return plugin.front.bypassed or (plugin.ids_replaced and bool(self._rivals(plugin)))
 
-    async def _bypassed(self, plugin: AttachedPlugin) -> None:
+    def _bypassed(self, plugin: AttachedPlugin) -> None:
         self._bypasses.append((plugin.name, self._clock()))
         self._report.bypassed(plugin.name)
         front, plugin.rivals = plugin.front, self._rivals(plugin)
@@ -240,22 +239,7 @@ class Attacher:
             return
         obstacle = _passive(plugin)
         self._report.not_attached(plugin.name, obstacle.code, obstacle.reason)
-        if front.hand_back is not None and await self._is_superseded(plugin) and not front.ended:
-            await front.hand_back.yield_to_newer_plugin()
-
-    async def _is_superseded(self, plugin: AttachedPlugin) -> bool:
-        """Return whether a rival is so certain that the plugin must not get the resource back.
-
-        A bypass and a new socket are not enough. After a reboot, an admission that overlaps numaplace's
-        registration can look like a bypass, while other plugins and CSI drivers start.
-        """
-        if plugin.ids_replaced:
-            return True
-        try:
-            survey = await self._survey(plugin.vendor.socket)
-        except TimeoutError:
-            return False
-        return not set(survey.surplus).isdisjoint(plugin.rivals)
+        front.yield_to_second_plugin()
 
     def _rivals(self, plugin: AttachedPlugin) -> list[Path]:
         return plugin.survey.rivals(self._relay.rules, self._devices.keys() - {plugin.name})
@@ -277,7 +261,9 @@ class Attacher:
             return
         for plugin in plugins:
             if plugin.survey.connections <= closed:
-                plugin.front.end_without_handing_back("the kubelet has closed its connection to the plugin")
+                plugin.front.end(
+                    "the kubelet has closed its connection to the plugin", cause=Cause.DISCONNECTED
+                )
 
     def _is_wanted(self, name: ResourceName) -> bool:
         return self._relay.rules.attaches(name) and not self._is_redirected(name)
@@ -338,7 +324,7 @@ class Attacher:
         """Return whether no endpoint of a numaplace can have kept the devices healthy during the scan."""
         directory, prefix = self._relay.rules.kubelet_directory, socket_prefix(name)
         gone = any(one.startswith(prefix) and not (directory / one).exists() for one in before)
-        if gone or some_listener(directory, f"{prefix}*.sock"):
+        if gone or is_served_by_numaplace(directory, name):
             # A daemon that is killed leaves its socket, so nothing else would cause the next scan.
             self._retry = True
             return False
@@ -450,36 +436,23 @@ class Attacher:
             self._retry = True
             return Obstacle(NotAttached.UNREACHABLE, str(error))
         plugin.take(devices)
-        obstacle = self._prepare_hand_back(plugin)
-        if obstacle or not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
-            await plugin.close()
-            return obstacle or Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
+        if not (facts := self._context.kubelet()).falls_back:
+            plugin.front.record = new_record(
+                self._relay.rules.kubelet_directory,
+                name,
+                socket=socket,
+                kubelet=kubelet,
+                device_ids=frozenset(device.id for device in devices),
+                pod_resources=facts.pod_resources_socket,
+            )
+        if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
+            await vendor.close()
+            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
         self._crash_loop.attaching()
         self._report.attached(name, vendor, sees_connection=bool(survey.connections))
         self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
         return None
-
-    def _prepare_hand_back(self, plugin: AttachedPlugin) -> Obstacle | None:
-        """Write the record, and set ``Front.hand_back``, if the plugin allows that way of leaving."""
-        vendor, directory = plugin.vendor, self._relay.rules.kubelet_directory
-        if not allows_several_streams(vendor.socket.name, plugin.name):
-            return None
-        ids, kubelet = frozenset(device.id for device in plugin.devices), plugin.front.kubelet
-        record = new_record(directory, plugin.name, socket=vendor.socket, kubelet=kubelet, device_ids=ids)
-        file = RecordFile.of(directory, plugin.name)
-        is_required = minor_number(self._context.kubelet().version()) < FALLS_BACK_FROM_MINOR
-        try:
-            if not (is_required and file.exists()) and file.write(record):
-                plugin.front.hand_back = HandBack(directory, record, file, due=False)
-                return None
-            reason = "the resource is still being handed back to the plugin"
-        except OSError as error:
-            if not is_required:
-                return None
-            reason = f"the record for handing the resource back cannot be written: {error}"
-        self._retry = True
-        return Obstacle(NotAttached.UNREACHABLE, reason)
 
     async def _hold(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
         """Forward calls until the front has ended and its endpoint has left the kubelet."""
@@ -488,19 +461,22 @@ class Attacher:
             await front.changed.until(lambda: front.ended or None)
         finally:
             front.end("numaplace stops")
-            plugin.limit_choices()
-            await front.changed.until(lambda: not front.in_use or None)
-            resource.attach(None)
-            self._report.detached(plugin.name, front.ended)
-            await plugin.close()
-            del self._attached[plugin.name]
-            last = self._refused.pop(plugin.name, None)
-            if front.refusal:
-                pause_seconds = (
-                    min(2 * last.pause_seconds, LONGEST_REFUSED_SECONDS) if last else REFUSED_SECONDS
-                )
-                self._refused[plugin.name] = _Refusal(front, self._clock(), pause_seconds)
-            self.wake()
+            # The daemon may stop while the endpoint leaves for another reason.
+            await to_the_end(self._detach(plugin, resource))
+
+    async def _detach(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
+        front = plugin.front
+        plugin.limit_choices()
+        await front.changed.until(lambda: not front.in_use or None)
+        resource.attach(None)
+        self._report.detached(plugin.name, front.ended)
+        await plugin.vendor.close()
+        del self._attached[plugin.name]
+        last = self._refused.pop(plugin.name, None)
+        if front.refusal:
+            pause_seconds = min(2 * last.pause_seconds, LONGEST_REFUSED_SECONDS) if last else REFUSED_SECONDS
+            self._refused[plugin.name] = _Refusal(front, self._clock(), pause_seconds)
+        self.wake()
 
 
 def _passive(plugin: AttachedPlugin) -> UnattachedResource:

@@ -15,10 +15,9 @@ from pathlib import Path
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.connections import kubelet_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
-from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
+from numaplace.adapters.kubelet.plugin_sockets import match_sockets, plugin_sockets, surplus_sockets
 from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
 from numaplace.core.model.names import MARKER, ResourceName
-from numaplace.daemon.features.relay.attach.find import match_sockets
 from numaplace.daemon.features.relay.rules import RelayRules
 
 
@@ -54,13 +53,9 @@ def take_survey(
     connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
     sockets = {path: socket_identity(path) for path in plugin_sockets(directory)}
     resources = {*allocatable, *registered_devices(directory)} - {MARKER, *rules.served, *redirected}
-    found, _ = match_sockets(resources, list(sockets), named=rules.sockets)
-    without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
-    unknown = set(sockets).difference(*found.values(), *redirected.values())
+    at_kubelet = list(set(sockets).difference(*redirected.values()))
     is_endpoint = has_listener if connections is None else connections.to
-    # The sockets in plugins_registry cannot be counted: most belong to CSI and DRA drivers.
-    endpoints = sorted(path for path in unknown if path.parent == directory and is_endpoint(path))
-    surplus = endpoints if len(endpoints) > without_socket else []
+    surplus = surplus_sockets(resources, at_kubelet, named=rules.sockets, is_endpoint=is_endpoint)
     if connections is None:
         return Survey(sockets, surplus, None, frozenset())
     return Survey(sockets, surplus, connections.table, connections.to(plugin))

@@ -1,0 +1,1 @@
+"""The steps of ``core.attaching`` that need no server of the resource."""

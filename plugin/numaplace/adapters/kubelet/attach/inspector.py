@@ -1,0 +1,129 @@
+"""Compares the node with a record, for the phase INSPECTING of ``core.attaching``."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from functools import partial
+from pathlib import Path
+
+from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, ask_options
+from numaplace.adapters.kubelet.attach_records import AttachRecord
+from numaplace.adapters.kubelet.checkpoint import registered_devices
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, surplus_sockets
+from numaplace.adapters.kubelet.podresources.client import SocketPodResources
+from numaplace.adapters.kubelet.sockets import has_listener, is_served_by_numaplace
+from numaplace.core.attaching import Devices, Inspection, Plugin
+from numaplace.core.model.podresources import ids_by_resource
+from numaplace.util.errors import InputError, PeerError
+from numaplace.util.patience import patient_timeout
+from numaplace.util.threads import in_thread
+
+RESTART_SECONDS = 2.0
+"""A plugin whose socket has not changed for so long is *steady*: it has registered, or has exited.
+
+NVIDIA's plugin restarts at once on SIGHUP. The kubelet finds a socket in ``plugins_registry`` within 1 s.
+"""
+LONGEST_WAIT_SECONDS = 6.0
+"""For a plugin that keeps restarting."""
+POLL_SECONDS = 0.05
+STRANGER_SECONDS = 1.0
+"""An unknown socket that does not respond within this time is no device plugin."""
+
+
+class Inspector:
+    """Inspects one record. A plugin counts as steady only after this object has seen it for long enough."""
+
+    def __init__(self, directory: Path, record: AttachRecord) -> None:
+        self._directory = directory
+        self._record = record
+        self._socket = record.listening_plugin(directory)
+        self._changed_at = time.monotonic()
+
+    async def inspect(self) -> Inspection:
+        # The devices must be read after the plugin has become steady, or they may precede its first list.
+        was_steady = self._is_steady()
+        devices = await self._devices()
+        has_second_plugin = await self._has_second_plugin()
+        # The sockets come last, so that the next step follows them without a delay.
+        return Inspection(
+            is_outdated=self._record.is_outdated(self._directory),
+            plugin=self._record.plugin_now(self._directory),
+            is_steady=self._is_steady() and was_steady,
+            devices=devices,
+            has_second_plugin=has_second_plugin,
+        )
+
+    async def wait_for_restart(self) -> None:
+        if self._record.plugin_now(self._directory) is not Plugin.SAME:
+            await self.wait_until_steady()
+
+    async def wait_until_steady(self) -> None:
+        deadline = time.monotonic() + LONGEST_WAIT_SECONDS
+        while self._record.has_same_kubelet(self._directory) and time.monotonic() < deadline:
+            if self._is_steady():
+                return
+            await asyncio.sleep(POLL_SECONDS)
+
+    def has_plugin_changed(self) -> bool:
+        """Return whether the plugin has exited or started since the last wait or inspection."""
+        return self._record.listening_plugin(self._directory) != self._socket
+
+    def _is_steady(self) -> bool:
+        socket = self._record.listening_plugin(self._directory)
+        if socket != self._socket:
+            self._socket, self._changed_at = socket, time.monotonic()
+        return time.monotonic() - self._changed_at >= RESTART_SECONDS
+
+    async def _devices(self) -> Devices:
+        """Ask the kubelet. Its checkpoint does not show that a plugin has been disconnected."""
+        try:
+            kubelet = SocketPodResources(self._record.pod_resources_socket(self._directory), lambda *_: None)
+        except InputError:
+            return Devices.UNKNOWN
+        try:
+            allocatable = await kubelet.allocatable(timeout_seconds=CALL_SECONDS)
+        except PeerError:
+            return Devices.UNKNOWN
+        finally:
+            await kubelet.close()
+        ids = ids_by_resource(allocatable.devices).get(self._record.resource)
+        if not ids:
+            return Devices.NONE
+        return Devices.OTHER if self._record.has_none_of(ids) else Devices.SAME
+
+    async def _has_second_plugin(self) -> bool:
+        """Return whether another plugin has registered the resource since the record was written.
+
+        A new socket is not enough, because each restart of a CSI driver makes one. The kubelet must also
+        have other device ids, or more device plugins than resources.
+        """
+        directory, record = self._directory, self._record
+        sockets = plugin_sockets(directory)
+        new = {path for path in sockets if path.name not in record.socket_names and has_listener(path)}
+        if not new:
+            return False
+        try:
+            async with asyncio.timeout(CALL_SECONDS):
+                devices = await in_thread(partial(registered_devices, directory), name="kubelet checkpoint")
+        except TimeoutError:
+            return False
+        if record.has_none_of(devices.get(record.resource, ())):
+            return True
+        other_resources = [
+            name
+            for name in devices
+            if name != record.resource and not is_served_by_numaplace(directory, name)
+        ]
+        other_sockets = [path for path in sockets if path != record.plugin_socket(directory)]
+        suspects = new.intersection(surplus_sockets(other_resources, other_sockets, named={}))
+        return any(await asyncio.gather(*map(_is_device_plugin, suspects)))
+
+
+async def _is_device_plugin(socket: Path) -> bool:
+    try:
+        async with patient_timeout(STRANGER_SECONDS):
+            await ask_options(socket, timeout_seconds=CALL_SECONDS)
+    except (PeerError, OSError):
+        return False
+    return True

@@ -1,0 +1,57 @@
+"""The symbolic links that numaplace registers with a kubelet before 1.37 (see ``core.attaching``).
+
+Each registration has a link of its own, because the kubelet may still call the plugin through the previous
+link. A link outlives its daemon and its record, until the kubelet has accepted a later link.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.sockets import socket_prefix
+from numaplace.core.model.names import ResourceName
+
+
+@dataclass(frozen=True, slots=True)
+class Links:
+    """The links of one resource. ``directory`` is the kubelet's. Failures are ``OSError``."""
+
+    directory: Path
+    resource: ResourceName
+
+    def create(self, socket: Path) -> Path:
+        link = self.directory / OWN_FOLDER / f"{socket_prefix(self.resource)}{secrets.token_hex(4)}.link"
+        link.parent.mkdir(mode=0o700, exist_ok=True)
+        link.symlink_to(self._target(socket))
+        return link
+
+    def turn(self, link: Path, socket: Path) -> None:
+        """Point the link at another socket, atomically."""
+        self.create(socket).replace(link)
+
+    def to(self, socket: Path) -> Path:
+        """Return a link to the socket. An existing link is preferred, because it needs no writable disk."""
+        for link in self._all():
+            # SELinux can hide the link of an earlier pod.
+            with suppress(OSError):
+                if link.readlink() == self._target(socket):
+                    return link
+        return self.create(socket)
+
+    def keep_only(self, kept: Path) -> None:
+        with suppress(OSError):
+            for link in self._all():
+                if link != kept:
+                    link.unlink()
+
+    def _all(self) -> list[Path]:
+        return list((self.directory / OWN_FOLDER).glob(f"{socket_prefix(self.resource)}*.link"))
+
+    def _target(self, socket: Path) -> Path:
+        """Return a relative path, because the kubelet may see the directory at another path."""
+        return Path(os.path.relpath(socket, self.directory / OWN_FOLDER))

@@ -1,0 +1,184 @@
+"""Runs the phases of ``core.attaching`` that keep a plugin's resource right on a kubelet before 1.37."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager, closing, suppress
+from pathlib import Path
+
+from numaplace.adapters.kubelet.attach.inspector import POLL_SECONDS, Inspector
+from numaplace.adapters.kubelet.attach.links import Links
+from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, Registrations, ask_options
+from numaplace.adapters.kubelet.attach_records import (
+    AttachRecord,
+    RecordFile,
+    new_record,
+    note_further_stream,
+    record_files,
+)
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_sockets import certain_sockets
+from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
+from numaplace.core.attaching import Outcome, Phase, Result, State, abandoned, advance
+from numaplace.core.model.names import NO_IDS, ResourceName
+from numaplace.core.model.vendors import can_be_handed_back
+from numaplace.util.errors import PeerError
+
+HANDED_BACK = "handed the resource back to its device plugin"
+EXIT_REPORTED = "told the kubelet that the resource's device plugin has exited"
+STEP_FAILED = "a step of attaching or leaving has failed"
+
+Steps = Mapping[Phase, Callable[[], Awaitable[Outcome | None]]]
+"""A step that returns ``None`` is done. A step that raises ``PeerError`` or ``OSError`` has failed."""
+
+_LOG = logging.getLogger(__name__)
+
+
+async def run_phases(state: State, steps: Steps, *, on_failure: Callable[[Phase, str], None]) -> State:
+    """Return the final state."""
+    while state.phase is not Phase.ENDED:
+        try:
+            outcome = await steps[state.phase]() or Result.DONE
+        except (PeerError, OSError) as error:
+            on_failure(state.phase, str(error) or repr(error))
+            outcome = Result.FAILED
+        state = advance(state, outcome)
+    return state
+
+
+class WayBack:
+    """The steps for one record. ``file`` is locked by the caller, or by ``write_record``."""
+
+    def __init__(self, directory: Path, record: AttachRecord, file: RecordFile | None = None) -> None:
+        self._directory = directory
+        self._record = record
+        self._file = file or RecordFile.of(directory, record.resource)
+        self._kubelet = Registrations(directory, record.resource, record.kubelet)
+        self._inspector = Inspector(directory, record)
+        self.plugin_socket = record.plugin_socket(directory)
+        self.is_forgotten = False
+
+    @property
+    def steps(self) -> Steps:
+        return {
+            Phase.CLEARING: self._kubelet.clear_client,
+            Phase.YIELDING: self._kubelet.clear_client,
+            Phase.AWAITING_RESTART: self._inspector.wait_for_restart,
+            Phase.CLEARING_AGAIN: self._clear_again,
+            Phase.INSPECTING: self._inspector.inspect,
+            Phase.WAITING: self._inspector.wait_until_steady,
+            Phase.REPORTING_EXIT: self._report_exit,
+            Phase.HANDING_BACK: self._hand_back,
+            Phase.FORGETTING: self._forget,
+        }
+
+    async def write_record(self) -> None:
+        if not await _lock_soon(self._file):
+            raise PeerError("another process holds the record of the resource", code="ABORTED")
+        self._file.write(self._record)
+
+    def log_failure(self, phase: Phase, reason: str) -> None:
+        # Each step fails while the kubelet restarts, and none is needed then.
+        if self._record.has_same_kubelet(self._directory):
+            _LOG.warning(STEP_FAILED, extra={**self._fields, "phase": phase.name.lower(), "reason": reason})
+
+    def close(self) -> None:
+        """Abandon the record, unless it has been removed."""
+        self._file.unlock()
+
+    async def _clear_again(self) -> Result:
+        await self._kubelet.clear_client()
+        return Result.FAILED if self._inspector.has_plugin_changed() else Result.DONE
+
+    async def _report_exit(self) -> None:
+        await self._kubelet.connect_and_disconnect(unless=self._inspector.has_plugin_changed)
+        _LOG.info(EXIT_REPORTED, extra=self._fields)
+
+    async def _hand_back(self) -> None:
+        # The kubelet would wait for an unresponsive plugin without a limit.
+        await ask_options(self.plugin_socket, timeout_seconds=CALL_SECONDS)
+        # A link, because kubelet 1.37 drops a plugin whose own path is registered twice.
+        await self._kubelet.register(Links(self._directory, self._record.resource).to(self.plugin_socket))
+        note_further_stream(self._directory, self._record)
+        _LOG.info(HANDED_BACK, extra=self._fields)
+
+    async def _forget(self) -> None:
+        self._file.remove()
+        self.is_forgotten = True
+
+    @property
+    def _fields(self) -> dict[str, str]:
+        return {"resource": self._record.resource, "endpoint": self.plugin_socket.name}
+
+
+async def _lock_soon(file: RecordFile) -> bool:
+    """Lock the file after the visit that may be under way; return False if it stays locked."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(CALL_SECONDS):
+            while not file.lock():  # noqa: ASYNC110 - a blocking flock cannot be cancelled
+                await asyncio.sleep(POLL_SECONDS)
+            return True
+    return False
+
+
+class AbandonedRecords:
+    """Watches the plugins that numaplace has left, in the kubelet's place."""
+
+    def __init__(self) -> None:
+        # A record cannot be removed from a read-only disk, and each visit could add a stream.
+        self._forgotten: dict[ResourceName, AttachRecord] = {}
+
+    async def visit(self, directory: Path, *, is_last: bool = False) -> bool:
+        """Correct the kubelet's devices for each abandoned record; return False if a step has failed.
+
+        ``is_last``: no daemon will visit the records again.
+        """
+        visits = (self._visit(directory, file, is_last=is_last) for file in record_files(directory))
+        return all(await asyncio.gather(*visits))
+
+    async def _visit(self, directory: Path, file: RecordFile, *, is_last: bool) -> bool:
+        try:
+            if not (await _lock_soon(file) if is_last else file.lock()):
+                return True
+        except OSError:
+            return False
+        record = file.read()
+        if record is None or self._forgotten.get(record.resource) == record:
+            file.remove()
+            if record is not None and not file.exists():
+                del self._forgotten[record.resource]
+            return True
+        with closing(WayBack(directory, record, file)) as way_back:
+            state = abandoned(uses_link=record.uses_link, is_last=is_last)
+            state = await run_phases(state, way_back.steps, on_failure=way_back.log_failure)
+        if way_back.is_forgotten and file.exists():
+            self._forgotten[record.resource] = record
+        return not state.failures
+
+
+@asynccontextmanager
+async def sparing_returned_plugin(
+    directory: Path, resource: ResourceName, *, pod_resources: Path, is_older_kubelet: bool
+) -> AsyncIterator[None]:
+    """Let the caller end its stream, after a redirected plugin has registered with the kubelet instead.
+
+    Before 1.37, the end of that stream would disconnect the plugin, which is the current client. A kubelet
+    of an unknown version gets no record, because the last exit would add a stream that 1.37 does not need.
+    """
+    socket = certain_sockets([resource], [directory], named={}).get(resource)
+    kubelet = socket_identity(directory / KUBELET_SOCKET)
+    if not (socket and kubelet and can_be_handed_back(socket.name, resource)) or foreign_listener(socket):
+        yield
+        return
+    record = new_record(
+        directory, resource, socket=socket, kubelet=kubelet, device_ids=NO_IDS, pod_resources=pod_resources
+    )
+    with closing(WayBack(directory, record)) as way_back:
+        if is_older_kubelet:
+            with suppress(PeerError, OSError):
+                await way_back.write_record()
+        with suppress(PeerError):
+            await Registrations(directory, resource, kubelet).clear_client()
+        yield

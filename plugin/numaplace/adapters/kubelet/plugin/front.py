@@ -1,0 +1,202 @@
+"""One registration in front of a device plugin: the steps of ``core.attaching`` that need a server."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+from typing import Protocol
+
+from numaplace.adapters.kubelet.attach.links import Links
+from numaplace.adapters.kubelet.attach.registrations import SETTLE_SECONDS, Registrations
+from numaplace.adapters.kubelet.attach.way_back import Steps, WayBack, run_phases
+from numaplace.adapters.kubelet.attach_records import AttachRecord
+from numaplace.adapters.kubelet.plugin.registration import RegisteredCallback, RegistrationTimes
+from numaplace.adapters.kubelet.plugin.server import PluginServer
+from numaplace.adapters.kubelet.plugin.service import ErrorCallback, PluginHandler
+from numaplace.adapters.kubelet.plugin.watch import SocketWatch
+from numaplace.adapters.kubelet.sockets import SocketIdentity, remove_leftovers, socket_prefix
+from numaplace.core.attaching import Cause, Phase, attaching
+from numaplace.util.errors import PeerError
+from numaplace.util.supervise import end_tasks
+
+MAX_DIVERSIONS = 4
+"""Each succeeds with a chance of about 7 in 8, by the order in which Go iterates over a small map."""
+
+_TIMES = RegistrationTimes()
+
+
+class Request(Protocol):
+    """The daemon's side: ``daemon.resources.front.Front``."""
+
+    kubelet: SocketIdentity
+    record: AttachRecord | None
+    at_once: bool
+
+    def end(self, reason: str) -> None: ...
+
+    async def next_cause(self) -> Cause: ...
+
+
+class FrontRegistration:
+    """Registers once, without a device list. ``watch.run`` must be running elsewhere."""
+
+    def __init__(
+        self,
+        request: Request,
+        handler: PluginHandler,
+        watch: SocketWatch,
+        *,
+        on_registered: RegisteredCallback,
+        on_error: ErrorCallback,
+    ) -> None:
+        self._request = request
+        self._resource = handler.resource
+        self._watch = watch
+        self._on_registered = on_registered
+        self._kubelet = Registrations(watch.directory, handler.resource, request.kubelet)
+        self._links = Links(watch.directory, handler.resource)
+        self._server = PluginServer(
+            handler, watch.directory, on_error=on_error, on_streams=watch.notify, in_front=self._hold_options
+        )
+        self._endpoint = self._server.path
+        self._register_call: asyncio.Task[None] | None = None
+        self._is_asked = self._is_accepted = False
+        self._may_respond = asyncio.Event()
+        self._diversions = 0
+        self.registered = False
+
+    async def run(self) -> None:
+        """Return after leaving. End the request instead of cancelling this."""
+        steps: Steps = {
+            Phase.STARTING: self._server.start,
+            Phase.CONNECTING: self._connect,
+            Phase.ACCEPTING: self._accept,
+            Phase.ATTACHED: self._stay,
+            Phase.STOPPING: self._stop,
+        }
+        if self._request.record is None:
+            await run_phases(attaching(uses_link=False), steps, on_failure=partial(self._failed, None))
+            return
+        with closing(WayBack(self._watch.directory, self._request.record)) as way_back:
+            steps = {
+                **steps,
+                **way_back.steps,
+                Phase.RECORDING: partial(self._record, way_back),
+                Phase.TURNING_LINK: partial(self._turn_link, way_back),
+                Phase.ENDING_STREAM: self._end_stream,
+            }
+            await run_phases(attaching(uses_link=True), steps, on_failure=partial(self._failed, way_back))
+
+    async def idle(self, timeout_seconds: float) -> None:
+        await self._server.idle(timeout_seconds)
+
+    def _failed(self, way_back: WayBack | None, phase: Phase, reason: str) -> None:
+        if not self._is_accepted:
+            self._on_registered(self._resource, False, reason)  # noqa: FBT003
+        elif way_back is not None:
+            way_back.log_failure(phase, reason)
+
+    async def _record(self, way_back: WayBack) -> None:
+        self._endpoint = self._links.create(self._server.path)
+        await way_back.write_record()
+
+    async def _connect(self) -> None:
+        self._server.publish()
+        call = self._register_call = asyncio.create_task(
+            self._kubelet.register(self._endpoint, timeout_seconds=_TIMES.register_timeout_seconds)
+        )
+        call.add_done_callback(lambda _: self._watch.notify())
+        await self._watch.until(lambda: self._is_asked or call.done() or self._server.socket_lost or None)
+        if call.done():
+            call.result()
+        if not self._is_asked:
+            raise PeerError(f"{self._server.path.name}: the kubelet has not connected", code="ABORTED")
+
+    async def _hold_options(self) -> None:
+        """Delay the response to GetDevicePluginOptions. Until then, the kubelet keeps calling the plugin."""
+        self._is_asked = True
+        self._watch.notify()
+        await self._may_respond.wait()
+
+    async def _turn_link(self, way_back: WayBack) -> None:
+        self._links.turn(self._endpoint, way_back.plugin_socket)
+
+    async def _accept(self) -> None:
+        self._may_respond.set()
+        if self._register_call is not None:
+            await self._register_call
+        self._is_accepted = self.registered = True
+        self._on_registered(self._resource, True, self._server.path.name)  # noqa: FBT003
+        with suppress(OSError):
+            remove_leftovers(self._server.path, prefix=socket_prefix(self._resource))
+        # If the server stopped before the kubelet has opened its stream, the plugin would get that stream.
+        await self._wait(lambda: self._server.had_stream, seconds=_TIMES.handover_seconds)
+
+    async def _stay(self) -> Cause:
+        watching = asyncio.create_task(self._end_request_when_lost())
+        try:
+            cause = await self._request.next_cause()
+        finally:
+            await end_tasks([watching])
+        self.registered = cause is Cause.SECOND_PLUGIN
+        return cause
+
+    async def _end_request_when_lost(self) -> None:
+        server, stream_due_at = self._server, time.monotonic() + _TIMES.stream_start_seconds
+
+        def is_lost() -> bool:
+            lacks_stream = not server.streams and (server.had_stream or time.monotonic() >= stream_due_at)
+            return lacks_stream or server.socket_lost or bool(server.why_outdated(self._watch.directory))
+
+        await self._watch.until(lambda: is_lost() or None, due=lambda: not server.streams)
+        self._request.end("the registration with the kubelet has ended")
+
+    async def _end_stream(self) -> None:
+        self._server.end_streams()
+        await self._wait(lambda: not self._server.streams, seconds=_TIMES.handover_seconds)
+        await asyncio.sleep(SETTLE_SECONDS)
+
+    async def _stop(self) -> None:
+        grace_seconds = _TIMES.stop_grace_seconds
+        try:
+            if self._is_accepted and not self._request.at_once:
+                if self._request.record is not None:
+                    await self._server.close_between_calls(grace_seconds)
+                elif self._server.streams:
+                    await self._server.disconnect_between_calls(grace_seconds, self._divert)
+        finally:
+            await self._server.stop(0)
+        if self._register_call is not None:
+            # A registration that fails clears the current client, which must precede any later registration.
+            await asyncio.wait({self._register_call}, timeout=_TIMES.handover_seconds)
+            await end_tasks([self._register_call])
+        if self._is_accepted:
+            self._links.keep_only(self._endpoint)
+        elif not self._may_respond.is_set():
+            with suppress(OSError):
+                self._endpoint.unlink()
+
+    async def _divert(self) -> bool:
+        """Try to turn a kubelet from 1.37 to the plugin, while it waits for the response to an Allocate.
+
+        The end of numaplace's stream cancels the call that the kubelet may just have begun, and fails its
+        pod. But the kubelet picks an arbitrary endpoint whenever any endpoint disconnects, and it admits one
+        pod at a time. So an endpoint that comes and goes during an Allocate meets no call, and usually sends
+        the following pods to the plugin. Another Allocate here shows that it has not.
+        """
+        self._diversions += 1
+        if self._diversions > MAX_DIVERSIONS:
+            return False
+        try:
+            await self._kubelet.connect_and_disconnect()
+        except (PeerError, OSError):
+            return False
+        return True
+
+    async def _wait(self, condition: Callable[[], bool], *, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._watch.until(lambda: condition() or None)

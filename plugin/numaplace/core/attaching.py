@@ -1,0 +1,274 @@
+"""The phases of attaching to a device plugin and of leaving it. ``advance`` is the only transition.
+
+From 1.37 the kubelet returns to the plugin when numaplace disconnects, so numaplace only registers and stops.
+An older kubelet never returns. For each resource it has an *endpoint*, which it calls, and a *current
+client* (``plugin/v1beta1/handler.go``):
+
+- A registration makes its socket the current client at once, and the endpoint when the socket has responded
+  to GetDevicePluginOptions. Earlier ListAndWatch streams stay open, and their lists still count.
+- When **any** stream of the resource ends, the kubelet closes the current client, and marks the devices as
+  unhealthy. Without a current client, it does nothing (``runClient``).
+- A registration that fails *clears* the current client, and changes nothing else (``connectClient``).
+- When the endpoint's connection breaks, the next call dials the same path again.
+
+So numaplace registers a symbolic link, and prepares the way back before it responds to the kubelet:
+
+                      the link points to    the kubelet calls    current client
+    CONNECTING        numaplace             the plugin           numaplace
+    TURNING_LINK      the plugin            the plugin           numaplace
+    CLEARING          the plugin            the plugin           none
+    ACCEPTING         the plugin            numaplace            none
+    after any exit    the plugin            the plugin           none
+
+A kill after any of these steps leaves the devices healthy, and the plugin reachable. The price is that the
+kubelet misses the plugin's exit. A *record* on the node says so, and while it exists, a daemon watches the
+plugin and reports its exit.
+
+The last daemon *hands the resource back* instead: it registers the plugin's socket, which makes the plugin
+the current client again. That opens a further stream. NVIDIA's plugin sends each list on one of its streams,
+so the kubelet could then apply an older list last, and keep a failed GPU. For that reason numaplace hands a
+resource back only if no daemon will watch, or if the kubelet has lost the plugin's devices.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+
+MAX_INSPECTIONS = 6
+"""A plugin in a crash loop may never be steady. The record then stays for the next attempt."""
+
+
+class Phase(Enum):
+    """Each phase is one step for the adapter, which ends with an ``Outcome``."""
+
+    STARTING = auto()
+    """Start numaplace's server."""
+    RECORDING = auto()
+    """Create the link, and lock and write the record."""
+    CONNECTING = auto()
+    """Call Register, and wait until the kubelet asks for the options."""
+    TURNING_LINK = auto()
+    CLEARING = auto()
+    ACCEPTING = auto()
+    """Respond with the options, and wait until Register returns."""
+    ATTACHED = auto()
+    """Forward calls. The outcome is a ``Cause``."""
+    YIELDING = auto()
+    """Clear the client: it is a second plugin, which a kill of the daemon would disconnect."""
+    AWAITING_RESTART = auto()
+    """Wait until the plugin is steady, because it must not register between the next two phases."""
+    CLEARING_AGAIN = auto()
+    """This also fails if the plugin's socket has changed since the wait."""
+    ENDING_STREAM = auto()
+    STOPPING = auto()
+    """Finish the open calls, and stop the server."""
+    INSPECTING = auto()
+    """The outcome is an ``Inspection``. A process that finds an abandoned record begins here."""
+    WAITING = auto()
+    """Wait until the plugin is steady."""
+    REPORTING_EXIT = auto()
+    """Register a server whose stream ends at once, so that the kubelet marks the devices as unhealthy."""
+    HANDING_BACK = auto()
+    FORGETTING = auto()
+    """Remove the record."""
+    ENDED = auto()
+
+
+class Result(Enum):
+    """The outcome of most steps."""
+
+    DONE = auto()
+    FAILED = auto()
+
+
+class Cause(Enum):
+    """An event that ends the phase ATTACHED."""
+
+    LEAVE = auto()
+    """Any reason to leave that an inspection can find out by itself, or need not know."""
+    DISCONNECTED = auto()
+    """The plugin's stream to the kubelet has ended, although its socket may still respond."""
+    REDIRECTED = auto()
+    """numaplace is about to register the resource with a device list of its own."""
+    SECOND_PLUGIN = auto()
+    """Another plugin may have registered the resource. numaplace stays, and gets no calls."""
+
+
+class Plugin(Enum):
+    """The plugin's socket, compared with the record."""
+
+    SAME = auto()
+    RESTARTED = auto()
+    GONE = auto()
+
+
+class Devices(Enum):
+    """The resource's allocatable devices, compared with the record."""
+
+    SAME = auto()
+    """At least one is in the record."""
+    OTHER = auto()
+    NONE = auto()
+    UNKNOWN = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Inspection:
+    """The node while numaplace is not attached."""
+
+    is_outdated: bool
+    """The record's kubelet has exited, or another registration of numaplace serves the resource."""
+    plugin: Plugin
+    is_steady: bool
+    """The plugin's socket has been unchanged, or missing, for longer than a quick restart takes."""
+    devices: Devices
+    has_second_plugin: bool
+
+
+Outcome = Result | Cause | Inspection
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """One registration, or one visit to an abandoned record."""
+
+    phase: Phase
+    uses_link: bool
+    """False from kubelet 1.37, and for a record of version 0.6.0."""
+    is_last: bool = False
+    """No daemon will watch the plugin after this process."""
+    has_record: bool = False
+    cause: Cause = Cause.LEAVE
+    has_cleared_in_vain: bool = False
+    inspections: int = 0
+    failures: int = 0
+    """Failed attempts to report an exit or to hand back."""
+
+
+def attaching(*, uses_link: bool) -> State:
+    return State(Phase.STARTING, uses_link)
+
+
+def abandoned(*, uses_link: bool, is_last: bool) -> State:
+    """Return the state of a process that has locked an abandoned record."""
+    return State(Phase.INSPECTING, uses_link, is_last, has_record=True)
+
+
+_WITHOUT_LINK = {
+    Phase.STARTING: Phase.CONNECTING,
+    Phase.CONNECTING: Phase.ACCEPTING,
+    Phase.ACCEPTING: Phase.ATTACHED,
+}
+_WITH_LINK = {
+    Phase.STARTING: Phase.RECORDING,
+    Phase.RECORDING: Phase.CONNECTING,
+    Phase.CONNECTING: Phase.TURNING_LINK,
+    Phase.TURNING_LINK: Phase.CLEARING,
+    Phase.CLEARING: Phase.ACCEPTING,
+    Phase.ACCEPTING: Phase.ATTACHED,
+}
+_WHATEVER_THE_RESULT = {
+    Phase.YIELDING: Phase.ATTACHED,
+    Phase.AWAITING_RESTART: Phase.CLEARING_AGAIN,
+    Phase.ENDING_STREAM: Phase.STOPPING,
+    Phase.WAITING: Phase.INSPECTING,
+    Phase.FORGETTING: Phase.ENDED,
+}
+
+
+def advance(state: State, outcome: Outcome) -> State:
+    """Return the state after the step of ``state.phase``."""
+    if isinstance(outcome, Cause):
+        return _after_cause(state, outcome)
+    if isinstance(outcome, Inspection):
+        return replace(state, phase=_after_inspection(state, outcome), inspections=state.inspections + 1)
+    return _after_result(state, outcome)
+
+
+def _after_result(state: State, result: Result) -> State:
+    if state.phase in _WHATEVER_THE_RESULT:
+        return replace(state, phase=_WHATEVER_THE_RESULT[state.phase])
+    if state.phase is Phase.CLEARING_AGAIN:
+        if result is Result.FAILED and not state.has_cleared_in_vain:
+            return replace(state, phase=Phase.AWAITING_RESTART, has_cleared_in_vain=True)
+        return replace(state, phase=Phase.ENDING_STREAM)
+    if state.phase is Phase.STOPPING:
+        return replace(state, phase=_after_stopping(state))
+    if state.phase in (Phase.REPORTING_EXIT, Phase.HANDING_BACK):
+        return _after_remedy(state, result)
+    return _while_attaching(state, result)
+
+
+def _while_attaching(state: State, result: Result) -> State:
+    if result is Result.DONE:
+        order = _WITH_LINK if state.uses_link else _WITHOUT_LINK
+        has_record = state.has_record or state.phase is Phase.RECORDING
+        return replace(state, phase=order[state.phase], has_record=has_record)
+    if state.phase is Phase.ACCEPTING:
+        # A registration that has timed out may have succeeded.
+        return _after_cause(state, Cause.LEAVE)
+    # The kubelet has not got the options, so it has opened no stream.
+    return replace(state, phase=Phase.STOPPING)
+
+
+def _after_cause(state: State, cause: Cause) -> State:
+    if cause is Cause.SECOND_PLUGIN:
+        return replace(state, phase=Phase.YIELDING if state.uses_link else Phase.ATTACHED)
+    return replace(state, phase=Phase.AWAITING_RESTART if state.uses_link else Phase.STOPPING, cause=cause)
+
+
+def _after_stopping(state: State) -> Phase:
+    if not state.has_record:
+        return Phase.ENDED
+    return Phase.FORGETTING if state.cause is Cause.REDIRECTED else Phase.INSPECTING
+
+
+def _after_inspection(state: State, found: Inspection) -> Phase:
+    if found.is_outdated:
+        return Phase.FORGETTING
+    if state.inspections >= MAX_INSPECTIONS:
+        return Phase.ENDED
+    if not state.uses_link:
+        return _for_record_without_link(found)
+    remedy = _remedy(state, found)
+    # Either registration could meet that of a restarting plugin, and disconnect it or add a stream.
+    may_be_restarting = found.plugin is not Plugin.SAME and not found.is_steady
+    if remedy in (Phase.REPORTING_EXIT, Phase.HANDING_BACK) and may_be_restarting:
+        return Phase.WAITING
+    return remedy
+
+
+def _remedy(state: State, found: Inspection) -> Phase:
+    """Return the step that corrects the kubelet's devices. ENDED keeps the record."""
+    if found.has_second_plugin:
+        return Phase.ENDED
+    is_disconnected = state.cause is Cause.DISCONNECTED and found.plugin is Plugin.SAME
+    if found.plugin is Plugin.GONE or is_disconnected:
+        return Phase.FORGETTING if found.devices is Devices.NONE else Phase.REPORTING_EXIT
+    # The list of a second plugin that has exited. A plugin that has restarted may have other ids by itself.
+    has_foreign_list = found.devices is Devices.OTHER and found.plugin is Plugin.SAME
+    if found.devices is Devices.NONE or has_foreign_list or state.is_last:
+        return Phase.HANDING_BACK
+    return Phase.ENDED
+
+
+def _for_record_without_link(found: Inspection) -> Phase:
+    """Version 0.6.0 wrote records on all kubelets, and its kill took the devices only before 1.37."""
+    if found.plugin is not Plugin.SAME or found.has_second_plugin:
+        return Phase.FORGETTING
+    if found.devices is Devices.UNKNOWN:
+        return Phase.ENDED
+    if found.devices is Devices.NONE:
+        return Phase.HANDING_BACK
+    # A slow kubelet may not have seen the end of the killed daemon's stream yet.
+    return Phase.FORGETTING if found.is_steady else Phase.WAITING
+
+
+def _after_remedy(state: State, result: Result) -> State:
+    if result is Result.FAILED:
+        # The plugin may have exited or returned meanwhile, so the node gets one more inspection.
+        phase = Phase.ENDED if state.failures else Phase.INSPECTING
+        return replace(state, phase=phase, failures=state.failures + 1)
+    # A plugin that has returned during the report of its exit has lost its devices again.
+    return replace(state, phase=Phase.FORGETTING if state.phase is Phase.HANDING_BACK else Phase.INSPECTING)
