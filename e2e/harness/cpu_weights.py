@@ -127,3 +127,20 @@ def _removed(group: Path) -> bool:
     with contextlib.suppress(OSError):
         group.rmdir()
     return not group.exists()
+
+
+@contextlib.contextmanager
+def throttled(pid: int, limit_millicores: int) -> Iterator[None]:
+    """Starve one process during the block, with a CPU limit instead of busy jobs."""
+    group = _ROOT / unique(f"numaplace-throttled-{pid}")
+    group.mkdir()
+    try:
+        # The default period is 100,000 microseconds.
+        (group / ("cpu.max" if _IS_V2 else "cpu.cfs_quota_us")).write_text(str(100 * limit_millicores))
+        (group / "cgroup.procs").write_text(str(pid))
+        yield
+    finally:
+        for member in (group / "cgroup.procs").read_text().split():
+            with contextlib.suppress(ProcessLookupError):
+                (_ROOT / "cgroup.procs").write_text(member)
+        group.rmdir()
