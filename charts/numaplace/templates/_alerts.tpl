@@ -26,6 +26,17 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: The resource {{ "{{ $labels.resource }}" }} is not registered with the kubelet of {{ "{{ $labels.node }}" }}
     description: Pods that request it stay pending. /readyz and the log of the numaplace pod give the reason.
+- alert: NumaplaceNotAttached
+  # A plugin that numaplace does not know, such as EFA's, is expected to serve alone.
+  expr: |-
+    max by (node, resource) (numaplace_vendor_attached) == 0
+    unless
+    max by (node, resource) (numaplace_vendor_attach_obstacle{reason="socket-unknown"}) == 1
+  for: 15m
+  labels: {severity: warning}
+  annotations:
+    summary: numaplace on {{ "{{ $labels.node }}" }} is not attached to the plugin of {{ "{{ $labels.resource }}" }}
+    description: Pods get these devices from the plugin alone, and may be split. numaplace_vendor_attach_obstacle has the reason.
 - alert: NumaplacePluginStranded
   expr: max by (node) (numaplace_vendor_stranded) > 0
   for: 2m

@@ -28,6 +28,18 @@
   fires: 2m
   labels: {node: n1, resource: nvidia.com/gpu, severity: critical}
   summary: The resource nvidia.com/gpu is not registered with the kubelet of n1
+- alert: NumaplaceNotAttached
+  id: while the reason changes, and not for an unknown plugin
+  series:
+    'numaplace_vendor_attached{node="n1",resource="nvidia.com/gpu"}': "1x4 0x30"
+    'numaplace_vendor_attach_obstacle{node="n1",resource="nvidia.com/gpu",reason="crash-loop"}': "_x5 1x9 stale"
+    'numaplace_vendor_attach_obstacle{node="n1",resource="nvidia.com/gpu",reason="unreachable"}': "_x15 1x20"
+    'numaplace_vendor_attached{node="n1",resource="vpc.amazonaws.com/efa"}': "0x35"
+    'numaplace_vendor_attach_obstacle{node="n1",resource="vpc.amazonaws.com/efa",reason="socket-unknown"}': "1x35"
+  quiet: 19m
+  fires: 21m
+  labels: {node: n1, resource: nvidia.com/gpu, severity: warning}
+  summary: numaplace on n1 is not attached to the plugin of nvidia.com/gpu
 - alert: NumaplacePluginStranded
   series: {'numaplace_vendor_stranded{node="n1",reason="no-relay",pod="a"}': "0x5 1x20"}
   quiet: 7m

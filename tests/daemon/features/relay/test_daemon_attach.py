@@ -294,7 +294,8 @@ async def test_numaplace_stays_out_unless_the_kubelet_is_known_to_be_new_enough(
         assert (await node.obstacle(GPU, code))["endpoint"] == plugin.endpoint
         assert node.endpoints(GPU) == [plugin.endpoint]
         assert (await served.scrape())["numaplace_vendor_attached", frozenset({("resource", GPU)})] == 0
-        assert (await served.page("/readyz"))[0] == 200
+        await served.shows(1, "numaplace_vendor_attach_obstacle", resource=GPU, reason=code)
+        await until(lambda: served.node.endpoints.ready()[0])
 
 
 async def test_a_failed_registration_is_reported_and_repeated_after_a_pause(node):
