@@ -65,6 +65,7 @@ def test_the_remedy_of_each_warning_and_problem_is_listed():
         listed |= {f"{check} {code}" for check, codes in by_check.items() for code in codes}
     missing = codes_in_source(skipped_levels=("ok", "unknown")) - listed
     assert not missing, f"add {sorted(missing)} to a file in tests/cases/remedies"
+    assert listed <= CODES
 
 
 def test_the_tests_of_the_other_remedies_exist():

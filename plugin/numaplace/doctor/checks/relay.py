@@ -15,7 +15,13 @@ from numaplace.core.model.vendors import own_plugin_at, plugin_at, title_at
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
-from numaplace.doctor.vendors import WITHOUT_REDIRECTION, change_for, likely_plugin, restart_command
+from numaplace.doctor.vendors import (
+    WITHOUT_REDIRECTION,
+    change_for,
+    how_to_exclude,
+    likely_plugin,
+    restart_command,
+)
 
 MAX_SHOWN = 10
 """Of registrations that are not used, and of troubles: a plugin may make up names."""
@@ -242,9 +248,7 @@ def _not_attached(facts: Facts, one: UnattachedResource) -> Finding:
         return Finding.warning("not-attached", summary, one.reason, faults[one.code])
     if facts.policy not in ("", PolicyName.NONE):
         return Finding.ok("not-attached", f"{summary}; the kubelet aligns them", one.reason)
-    # An excluded resource that keeps its entry would wait for a redirected plugin.
-    remove = "remove its entry from resources, and " if one.resource in _named(facts) else ""
-    advice = f"{_how_to_attach(facts, one)}; or {remove}add it to relay.exclude"
+    advice = f"{_how_to_attach(facts, one)}; or {how_to_exclude(facts, one.resource)}"
     return Finding.warning("not-attached", summary, one.reason, advice)
 
 
