@@ -124,6 +124,8 @@ class Inspection:
     """The plugin's socket has been unchanged, or missing, for longer than a quick restart takes."""
     devices: Devices
     has_second_plugin: bool
+    has_started_since_visit: bool = False
+    """The plugin has started after an earlier visit to this record, and so after the last clearing."""
 
 
 Outcome = Result | Cause | Inspection
@@ -246,6 +248,9 @@ def _remedy(state: State, found: Inspection) -> Phase:
     is_disconnected = state.cause is Cause.DISCONNECTED and found.plugin is Plugin.SAME
     if found.plugin is Plugin.GONE or is_disconnected:
         return Phase.FORGETTING if found.devices is Devices.NONE else Phase.REPORTING_EXIT
+    # Its own registration has made the plugin the current client, unless a failed remedy has cleared that.
+    if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
+        return Phase.FORGETTING if found.is_steady else Phase.WAITING
     # The list of a second plugin that has exited. A plugin that has restarted may have other ids by itself.
     has_foreign_list = found.devices is Devices.OTHER and found.plugin is Plugin.SAME
     if found.devices is Devices.NONE or has_foreign_list or state.is_last:

@@ -14,8 +14,8 @@ share none of these parts run side by side, and an observing daemon locks nothin
     disconnects the vendors, unlocks own        -> connects to the vendors
     ends its streams to the kubelet, exits
 
-Each daemon with ``relay.attach`` also shares the lock ``watch``, from its start to its exit. So the old
-daemon knows whether the new daemon will watch the plugins (``core.attaching``). Version 0.6.0 will not.
+Each daemon that attaches, or finds a record of attaching, also shares the lock ``watch`` until its exit. So
+the old daemon knows whether the new daemon will watch the plugins (``core.attaching``). 0.6.0 will not.
 
 Version 0.1 takes no locks, so a daemon also waits while another one listens on a socket of its parts.
 """
@@ -28,6 +28,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from numaplace.adapters.kubelet.attach_records import record_files
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
 from numaplace.adapters.kubelet.sockets import socket_prefix, some_listener
 from numaplace.config.schema import Config, NriMode
@@ -119,7 +120,7 @@ class Handover:
     def begin(self, config: Config) -> bool:
         """Return whether this daemon may serve the configuration now; ask again if not."""
         self._parts = _Parts.of(config)
-        if config.relay.attach:
+        if config.relay.attach or record_files(self._parts.directory):
             with suppress(OSError):
                 self._watch.take(self._parts.watch_files())
         if self._serving:

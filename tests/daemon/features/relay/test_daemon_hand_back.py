@@ -145,6 +145,28 @@ async def test_an_upgrade_and_a_reload_leave_no_gap_and_add_no_stream(node, loss
             await until(lambda: not node.kubelet.allocatable(GPU), "the report of the exit")
 
 
+async def test_an_upgrade_that_turns_attaching_off_adds_no_stream(node):
+    await node.vendor(NVIDIA)
+    async with AsyncExitStack() as old:
+        await old.enter_async_context(node.serving())
+        await node.attached(GPU)
+        async with node.serving(relay={"attach": False}):
+            await old.aclose()
+            assert len(node.kubelet.registrations) - clearings(node) == 2
+
+
+async def test_a_plugin_that_has_restarted_after_numaplace_left_needs_no_hand_back(node):
+    old = await node.vendor(NVIDIA)
+    directory, records = await abandon(node), AbandonedRecords()
+    await records.visit(directory)
+    await old.kill()
+    await until(lambda: not node.kubelet.endpoints)
+    plugin = await node.vendor(NVIDIA)
+    await records.visit(directory, is_last=True)
+    await assert_serves_alone(node, plugin)
+    assert opened_streams(plugin) == 1
+
+
 async def test_an_exit_during_the_registration_leaves_no_gap(node, losses, monkeypatch):
     plugin, published, publish = await node.vendor(NVIDIA), asyncio.Event(), PluginServer.publish
     monkeypatch.setattr(PluginServer, "publish", lambda self: (publish(self), published.set()))

@@ -12,7 +12,7 @@ from numaplace.adapters.kubelet.attach_records import AttachRecord
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, surplus_sockets
 from numaplace.adapters.kubelet.podresources.client import SocketPodResources
-from numaplace.adapters.kubelet.sockets import has_listener, is_served_by_numaplace
+from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, is_served_by_numaplace
 from numaplace.core.attaching import Devices, Inspection, Plugin
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.util.errors import InputError, PeerError
@@ -32,9 +32,13 @@ STRANGER_SECONDS = 1.0
 
 
 class Inspector:
-    """Inspects one record. A plugin counts as steady only after this object has seen it for long enough."""
+    """Inspects one record. A plugin counts as steady only after this object has seen it for long enough.
 
-    def __init__(self, directory: Path, record: AttachRecord) -> None:
+    ``visited`` is the plugin's socket at the end of the previous visit to the record, if that is known.
+    """
+
+    def __init__(self, directory: Path, record: AttachRecord, *, visited: SocketIdentity | None) -> None:
+        self._visited = visited
         self._directory = directory
         self._record = record
         self._socket = record.listening_plugin(directory)
@@ -52,6 +56,7 @@ class Inspector:
             is_steady=self._is_steady() and was_steady,
             devices=devices,
             has_second_plugin=has_second_plugin,
+            has_started_since_visit=self._visited not in (None, self._socket),
         )
 
     async def wait_for_restart(self) -> None:

@@ -20,7 +20,7 @@ from numaplace.adapters.kubelet.attach_records import (
 )
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.adapters.kubelet.plugin_sockets import certain_sockets
-from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
+from numaplace.adapters.kubelet.sockets import SocketIdentity, foreign_listener, socket_identity
 from numaplace.core.attaching import Outcome, Phase, Result, State, abandoned, advance
 from numaplace.core.model.names import NO_IDS, ResourceName
 from numaplace.core.model.vendors import can_be_handed_back
@@ -51,12 +51,19 @@ async def run_phases(state: State, steps: Steps, *, on_failure: Callable[[Phase,
 class WayBack:
     """The steps for one record. ``file`` is locked by the caller, or by ``write_record``."""
 
-    def __init__(self, directory: Path, record: AttachRecord, file: RecordFile | None = None) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        record: AttachRecord,
+        file: RecordFile | None = None,
+        *,
+        visited: SocketIdentity | None = None,
+    ) -> None:
         self._directory = directory
         self._record = record
         self._file = file or RecordFile.of(directory, record.resource)
         self._kubelet = Registrations(directory, record.resource, record.kubelet)
-        self._inspector = Inspector(directory, record)
+        self._inspector = Inspector(directory, record, visited=visited)
         self.plugin_socket = record.plugin_socket(directory)
         self.is_forgotten = False
 
@@ -129,6 +136,7 @@ class AbandonedRecords:
     def __init__(self) -> None:
         # A record cannot be removed from a read-only disk, and each visit could add a stream.
         self._forgotten: dict[ResourceName, AttachRecord] = {}
+        self._visited: dict[ResourceName, tuple[AttachRecord, SocketIdentity | None]] = {}
 
     async def visit(self, directory: Path, *, is_last: bool = False) -> bool:
         """Correct the kubelet's devices for each abandoned record; return False if a step has failed.
@@ -150,9 +158,12 @@ class AbandonedRecords:
             if record is not None and not file.exists():
                 del self._forgotten[record.resource]
             return True
-        with closing(WayBack(directory, record, file)) as way_back:
+        visited_record, socket = self._visited.get(record.resource, (None, None))
+        visited = socket if visited_record == record else None
+        with closing(WayBack(directory, record, file, visited=visited)) as way_back:
             state = abandoned(uses_link=record.uses_link, is_last=is_last)
             state = await run_phases(state, way_back.steps, on_failure=way_back.log_failure)
+        self._visited[record.resource] = record, record.listening_plugin(directory)
         if way_back.is_forgotten and file.exists():
             self._forgotten[record.resource] = record
         return not state.failures
