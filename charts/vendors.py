@@ -1,6 +1,6 @@
-"""Copy the table of vendors, and the rule for names, into a template of the chart.
+"""Copy the table of vendors, and the rule for names, into a template of the chart and the kubectl plugin.
 
-``make schema`` writes it, ``make check`` compares.
+``make schema`` writes them, ``make check`` compares.
 """
 
 import json
@@ -14,6 +14,7 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.vendors import attachable_plugins, redirections
 from numaplace.core.scheduling.request import KINDS_BY_IMPORTANCE
 
+from charts import kubectl_vendors
 from charts.generated import write_or_check
 
 FILE = Path(__file__).parent / "numaplace/templates/_vendor_table.tpl"
@@ -74,4 +75,4 @@ def _importance() -> str:
 
 
 if __name__ == "__main__":
-    sys.exit(write_or_check(FILE, text()))
+    sys.exit(max(write_or_check(FILE, text()), write_or_check(kubectl_vendors.FILE, kubectl_vendors.text())))

@@ -29,6 +29,7 @@ declare -A needs=(
     [test_twin.py]="kubelet pause etcd containerd controlplane"
     [test_cleanup.py]="etcd controlplane helm"
     [test_crio.py]="kubelet pause crio pinns"
+    [test_doctor_pods.py]="etcd controlplane helm"
     [test_dra.py]=$gated
     [test_fit_labels.py]=$gated
     [test_fit_waves.py]=$gated

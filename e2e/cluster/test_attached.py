@@ -78,7 +78,7 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
             fresh.shell(ROLLED_OUT)
             wait_until_attached(fresh, *OPERATORS)
         until(lambda: any(fresh.fit_labels()), "the fit labels")
-        assert "needs a restart" in Section(fresh, "README.md", "Remove").run()
+        assert "was restarted" in Section(fresh, "README.md", "Remove").run()
         assert not any(fresh.fit_labels())
         until(lambda: not node.daemon_pods(), "the daemon to be gone")
         before = len(outcomes)
@@ -121,14 +121,17 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     until(lambda: all("nvidia.com" in str(labels) for labels in fresh.fit_labels()), "the fit labels")
     kill_container(fresh, node)
     fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled-")
-    path = f"/api/v1/nodes/{node.name}"
     until(lambda: not node.daemon_pods(), "the daemon to be gone")
-    until(lambda: fresh.site.api.get(path)["status"]["allocatable"][NVIDIA] == "0", "the Node's status")
-    assert "not-handed-back" in fresh.shell("kubectl numaplace doctor --all-nodes -o json", fails=1).out
+    fresh.run(node, {NVIDIA: 1, VF: 1})
+    restart = f"kubectl numaplace restart-plugins {node.name} --vendor sriov,nvidia"
+    assert restart in fresh.shell("kubectl numaplace doctor --all-nodes").err
     Section(fresh, "docs/upgrade.md", "Remove").run("--for=delete")
-    print(said := fresh.shell("kubectl numaplace doctor", fails=1).err)
-    assert f"{node.name}: {GPU_OPERATOR.namespace}/" in said
-    print(fresh.shell("kubectl numaplace cleanup").out)
+    print(said := fresh.shell("kubectl numaplace cleanup").err)
+    assert restart in said
+    assert fresh.plugin_containers(*OPERATORS) == plugins
+    assert fresh.shell(restart).out.count("deleted") == len(OPERATORS)
+    for operator in OPERATORS:
+        fresh.shell(f"kubectl -n {operator.namespace} rollout status daemonset")
     fresh.wait_for_devices(NVIDIA, VF)
     fresh.run(node, {NVIDIA: 1, VF: 1})
     assert fresh.container(running) == container

@@ -104,4 +104,4 @@ def test_a_daemon_outside_the_selector_keeps_its_plugin(cluster):
         cluster.api.create(pods, {"metadata": {"name": name}, "spec": bound})
         cluster.api.patch(f"{pods}/{name}/status", {"status": {"phase": "Running"}})
 
-    assert "No device plugin needs a restart." in cluster.cleanup().stdout
+    assert "No device plugin was restarted." in cluster.cleanup().stdout

@@ -216,7 +216,7 @@ def test_going_back_with_kubectl_apply_leaves_every_node_its_devices(fresh: Fres
     running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1, VF: 1})]
     held = [fresh.site.both.held()[pod] for pod in running]
     until(lambda: all(fresh.fit_labels()), "the fit labels")
-    untouched = "No device plugin needs a restart.\nNo node has stale fit labels.\n"
+    untouched = "No device plugin was restarted.\nNo node has stale fit labels.\n"
     assert fresh.shell("kubectl numaplace cleanup").out == untouched
 
     page = Section(fresh, "docs/upgrade.md", "With GitOps")

@@ -101,30 +101,11 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
     assert {path for path in paths.values() if path.startswith("/proc")} <= {"/proc/driver"}
 
 
-def test_the_scripts_lists_of_vendors_are_those_of_the_table():
-    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
-    *others, last = VENDORS
-    for text in (" ".join(VENDORS), f"{', '.join(others)} and {last}", f"{', '.join(others)} or {last}"):
-        assert text in script
-
-
-@pytest.mark.parametrize("plugin", [one for one in KNOWN_PLUGINS if one.vendor], ids=lambda one: one.vendor)
-def test_cleanup_suspects_only_plugins_that_are_handed_back(plugin):
-    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
-    function = script[script.index("judge_missing_devices() (") :].partition("\n)\n")[0]
-    for pattern in plugin.own_resources or plugin.redirection.accept:
-        command = ["sh", "-c", f'{function}\n)\njudge_missing_devices "$0" ""', f" {pattern}=0=8"]
-        printed = subprocess.run(command, text=True, capture_output=True, check=False).stdout
-        assert printed.split()[1:] == [plugin.vendor] * plugin.can_be_handed_back
-
-
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
     script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
-    function = script[script.index("vendor_selectors() (") :].partition("\n)\n")[0]
+    function = script[script.index("selectors_of() {") :].partition("\n}\n")[0]
     for vendor in ALL_VENDORS["relay"]["vendors"]:
-        printed = subprocess.check_output(
-            ["sh", "-c", f"{function}\n)\nvendors={vendor}; vendor_selectors"], text=True
-        )
+        printed = subprocess.check_output(["sh", "-c", f"{function}\n}}\nselectors_of {vendor}"], text=True)
         selectors = {
             (key, value or "Exists") for key, _, value in (one.partition("=") for one in printed.split())
         }

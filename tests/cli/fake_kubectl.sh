@@ -36,6 +36,8 @@ case $output in *'{{define "amounts"}}'*)
     keyword=${output#*'{{range .items}}'}
     exec grep -s "^${keyword%% *} " "$site/said/rollout.out"
     ;;
+# All pods can be created and scheduled. e2e/cluster/test_doctor_pods.py runs these templates.
+*desiredNumberScheduled* | *ReplicaFailure* | *'{{define "pod"}}'*) exit ;;
 esac
 
 case $output in *'{"\t"}{.metadata.name'*)
@@ -51,6 +53,10 @@ case "$1 $2" in
     case $output in
     go-template=*) forbid "list pods everywhere" pods && cat "$site/plugins" ;;
     custom-columns=*) echo NAME ;;
+    *.state.running*)
+        # A container runs if it is ready.
+        forbid "list pods" pods && cut -d'|' -f1,4,6,9 "$site/pods" | sed 's/|false|/||/'
+        ;;
     *.spec.volumes*)
         # The daemons relay, unless site/refused has "relay".
         if listed refused relay; then volumes=config; else volumes='config relay'; fi

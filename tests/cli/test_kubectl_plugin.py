@@ -941,16 +941,26 @@ def test_cleanup_keeps_a_plugin_whose_directory_may_be_served(plugin, path):
 
 GPU_LABEL, CPU_LABEL = "free.first.nvidia.com.numaplace.io/gpu", "free.first.numaplace.io/cpu"
 ENABLED = "numaplace.io/enabled"
+FORGETS = "forgets its failed GPUs"
 
 
 @pytest.mark.parametrize(
     ("node", "kubelet", "resources", "label", "verdict"),
     [
         ("worker-2", "v1.34.3", "nvidia.com/gpu=0=0", GPU_LABEL, "lost"),
-        ("worker-2", "v1.31.4+k3s1", "intel.com/vf=0=64", CPU_LABEL, "lost"),
+        ("worker-2", "v1.31.4+k3s1", "intel.com/vf=0=0", "free.first.intel.com.numaplace.io/vf", "lost"),
+        # The devices may have failed.
+        ("worker-2", "v1.34.3", "nvidia.com/gpu=0=8", GPU_LABEL, "nvidia"),
+        ("worker-2", "v1.34.3", "intel.com/vf=0=64", CPU_LABEL, "sriov"),
+        ("worker-2", "v1.34.3", "nvidia.com/gpu=0=0 nvidia.com/mig-1g.5gb=0=7", GPU_LABEL, "nvidia"),
+        # The name identifies no plugin, or another one.
+        ("worker-2", "v1.34.3", "nvidia.com/A100=0=0", "free.nvidia.com.numaplace.io/A100", "nvidia,sriov"),
+        ("worker-2", "v1.34.3", "rdma/hca=0=0", "free.rdma.numaplace.io/hca", "sriov"),
+        ("worker-2", "v1.34.3", "habana.ai/gaudi=0=0", "free.habana.ai.numaplace.io/gaudi", ""),
+        ("worker-2", "v1.34.3", "amd.com/gpu=0=8 devices.kubevirt.io/kvm=0=1k", CPU_LABEL, ""),
         ("worker-2", "v1.34.3", "intel.com/vf=0=0", CPU_LABEL, "sriov"),
         ("worker-2", "v1.34.3", "a.io/x=0=8 a.io/y=0=8 nvidia.com/gpu=0=8", ENABLED, "sriov,nvidia"),
-        ("worker-1", "v1.34.3", "nvidia.com/gpu=0=8", GPU_LABEL, "nvidia"),
+        ("worker-1", "v1.34.3", "nvidia.com/gpu=0=0", GPU_LABEL, "nvidia"),
         ("worker-2", "v1.34.3", "numaplace.io/numa=0=1k nvidia.com/gpu=8=8", GPU_LABEL, ""),
         ("worker-2", "v1.34.3", "nvidia.com/gpu=0=0 nvidia.com/mig-1g.5gb=7=7", CPU_LABEL, ""),
         ("worker-2", "v1.34.3", "nvidia.com/gpu=0=8", "zone", ""),
@@ -969,7 +979,41 @@ def test_cleanup_restarts_a_plugin_only_if_a_killed_daemon_took_its_devices(
     done = plugin("cleanup")
     assert ([call[-1] for call in plugin.calls("delete")], done.code) == (["plugin"] * (verdict == "lost"), 0)
     command = f"  kubectl numaplace restart-plugins {node} --vendor {verdict}"
-    assert done.err.splitlines()[1:] == [command] * (verdict not in ("", "lost"))
+    assert re.findall(r"To restore them:\n(.*)", done.err) == [command] * (verdict not in ("", "lost"))
+    assert "nvidia" not in verdict or FORGETS in done.err
+
+
+CRASHING = pod("worker-2", "np-2", ready="false")
+GPUS, VFS = "nvidia.com/gpu=7=8", "intel.com/vf=8=8"
+
+
+@pytest.mark.parametrize(
+    ("pods", "kubelet", "resources", "label", "by_doctor", "by_cleanup"),
+    [
+        pytest.param((), "v1.34.3", f"{VFS} {GPUS}", GPU_LABEL, "sriov,nvidia", "sriov,nvidia", id="removed"),
+        pytest.param((*ONE, CRASHING), "v1.31.4", GPUS, "zone", "nvidia", "nvidia", id="crash loop"),
+        pytest.param(ONE, "v1.36.8", "intel.com/vf=0=8", CPU_LABEL, "sriov", "sriov", id="devices are gone"),
+        pytest.param(ONE, "v1.36.8", VFS, CPU_LABEL, "sriov", "sriov", id="one pod is gone"),
+        pytest.param((), "v1.34.3", GPUS, ENABLED, "", "nvidia", id="without fit labels"),
+        pytest.param((*TWO, CRASHING), "v1.34.3", GPUS, GPU_LABEL, "", "after 0.6.0", id="one of two runs"),
+        pytest.param((), "v1.37.2", f"{VFS} {GPUS}", GPU_LABEL, "", "after 0.6.0", id="new kubelet"),
+        pytest.param((), "v1.37.2", VFS, CPU_LABEL, "", "", id="new kubelet with VFs"),
+        pytest.param((), "v1.34.3", "amd.com/gpu=8=8", CPU_LABEL, "", "", id="never attached"),
+        pytest.param((), "v1.34.3", GPUS, "zone", "", "", id="never installed"),
+    ],
+)
+def test_plugins_with_devices_are_left_to_the_user(
+    plugin, pods, kubelet, resources, label, by_doctor, by_cleanup
+):
+    """The last two arguments are the vendors in the printed command."""
+    line = f"worker-2|{kubelet}| cpu=8=8 numaplace.io/numa=1k=1k {resources} | {label} \n"
+    said = {"resources": (line, "", 0), "np-1": ("fine\n", "", 0), "np-2": ("fine\n", "", 0)}
+    plugin.site(pods, said=said, plugins=[f'worker-2|gpu/plugin|{KUBELET}|"{KUBELET}"|'])
+    for command, expected in {("doctor", "--all-nodes"): by_doctor, ("cleanup",): by_cleanup}.items():
+        printed, vendors = plugin(*command).err, expected.replace("after 0.6.0", "nvidia")
+        assert set(re.findall(r"restart-plugins worker-2 --vendor (\S+)", printed)) == set(vendors.split())
+        assert ("0.6.0 has run" in printed, FORGETS in printed) == ("0.6.0" in expected, "nvidia" in vendors)
+    assert not plugin.calls("delete")
 
 
 def test_doctor_collects_labels_and_policies(plugin):

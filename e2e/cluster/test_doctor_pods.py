@@ -1,0 +1,136 @@
+"""The example files on a restrictive cluster, and the causes that ``kubectl numaplace doctor`` prints.
+
+The control plane limits the critical priority classes as GKE does, and its only Node has no kubelet.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+
+import pytest
+from cluster.builds import built
+from cluster.controlplane import control_plane
+from cluster.helm import Helm
+from cluster.shell import REPOSITORY
+from harness.waiters import until
+
+PODS = "/api/v1/namespaces/numaplace/pods"
+NODE = "/api/v1/nodes/n1"
+INSTALL = "helm install numaplace charts/numaplace -n numaplace --values docs/examples/values.yaml"
+CRITICAL = ["system-node-critical", "system-cluster-critical"]
+GPU_TAINTS = {"nvidia.com/gpu": "present", "sku": "gpu"}
+PROBLEM = "pods of numaplace are not running"
+
+
+class Cluster:
+    def __init__(self, plane, directory):
+        self.api = plane.api
+        helm = Helm(
+            built("helm"), plane.kubeconfig("admin"), directory, release="numaplace", namespace="numaplace"
+        )
+        (directory / "helm").symlink_to(helm.binary)
+        path = f"{directory}:{built('kubectl').parent}:{REPOSITORY / 'kubectl-plugin'}:{helm.env['PATH']}"
+        self._env = helm.env | {"PATH": path}
+
+    def run(self, command, *, code=0):
+        done = subprocess.run(
+            command.split(), cwd=REPOSITORY, env=self._env, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stderr
+        return done.stderr
+
+    def doctor_says(self, *texts):
+        def doctor():
+            return self.run("kubectl numaplace doctor --all-nodes", code=1)
+
+        def complete():
+            said = doctor()
+            return all(text in said for text in texts) and said
+
+        print(said := until(complete, f"doctor to say {texts}", limit_seconds=90, detail=doctor))
+        return said
+
+    def set_node(self, taints, *, cpu="8"):
+        resources = {"cpu": cpu, "memory": "16Gi", "pods": "110", "nvidia.com/gpu": "8"}
+        status = {"capacity": resources, "allocatable": resources, "nodeInfo": {"kubeletVersion": "v1.34.3"}}
+        self.api.patch(f"{NODE}/status", {"status": status})
+        listed = [{"key": key, "value": value, "effect": "NoSchedule"} for key, value in taints.items()]
+        self.api.patch(NODE, {"spec": {"taints": listed}})
+
+    def wait_until_bound(self, count):
+        def nodes():
+            return [one["spec"].get("nodeName") for one in self.api.items("/api/v1/pods")]
+
+        until(lambda: nodes() == ["n1"] * count, f"{count} bound pods", limit_seconds=120, detail=nodes)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    version = "apiserver.config.k8s.io/v1"
+    scope = {"scopeName": "PriorityClass", "operator": "In", "values": CRITICAL}
+    limited = [{"resource": "pods", "matchScopes": [scope]}]
+    quota = {"apiVersion": version, "kind": "ResourceQuotaConfiguration", "limitedResources": limited}
+    plugins = [{"name": "ResourceQuota", "configuration": quota}]
+    file = tmp_path / "admission.json"
+    file.write_text(json.dumps({"apiVersion": version, "kind": "AdmissionConfiguration", "plugins": plugins}))
+    with control_plane(
+        built("controlplane"),
+        built("etcd"),
+        built("scratch") / tmp_path.name,
+        nodes=(),
+        server_flags={"admission_control_config_file": file},
+        controller_flags={"controllers": "*,-node-lifecycle-controller"},
+    ) as plane:
+        labels = {"numaplace.io/enabled": "true", "kubernetes.io/os": "linux", "kubernetes.io/hostname": "n1"}
+        plane.api.create("/api/v1/nodes", {"metadata": {"name": "n1", "labels": labels}})
+        yield Cluster(plane, tmp_path / "helm")
+
+
+def test_the_example_namespace_lets_pods_be_created(cluster):
+    cluster.set_node(GPU_TAINTS)
+    cluster.run(f"{INSTALL} --create-namespace")
+    said = cluster.doctor_says(
+        "DaemonSet numaplace/numaplace cannot create pods",
+        "Deployment numaplace/numaplace-gate cannot create pods",
+        "insufficient quota to match these scopes",
+        "namespace.yaml",
+    )
+    assert "kubectl label node" not in said
+    cluster.run("kubectl label namespace numaplace pod-security.kubernetes.io/enforce=baseline")
+    cluster.doctor_says("violates PodSecurity")
+
+    cluster.run("kubectl apply -f docs/examples/namespace.yaml")
+    cluster.run("kubectl apply -f docs/examples/test-pod.yaml")
+    cluster.wait_until_bound(4)
+    assert PROBLEM not in cluster.doctor_says("the daemon of node n1 is not running")
+
+
+def test_pods_that_cannot_be_scheduled_or_started(cluster):
+    cluster.set_node({"example.com/team": "a"}, cpu="100m")
+    cluster.run("kubectl apply -f docs/examples/namespace.yaml")
+    cluster.run(INSTALL)
+    cluster.doctor_says(
+        "node n1: pod numaplace/", "Insufficient cpu", "untolerated taint", "gate.tolerations"
+    )
+
+    cluster.set_node(GPU_TAINTS)
+    cluster.wait_until_bound(3)
+    (daemon,) = (
+        one["metadata"]["name"] for one in cluster.api.items(PODS) if "gate" not in one["metadata"]["name"]
+    )
+
+    def set_container(state):
+        container = {"name": "numaplace", "image": "x", "ready": False, "restartCount": 1, "state": state}
+        cluster.api.patch(
+            f"{PODS}/{daemon}/status", {"status": {"phase": "Running", "containerStatuses": [container]}}
+        )
+
+    restart = "kubectl numaplace restart-plugins n1 --vendor nvidia"
+    set_container({"running": {"startedAt": "2026-01-01T00:00:00Z"}})
+    assert restart not in cluster.doctor_says("is not Ready")
+    set_container({"waiting": {"reason": "ImagePullBackOff", "message": 'Back-off pulling image "x"'}})
+    cluster.doctor_says("cannot start (ImagePullBackOff)", 'pulling image "x"', "no daemon runs", restart)
+    print(said := cluster.run("kubectl numaplace cleanup"))
+    assert "no daemon runs" in said
+    assert restart in said
