@@ -11,6 +11,7 @@ import yaml
 from cluster.anycluster import IMAGE
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.manual import Section, add_values, wait_until_attached
+from cluster.shell import REPOSITORY
 from cluster.testsite import merged
 from harness.flows import run_one_by_one
 from harness.hardware import NVIDIA, VF
@@ -24,6 +25,7 @@ FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"
 LEGACY_LABEL = "free.nvidia.com.numaplace.io/gpu"
 CONNECTED = "connected to a vendor's device plugin"
+QUICKSTART = "docs/quickstart.md"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(900)
@@ -54,15 +56,14 @@ def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
     plugins = fresh.plugin_containers(GPU_OPERATOR)
     readme = Section(fresh, "README.md", "Install")
     assert len(readme) <= 5
-    assert "WARNING" not in readme.run("helm install")
+    assert "WARNING" not in readme.run()
     # A reader waits for nothing but Helm.
-    readme.run()
+    check = Section(fresh, "README.md", "Verify it")
+    assert re.search(HEALTHY, check.run("doctor"))
+    check.run("kubectl wait")
     until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
     assert "nodeAffinity" in fresh.site.api.get(f"{PODS}/numaplace-try")["spec"]["affinity"]
-    usage = Section(fresh, "README.md", "Use it")
-    assert re.search(HEALTHY, usage.run("doctor"))
-    assert "default/numaplace-try" in usage.run("inspect")
-    usage.run()
+    check.run()
     assert LEGACY_LABEL not in until(lambda: fresh.fit_labels()[0], "the fit labels")
     held, daemon = node.held()["numaplace-try"], node.daemon_pod()
 
@@ -82,6 +83,36 @@ def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
     remove(fresh, "README.md")
     fresh.run(node, {NVIDIA: 1})
     assert fresh.plugin_containers(GPU_OPERATOR) == plugins
+
+
+def test_the_readmes_quickstart_shows_a_gain(fresh: Fresh) -> None:
+    split = "Split over NUMA nodes: default/large-example"
+    assert split in (REPOSITORY / QUICKSTART).read_text()
+
+    def follow(heading: str) -> str:
+        return Section(fresh, QUICKSTART, heading).run()
+
+    fresh.deploy(GPU_OPERATOR)
+    follow("Before you begin")
+    follow("Observe")
+    # In one of 35 attempts, four random GPUs are those of one NUMA node.
+    for _ in range(4):
+        if split in follow("Run the pods"):
+            break
+        follow("Clean up")
+    else:
+        pytest.fail("the large pod is not split without numaplace")
+    until(lambda: "large-example" in fresh.shell("kubectl numaplace report").out, "the daemon's next poll")
+    assert "Split containers: about 0 with it" in follow("Estimate the gain")
+
+    follow("Pack")
+    assert "Split over NUMA nodes" not in follow("Run the pods")
+    assert len(fresh.numa_nodes("large-example")) == 1
+    for pod in ("small-example-2", "large-example"):
+        until(lambda pod=pod: fresh.site.node.event(pod, "NUMAPlaced"), "the Event")
+    follow("See the difference")
+    follow("Clean up")
+    remove(fresh, "README.md")
 
 
 def test_doctor_names_the_node_on_which_a_rollout_evicts_a_pod(fresh: Fresh) -> None:

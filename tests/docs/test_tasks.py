@@ -1,4 +1,4 @@
-"""Each task page leads from prerequisites through commands and their output to the removal."""
+"""The pages to start with use plain words, and a cluster test follows each walkthrough."""
 
 from __future__ import annotations
 
@@ -9,24 +9,24 @@ import pytest
 from doc_commands import excerpts, shows
 
 ROOT = Path(__file__).resolve().parents[2]
-_ROLES = (ROOT / "docs/README.md").read_text()
-TASKS = re.findall(r"\]\(([\w-]+\.md)", _ROLES.partition("| Administrator")[2].partition("| Developer")[0])
+START = ("README.md", "docs/quickstart.md", "docs/how-it-works.md", "docs/production.md")
+WALKTHROUGHS = ("quickstart.md", "kind.md", "upgrade.md", "gpudirect.md", "dpdk.md", "dra.md")
 
 
-def test_the_index_has_tasks() -> None:
-    assert "install.md" in TASKS
+@pytest.mark.parametrize("name", [*START, "docs/images/overview.svg"])
+def test_the_start_needs_no_term_of_another_setup(name: str) -> None:
+    assert re.findall(r"(?i)\b(?:redirect|turns?\b|steer|withh[eo]ld)", (ROOT / name).read_text()) == []
 
 
-@pytest.mark.parametrize("name", TASKS)
-def test_a_task_has_prerequisites_output_and_a_removal(name: str) -> None:
+@pytest.mark.parametrize("name", WALKTHROUGHS)
+def test_a_walkthrough_has_prerequisites_and_output(name: str) -> None:
     page = ROOT / "docs" / name
-    headings = re.findall(r"^## (.+)$", page.read_text(), re.MULTILINE)
-    assert (headings[0], headings[-1]) == ("Before you begin", "Remove")
+    assert re.findall(r"^## (.+)$", page.read_text(), re.MULTILINE)[0] == "Before you begin"
     assert any(excerpt for _, excerpt in excerpts(page))
 
 
-@pytest.mark.parametrize("name", TASKS)
-def test_a_cluster_test_follows_the_task(name: str) -> None:
+@pytest.mark.parametrize("name", WALKTHROUGHS)
+def test_a_cluster_test_follows_the_walkthrough(name: str) -> None:
     tests = ("test_guide.py", "test_quickstart.py")
     assert any(f'"docs/{name}"' in (ROOT / "e2e/cluster" / test).read_text() for test in tests)
 
