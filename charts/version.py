@@ -18,7 +18,6 @@ _PREFIXES = {
     "kubectl-plugin/kubectl-numaplace": r"^VERSION=",
     "Dockerfile": rf"^ARG VERSION=|{_IMAGE}",
     "README.md": _IMAGE,
-    "docs/install.md": _IMAGE,
     "docs/examples/daemonset.yaml": _IMAGE,
     "tests/cases/docs/commands.yaml": _IMAGE,
 }

@@ -125,7 +125,7 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     fresh.run(node, {NVIDIA: 1, VF: 1})
     restart = f"kubectl numaplace restart-plugins {node.name} --vendor sriov,nvidia"
     assert restart in fresh.shell("kubectl numaplace doctor --all-nodes").err
-    Section(fresh, "docs/upgrade.md", "Remove").run("--for=delete")
+    Section(fresh, "README.md", "Remove").run("--for=delete")
     print(said := fresh.shell("kubectl numaplace cleanup").err)
     assert restart in said
     assert fresh.plugin_containers(*OPERATORS) == plugins

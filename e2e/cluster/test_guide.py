@@ -80,7 +80,7 @@ def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
     page.run()
     assert node.held()["numaplace-try"] == held
 
-    remove(fresh, "README.md")
+    remove(fresh)
     fresh.run(node, {NVIDIA: 1})
     assert fresh.plugin_containers(GPU_OPERATOR) == plugins
 
@@ -112,7 +112,7 @@ def test_the_readmes_quickstart_shows_a_gain(fresh: Fresh) -> None:
         until(lambda pod=pod: fresh.site.node.event(pod, "NUMAPlaced"), "the Event")
     follow("See the difference")
     follow("Clean up")
-    remove(fresh, "README.md")
+    remove(fresh)
 
 
 def test_doctor_names_the_node_on_which_a_rollout_evicts_a_pod(fresh: Fresh) -> None:
@@ -136,7 +136,7 @@ def test_doctor_names_the_node_on_which_a_rollout_evicts_a_pod(fresh: Fresh) -> 
     fresh.shell("kubectl -n numaplace rollout status ds/numaplace")
     left = [pod["metadata"] for pod in api.items(PODS)]
     assert [one["name"] for one in left if "deletionTimestamp" not in one] == [f"job-{nodes[1].name}"]
-    remove(fresh, "docs/upgrade.md")
+    remove(fresh)
 
 
 def findings(fresh: Fresh) -> dict[str, dict[str, dict[str, str]]]:
@@ -184,7 +184,7 @@ def test_the_command_of_assess_delivers_the_estimate_on_mixed_kubelets(fresh: Fr
     plugins = fresh.plugin_containers(*operators)
     fresh.shell(f"kubectl label node {old.name} numaplace.io/enabled=true")
     prepare(fresh)
-    Section(fresh, "docs/install.md", "Observe first").run("helm install")
+    Section(fresh, QUICKSTART, "Observe").run()
 
     groups = assessed(fresh, containers=len(sizes))
     assessment = fresh.shell("kubectl numaplace assess").out
@@ -271,9 +271,9 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     running, large = fresh.run(node, {NVIDIA: 1}, {NVIDIA: 4})
     held, sockets = node.held()[running], sorted(node.sockets())
     prepare(fresh)
-    careful = Section(fresh, "docs/install.md", "Observe first")
+    Section(fresh, QUICKSTART, "Observe").run()
 
-    assessment = careful.run("assess")
+    assessment = Section(fresh, QUICKSTART, "Estimate the gain").run()
     assert sorted(node.sockets()) == sockets
     figures = fresh.shell("kubectl numaplace assess --verbose").out
     assert "Topology Manager policy none" in figures
@@ -281,7 +281,7 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     ((alone, packed),) = re.findall(r"^SPLIT CONTAINERS +\S+ +(\S+) +(\S+)", figures, re.MULTILINE)
     assert float(alone) >= float(packed) == 0
     run_printed_command(fresh, assessment)
-    careful.run()
+    Section(fresh, "docs/upgrade.md", "Before you begin").run()
     advised = values_in_effect(fresh)
     wait_until_attached(fresh, GPU_OPERATOR, SRIOV_OPERATOR)
     Section(fresh, "docs/upgrade.md", "Upgrade").run("helm upgrade")
@@ -292,14 +292,14 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     assert '"pack" is already active.' in again
     assert "helm upgrade" not in again
 
-    guide = Section(fresh, "docs/install.md", "Verify it")
+    guide = Section(fresh, "README.md", "Verify it")
     assert "warning" not in guide.run("doctor")
 
     guide.run("kubectl wait")
     until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
     assert "most-allocated" in guide.run("describe")
-    assert "default/numaplace-try" in guide.run("inspect")
-    assert guide.run("report").startswith("0 containers")
+    assert "default/numaplace-try" in fresh.shell(f"kubectl numaplace inspect {node.name}").out
+    assert fresh.shell("kubectl numaplace report").out.startswith("0 containers")
     home = fresh.numa_nodes(running)
     pods = ["numaplace-try", *fresh.run(node, {NVIDIA: 1, VF: 2}, {NVIDIA: 4, VF: 4}, {NVIDIA: 1, VF: 2})]
     assert [fresh.numa_nodes(pod) for pod in pods] == [home, home, {0, 1} - home, home]
@@ -308,23 +308,23 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     fresh.run(fresh.site.other, {NVIDIA: 1, VF: 1})
 
     Section(fresh, "docs/gpudirect.md", "Set it up").run()
-    remove(fresh, "docs/install.md")
+    remove(fresh)
 
 
-def remove(fresh: Fresh, document: str) -> None:
-    """Follow the page's "Remove": the daemon stops, and the vendors' plugins serve alone."""
-    Section(fresh, document, "Remove").run()
+def remove(fresh: Fresh) -> None:
+    """Follow the README's "Remove": the daemon stops, and the vendors' plugins serve alone."""
+    Section(fresh, "README.md", "Remove").run()
     until(lambda: not fresh.site.node.daemon_pods(), "the daemon to be gone")
     assert not any(fresh.fit_labels())
 
 
 def prepare(fresh: Fresh) -> None:
-    """Run the guide's commands before its ``helm install``. They label the first node."""
-    Section(fresh, "docs/install.md", "With Helm").run("install -m")
+    """Run the quickstart's commands before its ``helm install``. They label the first node."""
+    Section(fresh, QUICKSTART, "Before you begin").run()
 
 
 def install(fresh: Fresh, values: Mapping[str, object]) -> None:
-    guide = Section(fresh, "docs/install.md", "With Helm")
+    guide = Section(fresh, "README.md", "Install")
     guide.run("install -m")
     add_values(fresh, values)
     guide.run()
@@ -333,21 +333,14 @@ def install(fresh: Fresh, values: Mapping[str, object]) -> None:
 def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     fresh.deploy(GPU_OPERATOR)
     (running,) = fresh.run(fresh.site.node, {NVIDIA: 1})
-    install(fresh, {"goal": "observe"})
-    page = Section(fresh, "docs/gpu-operator.md", "Set it up")
-    (values,) = page.yaml
-    assert values.keys() == {"goal"}
-    add_values(fresh, values)
-    page.run("rollout status")
-    wait_until_attached(fresh, GPU_OPERATOR)
-    assert re.search(HEALTHY, page.run())
+    (values,) = Section(fresh, "docs/gpu-operator.md", "Run beside NVIDIA's GPU operator").yaml
+    fresh.shell(f"kubectl label node {fresh.site.node.name} nvidia.com/gpu.present=true")
+    install(fresh, values)
+    assert re.search(HEALTHY, Section(fresh, "README.md", "Verify it").run("doctor"))
     assert_gpus_are_packed(fresh, running)
-    check = Section(fresh, "docs/gpu-operator.md", "Verify it")
     fresh.shell(f"kubectl delete pod {running}")
-    check.run("kubectl wait")
-    until(lambda: fresh.site.node.event("numaplace-try", "NUMAPlaced"), "the Event")
-    check.run()
-    remove(fresh, "docs/gpu-operator.md")
+    remove(fresh)
+    fresh.shell("kubectl label nodes --all nvidia.com/gpu.present-")
     fresh.run(fresh.site.node, {NVIDIA: 1})
 
 
@@ -362,7 +355,7 @@ def test_a_rollback_from_a_goal_to_observing(fresh: Fresh) -> None:
     page.run("rollout status")
     wait_until_attached(fresh, GPU_OPERATOR)
     page.run()
-    remove(fresh, "docs/upgrade.md")
+    remove(fresh)
     assert node.held()[running] == before
     fresh.run(node, {NVIDIA: 1})
 
@@ -386,7 +379,7 @@ def test_cpus_follow_the_devices_of_a_dra_driver(fresh: Fresh) -> None:
         wait_until_attached(fresh)
         until(lambda: "claims-followed" in fresh.shell(FINDINGS).out, "the daemon to read the slice")
         page.run()
-        remove(fresh, "docs/dra.md")
+        remove(fresh)
     finally:
         fresh.site.api.delete(f"{slices}/gpus")
 
@@ -447,7 +440,7 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     cause = until(lambda: node.event("rejected", "NUMARejected"), "the cause")
     print(denial["message"], cause["message"], sep="\n")
     assert f"It would be admitted with {VF}: 6" in cause["message"]
-    remove(fresh, "docs/dpdk.md")
+    remove(fresh)
     until(lambda: not marked(fresh, Pod.of("probe", {VF: 1})), "new pods to get no marker")
 
 

@@ -29,8 +29,8 @@ def test_json(run, sysfs):
 
 
 def test_the_page_names_every_json_key():
-    page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
-    section = page.partition("## `numaplace inspect`")[2].partition("\n## ")[0]
+    page = (Path(__file__).parents[2] / "docs/internals/json.md").read_text()
+    section = page.partition("## `inspect`")[2].partition("\n## ")[0]
     keys = set(re.findall(r'"(\w+)":', json.dumps(EXPECTED_JSON))) - {"apiVersion"}
     assert keys <= set(re.findall(r"`(\w+)(?:\[\])?`", section))
 

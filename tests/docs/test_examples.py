@@ -137,6 +137,19 @@ def test_relative_links_lead_somewhere(document: Path) -> None:
     assert not broken
 
 
+def test_anchors_that_messages_and_values_name_exist() -> None:
+    patterns = (
+        "plugin/**/*.py",
+        "charts/numaplace/templates/*.*",
+        "charts/*/values.yaml",
+        "tests/cases/released/*/values.yaml",
+    )
+    text = "".join(file.read_text() for pattern in patterns for file in ROOT.glob(pattern))
+    named = set(re.findall(r"(docs/[\w/-]+\.md)#([\w-]+)", text))
+    assert named
+    assert [(page, anchor) for page, anchor in named if anchor not in anchors(ROOT / page)] == []
+
+
 def kep_rows() -> Iterator[str]:
     cases = json.loads((ROOT / "tests/cases/topology_manager/kep6007.json").read_text())
     for example in cases["examples"]:

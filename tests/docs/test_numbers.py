@@ -10,7 +10,7 @@ README = " ".join((DOCS.parent / "README.md").read_text().split())
 
 
 def section(heading: str) -> str:
-    return (DOCS / "fragmentation.md").read_text().partition(f"\n## {heading}")[2].partition("\n## ")[0]
+    return (DOCS / "internals/results.md").read_text().partition(f"\n## {heading}")[2].partition("\n## ")[0]
 
 
 def rows(text: str, name: str) -> list[list[float]]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from numaplace.core.placement.preference import Criterion
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/strategies.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/internals/placement.md"
 
 
 def test_the_table_has_each_criterion_in_its_place() -> None:

@@ -34,7 +34,8 @@ def first_cells(heading: str, page: str = PAGE) -> set[str]:
 
 
 def test_every_reason_is_explained() -> None:
-    items = re.findall(r"^- (`.*?`):", section("Reasons for not steering"), re.MULTILINE)
+    internals = (DOCS / "internals/gate.md").read_text()
+    items = re.findall(r"^- (`.*?`):", section("Harmless reasons for not steering", internals), re.MULTILINE)
     harmless = set(re.findall(r"`([^`]+)`", " ".join(items)))
     assert first_cells("Reasons for not steering") | harmless == {reason.value for reason in Reason}
 

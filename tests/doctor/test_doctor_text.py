@@ -9,7 +9,7 @@ from numaplace.cli.diagnosis import WIDTH, as_document, as_text
 from numaplace.doctor.checks.table import CHECKS
 from numaplace.doctor.findings import Finding, Level
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "docs/cli.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/internals/commands.md"
 FINDINGS = (
     Finding(Level.OK, "numa-nodes-found", "two nodes", "read somewhere", check="numa"),
     Finding(

@@ -164,9 +164,7 @@
 - {command: kubectl -n sriov-network-operator get configmap device-plugin-config -o yaml | numaplace config convert --resource-prefix numaplace.example.com -, test: "e2e/operators/test_sriov_operator.py::test_its_configuration_can_be_converted"}
 - {command: "PATH=/usr/local/nvidia/toolkit:$PATH nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml --driver-root=/run/nvidia/driver", not run: "It needs NVIDIA's driver: docs/operators.md says how it was tried."}
 
-- {command: kubectl delete pod numaplace-try, test: e2e/cluster/test_guide.py}
 - {command: kubectl delete pod numaplace-try --ignore-not-found, test: e2e/cluster/test_guide.py}
-- {command: kubectl label namespace default numaplace.io/inject-marker-, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace doctor --node worker-1 --verbose, test: e2e/cluster/test_guide.py}
 - {command: kubectl numaplace topology worker-1, test: e2e/cluster/test_guide.py}
 
