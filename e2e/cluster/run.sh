@@ -32,6 +32,7 @@ declare -A needs=(
     [test_doctor_pods.py]="etcd controlplane helm"
     [test_dra.py]=$gated
     [test_fit_labels.py]=$gated
+    [test_fit_services.py]=$gated
     [test_fit_waves.py]=$gated
     [test_fit_workloads.py]=$gated
     [test_gate.py]=$gated
