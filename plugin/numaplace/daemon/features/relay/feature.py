@@ -31,6 +31,7 @@ class RelayFeature(Feature):
         super().__init__(services)
         self.relay = relay
         self._bridges = BridgeLearner(services)
+        self._once_attached: set[ResourceName] = set()
         services.probe.notify(relay.attacher.wake)
 
     def acting_tasks(self) -> Tasks:
@@ -38,6 +39,9 @@ class RelayFeature(Feature):
 
     def after_list(self, state: NodeState) -> None:
         self._bridges.after_list()
+
+    def after_registration(self, *, kubelet_restarted: bool) -> None:
+        self._once_attached.update(self.services.resources.attached)
 
     def endpoints(self) -> Mapping[str, Endpoint]:
         clock = self.services.clock
@@ -60,7 +64,10 @@ class RelayFeature(Feature):
             return ""
         if self.services.state.now.observation is None:
             return "the kubelet's devices are not known yet"
-        pending = self._pending()
+        # The last List can still show the devices of a plugin that has exited.
+        plugins = (one.attached for one in self.relay.resources.values() if one.attached)
+        left = self._once_attached - {plugin.name for plugin in plugins if not plugin.front.ended}
+        pending = self._pending() - left
         return f"not attached to the plugin of {listed(sorted(pending))} yet" if pending else ""
 
     def not_chosen(self) -> Mapping[ResourceName, str]:
