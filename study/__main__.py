@@ -1,4 +1,4 @@
-"""Simulates how strategies fragment a node: ``python -m study``. The results: docs/fragmentation.md."""
+"""Simulates how strategies fragment a node: ``python -m study``. See docs/internals/results.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Simulates the fit labels in clusters: ``python -m study.clusters``. The results: docs/fragmentation.md."""
+"""Simulates the fit labels in clusters: ``python -m study.clusters``. See docs/internals/results.md."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Simulates clusters with NVLink bridges, unequal NUMA nodes, and sockets: ``python -m study.layouts``.
 
-The results: docs/fragmentation.md.
+See docs/internals/results.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Simulates GPUs that are linked in pairs: ``python -m study.links``. Results: docs/fragmentation.md."""
+"""Simulates GPUs that are linked in pairs: ``python -m study.links``. See docs/internals/results.md."""
 
 from __future__ import annotations
 

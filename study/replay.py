@@ -40,7 +40,7 @@ class Replay:
 
 
 def setups(nodes: int) -> dict[str, Setup]:
-    """Return the rows by title. docs/fragmentation.md says which clusters each one stands for."""
+    """Return the rows by title. docs/internals/results.md says which clusters each one stands for."""
     nvidia = Setup(_WORLD, nodes, Scoring.DEFAULT, NVIDIA)
     jobs = Setup(_WORLD, nodes, Scoring.DEFAULT, PACK, labels=True)
     return {

@@ -1,4 +1,4 @@
-"""Simulates GPUs with NICs on real servers: ``python -m study.servers``. Results: docs/fragmentation.md."""
+"""Simulates GPUs with NICs on real servers: ``python -m study.servers``. See docs/internals/results.md."""
 
 from __future__ import annotations
 

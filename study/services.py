@@ -1,4 +1,4 @@
-"""Replays recorded services beside Jobs: ``python -m study.services``. The results: docs/fragmentation.md."""
+"""Replays recorded services beside Jobs: ``python -m study.services``. See docs/internals/results.md."""
 
 from __future__ import annotations
 

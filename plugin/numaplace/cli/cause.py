@@ -20,7 +20,7 @@ def cause_lines(cause: Cause) -> list[str]:
 
 
 def cause_document(cause: Cause) -> dict[str, Any]:
-    """Return the keys that ``docs/cli.md`` describes."""
+    """Return the keys that ``docs/internals/json.md`` describes."""
     rejection = cause.rejection
     return {
         "admitted": None if cause.prediction is None else cause.admitted,

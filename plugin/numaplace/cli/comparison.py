@@ -130,7 +130,7 @@ def _summary(found: Sequence[Compared], *, colour: bool) -> str:
 
 
 def comparison_document(found: Sequence[Compared], *, seed: int, now: Measures | None) -> Mapping[str, Any]:
-    """Return the document; its keys are described in ``docs/simulate.md``."""
+    """Return the document; its keys are in ``docs/internals/json.md``."""
     return {"settings": [dict(_setting(one, seed)) for one in found], "now": now and measures_document(now)}
 
 

@@ -17,7 +17,7 @@ _MARGIN = max(map(len, Level)) + 2
 
 
 def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys and order are described in ``docs/cli.md``."""
+    """Return the document of ``-o json``; its keys and order are in ``docs/internals/json.md``."""
     return {
         "findings": [
             {

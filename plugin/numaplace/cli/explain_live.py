@@ -158,7 +158,7 @@ def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
 
 
 def live_document(found: LivePod) -> dict[str, Any]:
-    """Return the keys that ``docs/cli.md`` describes; the last is an iterator."""
+    """Return the keys that ``docs/internals/json.md`` describes; the last is an iterator."""
     workload, record = found.workload, found.record or RejectedPod("")
     return {
         "kind": workload.kind,

@@ -40,7 +40,7 @@ RULES = {
 
 
 def as_document(explanation: Explanation) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys are described in ``docs/simulate.md``."""
+    """Return the document of ``-o json``; its keys are in ``docs/internals/json.md``."""
     return {
         **step_document(explanation.created),
         "policy": str(explanation.policy),

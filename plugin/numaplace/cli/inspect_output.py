@@ -54,7 +54,7 @@ class DaemonDetails:
 
 
 def as_document(snapshot: Snapshot, daemon: DaemonDetails) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys and order are described in ``docs/cli.md``."""
+    """Return the document of ``-o json``; its keys and order are in ``docs/internals/json.md``."""
     machine = snapshot.topology
     unlocated = [
         {"namespace": key[0], "name": key[1], "reason": why} for key, why in sorted(daemon.unlocated.items())

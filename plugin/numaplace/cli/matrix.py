@@ -59,7 +59,7 @@ def matrix_of(devices: Iterable[PciDevices], topology: NumaTopology) -> Matrix:
 
 
 def as_document(matrix: Matrix) -> dict[str, Any]:
-    """Return the document of ``-o json``; its keys are described in ``docs/cli.md``."""
+    """Return the document of ``-o json``; its keys are in ``docs/internals/json.md``."""
     return {
         "devices": [
             {

@@ -71,11 +71,9 @@ class BestChoice:
                 continue
             gains = {name for name in costs if theirs[name] < costs[name]}
             if not leading.has_preference:
-                gains.discard(
-                    LINKS
-                )  # strategies.md: without a plugin's choice, links come after the strategy
+                gains.discard(LINKS)  # placement.md: without a plugin's choice, links come after the strategy
             if not _compute_nodes(holding) <= _numa_nodes(leading, ids).keys():
-                gains.discard(SOCKETS)  # strategies.md: the CPUs and the memory come first
+                gains.discard(SOCKETS)  # placement.md: the CPUs and the memory come first
             if gains and self._may_replace(leading, chosen, ids, offer=offer):
                 cards = " ".join(_cards(leading, ids))
                 yield f"{cards} would have fewer {', '.join(sorted(gains))}"
@@ -85,7 +83,7 @@ class BestChoice:
         free = [id_ for id_ in pool.devices if id_ not in taken]
         if not self._aligns:
             return free
-        # strategies.md: "An aligning policy chooses the NUMA nodes before numaplace is called"
+        # placement.md: "An aligning policy chooses the NUMA nodes before numaplace is called"
         nodes = _numa_nodes(pool, chosen)
         if len(nodes) > 1 and not pool.is_gpu:
             return chosen  # The kubelet may have taken all NICs of its NUMA nodes without a call.
@@ -98,11 +96,11 @@ class BestChoice:
         if self._aligns and _numa_nodes(pool, ids) != _numa_nodes(pool, chosen):
             return False
         if pool.has_shares:
-            return False  # relay.md: "the least busy cards"
+            return False  # internals/relay.md: "the least busy cards"
         if not pool.has_preference or len(ids) == 1 or pool.has_hives:
             return True
         if not self._packs and any(one.bridge is not None for one in pool.devices.values()):
-            return False  # strategies.md: under spread, "NVLinks are left to the plugin"
+            return False  # placement.md: under spread, "NVLinks are left to the plugin"
         # relay.md: numaplace decides "between devices that are equally good for the plugin"
         others = [id_ for id_ in offer if id_ not in ids]
         return set(pool.choose(pool.devices, [*ids, *others], (), len(ids))) == set(ids)

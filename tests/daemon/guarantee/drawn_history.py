@@ -70,7 +70,7 @@ class History:
             return await self._admit(pod, simulate=simulate)
         fit = await self._node.fit(pod)
         if fit["aligns"] == "unknown":
-            # cli.md: "pinned memory on overlapping sets of NUMA nodes"
+            # commands.md: "pinned memory on overlapping sets of NUMA nodes"
             sets = {one.memory for _, outcome in self._node.running.values() for one in outcome.values()}
             assert any(one & other for one, other in combinations(sets, 2)), fit
             return await self._admit(pod)

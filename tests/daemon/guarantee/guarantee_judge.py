@@ -33,9 +33,9 @@ class Judge:
         """No pod is worse off than with the kubelet and the vendors' plugins alone."""
         costs = self._costs(pod, outcome)
         if steered:
-            del costs["GPUs without an NVLink"]  # concepts.md: "may have had better-linked GPUs"
+            del costs["GPUs without an NVLink"]  # steering.md: "may have had better-linked GPUs"
         if any(self._pools[name].is_rail for one in pod.containers for name in one.devices):
-            del costs["NUMA nodes"]  # concepts.md: "Its GPUs follow the rails", and not the CPUs
+            del costs["NUMA nodes"]  # production.md: "its GPUs follow the NICs", and not the CPUs
         if outcome and self._gpus.way == "direct" and self._requested_gpus(pod):
             return  # The GPUs are random. gpudirect.md: a VF follows "only if the GPU is allocated first"
         suspects, no_better = {name for name in costs if costs[name]}, Counter()
@@ -69,7 +69,7 @@ class Judge:
         """A container is aligned if ``fit`` or ``report`` said so without a caveat."""
         pairs = combinations(self._own_gpus(holding) if holding else (), 2)
         if any(a.bridge is not None and a.bridge == b.bridge and a.numa != b.numa for a, b in pairs):
-            return  # cli.md: "a linked pair that spans two NUMA nodes"
+            return  # commands.md: "a linked pair that spans two NUMA nodes"
         if holding is None or self.is_split(holding):
             yield f"{command} promised alignment"
 
@@ -115,7 +115,7 @@ class Judge:
                 costs["other users of its cards"] += sum(self._users[one.card] for one in gpus)
             for name, nics in self._devices(holding).items():
                 if name != self._gpus.name:
-                    # gpudirect.md counts "at most one per NIC"
+                    # placement.md counts "at most one per NIC"
                     near = sum(any(self._is_near(gpu, nic) for nic in nics) for gpu in gpus)
                     costs["GPUs without a near NIC"] += max(min(len(gpus), len(nics)) - near, 0)
         return costs

@@ -1,7 +1,7 @@
 """The order of preference among the devices that the kubelet offers.
 
 Each criterion only breaks the ties of those before it, and one that no choice meets is ignored. The table in
-docs/strategies.md has the same rows, and a worked example.
+docs/internals/placement.md has the same rows, and a worked example.
 
 A container's *leading* devices are its GPUs, else its NICs. They go through the whole list: ``together`` and
 the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices there, and

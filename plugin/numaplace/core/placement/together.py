@@ -46,7 +46,7 @@ def keep_together(
     Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
     devices. They can only end up beside the devices where enough of them are free. Memory also cannot where
     the kubelet takes it from several NUMA nodes together, and one of them is outside the mask.
-    docs/fragmentation.md has the effect.
+    docs/internals/results.md has the effect.
     """
     held, cpus = asker.held, asker.cpus
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})

@@ -1,6 +1,6 @@
 """Exclusive CPUs under the Topology Manager policy ``none``: beside the devices or not, and in scores.
 
-The numbers are in ``docs/fragmentation.md``, "VF pods".
+The numbers are in ``docs/internals/results.md``, "VF pods".
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from numaplace.simulate.simulator.run import Run
 
 
 def run_document(run: Run) -> dict[str, Any]:
-    """Return ``{"steps": [...], "node": {...}}``; the keys are described in ``docs/simulate.md``."""
+    """Return ``{"steps": [...], "node": {...}}``; the keys are in ``docs/internals/json.md``."""
     return {"steps": [step_document(step) for step in run.steps], "node": node_document(run.node)}
 
 
