@@ -11,7 +11,7 @@ from numaplace.doctor.findings import Finding
 _STALE = "the Node's fit labels are stale or missing, so the scheduler may misjudge this node"
 _READERS = (
     "they change with the node's pods. Where Node labels are copied to metrics, add a labeldrop of "
-    "'.*_numaplace_io_.*'. For MetalLB and the descheduler, see docs/scheduler.md"
+    "'.*_numaplace_io_.*'. For MetalLB and the descheduler, see docs/production.md"
 )
 
 
