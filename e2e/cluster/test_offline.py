@@ -117,12 +117,20 @@ def test_kind_mounts_the_numa_nodes_of_the_quickstart(folder: Path) -> None:
 def test_the_tutorial_runs_the_commands_of_its_page_until_one_fails(folder: Path) -> None:
     for name in ("docker", "kind", "kubectl"):
         stub(folder, name, _TELLS)
-    stub(folder, "helm", f'{_TELLS}[ "$1" != upgrade ]')
+    stub(folder, "helm", f'{_TELLS}[ "$1" != install ]')
     done = subprocess.run([_E2E / "kind/tutorial.sh"], input="", capture_output=True, text=True, check=False)
     told = (folder / "told/commands").read_text().splitlines()
     assert told[1] == "kind create cluster --config docs/examples/kind/cluster.yaml"
-    assert told[-2].startswith("helm upgrade ")
+    assert told[-2].startswith("helm install ")
     assert (done.returncode, told[-1]) == (1, "kind delete cluster --name numaplace")
+
+
+def test_the_tutorial_fails_without_the_output_of_its_page(folder: Path) -> None:
+    for name in ("docker", "kind", "kubectl", "helm"):
+        stub(folder, name, _TELLS)
+    done = subprocess.run([_E2E / "kind/tutorial.sh"], input="", capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert "'kubectl logs -l app=try' did not print" in done.stderr
 
 
 def test_the_tutorial_keeps_a_cluster_that_exists(folder: Path) -> None:

@@ -796,8 +796,9 @@ def test_rights_can_be_given_by_somebody_else(tmp_path: Path) -> None:
 
 
 def test_the_example_for_kind_shows_the_daemon_two_numa_nodes(tmp_path: Path) -> None:
-    values = yaml.safe_load((ROOT / "docs/examples/kind/values.yaml").read_text())
-    chart = render(values, tmp_path)
+    recommended = yaml.safe_load((ROOT / "docs/examples/values.yaml").read_text())
+    for_kind = yaml.safe_load((ROOT / "docs/examples/kind/values.yaml").read_text())
+    chart = render(recommended | for_kind, tmp_path)
     assert chart.mounts()["/host/sys/devices/system"]["name"] == "numa"
     cluster = yaml.safe_load((ROOT / "docs/examples/kind/cluster.yaml").read_text())
     (node,) = cluster["nodes"]

@@ -266,7 +266,13 @@ TOPICS = {
     "assess": "assess",
     "namespace": "pod-security",
 }
-DECLARED = yaml.safe_load((ROOT / "docs/examples/kind/values.yaml").read_text())
+DECLARED = {
+    "config": {
+        "strategy": "most-allocated",
+        "resources": [{"name": "example.com/widget", "declared": {"file": "/etc/numaplace/widgets.yaml"}}],
+    },
+    "declaredFiles": {"widgets.yaml": {"devices": [{"id": "widget-0", "numaNode": 0}]}},
+}
 UPGRADE = "--is-upgrade"
 
 

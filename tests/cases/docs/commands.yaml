@@ -73,7 +73,6 @@
 - {command: systemctl enable --now numaplace, not run: It needs systemd; tests/docs/test_examples.py parses the unit's command.}
 - {command: "curl http://localhost:9477/readyz", test: tests/daemon/test_daemon_http.py}
 
-- {command: kubectl create namespace numaplace, test: e2e/cluster/test_quickstart.py}
 - {command: cp docs/examples/values.yaml ., test: e2e/cluster/test_guide.py}
 - {command: kubectl apply -f docs/examples/namespace.yaml, test: e2e/cluster/test_guide.py}
 - {command: helm install numaplace charts/numaplace --namespace numaplace --values values.yaml --wait, test: e2e/cluster/test_guide.py}
@@ -145,16 +144,22 @@
 - {command: kind create cluster --config docs/examples/kind/cluster.yaml, test: "e2e/cluster/test_offline.py::test_kind_mounts_the_numa_nodes_of_the_quickstart"}
 - {command: "docker build -t numaplace:try .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
 - {command: "kind load docker-image numaplace:try --name numaplace", not run: It needs docker; the name is that of cluster.yaml.}
-- {command: helm install numaplace charts/numaplace --namespace numaplace --values docs/examples/kind/values.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
-- {command: kubectl apply -f docs/examples/kind/pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
-- {command: kubectl wait --for=condition=Ready --timeout=120s -f docs/examples/kind/pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
-- {command: kubectl delete -f docs/examples/kind/pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
-- {command: helm upgrade numaplace charts/numaplace -n numaplace --reuse-values --set config.strategy=least-allocated, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl create configmap gpu-plugin --from-file docs/examples/kind/gpu_plugin.py, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl apply -f docs/examples/kind/gpu-plugin.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl rollout status ds/gpu-plugin --timeout=5m, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl apply -f docs/examples/kind/small-pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl apply -f docs/examples/kind/large-pod.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl wait --for=condition=Ready --timeout=5m pod -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl logs -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: helm install numaplace charts/numaplace --namespace numaplace --wait --values docs/examples/values.yaml --values docs/examples/kind/values.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl delete pod -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl describe pod small-b, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl numaplace inspect numaplace-control-plane, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: 'export PATH="$PWD/kubectl-plugin:$PATH"', not run: It only changes the PATH of the shell.}
 - command: kubectl get noderesourcetopologies worker-1 -o yaml
   test: "e2e/cluster/test_scheduler.py::test_the_object_follows_the_node"
 - command: kubectl delete noderesourcetopologies -l app.kubernetes.io/managed-by=numaplace
   not run: The label is what tests/daemon/features/nrt/test_nrt_objects.py finds on the object.
-- {command: kubectl -n numaplace exec ds/numaplace -- numaplace inspect --config /etc/numaplace/config.yaml, test: "e2e/cluster/test_install.py"}
 - {command: kind delete cluster --name numaplace, not run: It deletes what the page has created.}
 - {command: kubectl label node worker-1 nvidia.com/gpu.deploy.device-plugin=false --overwrite, test: "e2e/operators/test_nvidia_operator.py::test_the_label_that_keeps_the_plugin_away_stays"}
 - {command: kubectl apply -f docs/examples/redirect-vendor-plugins.yaml, test: "e2e/operators/test_node_pool.py::test_the_policy_redirects_labelled_nodes_only"}
