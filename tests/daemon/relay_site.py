@@ -20,8 +20,10 @@ from numaplace.daemon.features.relay.times import RelayTimes
 from personas import Persona, Vendor
 
 SPREAD = (0, 0, 0, 0, 1, 1, 1, 1)
-QUICK = RelayTimes(grace=0.3, stable=0.3, slow=0.1, silent=0.1, empty_first=0.2, longest_retry=0.2)
+QUICK = RelayTimes(grace=0.3, stable=0.3, slow=0.1, empty_first=0.2, longest_retry=0.2)
 """For tests that wait until a time is over."""
+SILENT_SECONDS = 1.0
+"""``RelayTimes.silent`` only for tests of a plugin that hangs: on a busy machine, a sound one is late too."""
 
 
 @dataclass

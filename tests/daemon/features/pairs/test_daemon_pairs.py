@@ -65,6 +65,7 @@ async def test_four_pods_get_four_switches(four_switches: Site, strategy: str, o
 
 async def test_a_late_lookup_keeps_the_positions_of_discovered_devices(site: Site, monkeypatch) -> None:
     """The lookup is for the devices of the plugin that served the resource before."""
+    site.poll_seconds = 0.2
     discovered, lookups, find_places = threading.Event(), [], feature.classify
 
     def slowly(*arguments, **keywords):
@@ -127,6 +128,7 @@ async def located(served: Served, resource: str) -> None:
 async def test_the_vf_follows_a_gpu_of_a_plugin_that_registers_with_the_kubelet(four_switches: Site) -> None:
     """NVIDIA's plugin beside numaplace's VFs: its ids lead to the GPUs."""
     site = four_switches
+    site.poll_seconds = 0.2
     own = [one for one in site.document()["resources"] if one["name"] == VF]
     async with (
         Persona(NVIDIA, site.kubelet.device_plugins_dir, gpus_of(site)),
@@ -141,6 +143,7 @@ async def test_the_vf_follows_a_gpu_of_a_plugin_that_registers_with_the_kubelet(
 
 
 async def test_relayed_gpus_and_own_vfs_form_pairs(four_switches: Site) -> None:
+    four_switches.poll_seconds = 0.2
     async with relay_site(four_switches) as relay:
         own = [one for one in four_switches.document()["resources"] if one["name"] == VF]
         switches = dict(four_switches.truth)

@@ -15,7 +15,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from personas import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, Exit, Vendor
-from relay_site import QUICK, RelaySite, relay_site, settled, soon
+from relay_site import QUICK, SILENT_SECONDS, RelaySite, relay_site, settled, soon
 
 REPAIRED = "a vendor's device plugin sends devices that the kubelet would choke on"
 ALL = (NVIDIA, AMD, INTEL, SRIOV, SQUAT, SMARTER)
@@ -189,7 +189,7 @@ async def test_a_vendor_that_dies_in_the_middle_of_allocate_is_asked_again(relay
 
 
 async def test_a_stopped_vendor_holds_up_nobody_for_long(relay: RelaySite) -> None:
-    async with relay.serving(NVIDIA, SQUAT, relay_times=QUICK) as served:
+    async with relay.serving(NVIDIA, SQUAT, relay_times=replace(QUICK, silent=SILENT_SECONDS)) as served:
         stopped, other = await relay.vendor(NVIDIA), await relay.vendor(SQUAT)
         await relay.at_kubelet(NVIDIA.resource)
         await relay.at_kubelet(SQUAT.resource)

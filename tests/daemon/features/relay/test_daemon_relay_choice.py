@@ -10,7 +10,7 @@ from daemon_site import GPU, http_anywhere
 from numaplace.daemon.features.relay.times import RelayTimes
 from numaplace.util.errors import PeerError
 from personas import NVIDIA
-from relay_site import QUICK, relay_site, settled, soon
+from relay_site import QUICK, SILENT_SECONDS, relay_site, settled, soon
 
 LATE = "responds too late to GetPreferredAllocation"
 FAILS = "fails GetPreferredAllocation"
@@ -64,7 +64,7 @@ async def test_a_failed_call_is_reported_with_the_error_of_the_plugin(relay):
 
 
 async def test_a_plugin_that_hangs_is_not_asked(relay):
-    async with relay.serving(NVIDIA, relay_times=replace(QUICK, choice=600)):
+    async with relay.serving(NVIDIA, relay_times=replace(QUICK, silent=SILENT_SECONDS, choice=600)):
         plugin, resource, ids = await connected(relay)
         plugin.stop()
         with pytest.raises(PeerError) as late:
