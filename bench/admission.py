@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 
@@ -27,6 +28,13 @@ ROWS = {
     "kubelet_8": ("the kubelet's CPU time for an admission on 8 NUMA nodes, beside no turn", 3.0),
 }
 """The figures that the suites of e2e/cluster print, with their names and limits as ratios."""
+
+OLDER_MINOR = "1.34"
+OLDER_ROWS = {
+    "mean_running_attached": f"{_RUNNING} on {OLDER_MINOR}, attached, beside no numaplace: mean",
+    "mean_running_gate": f"{_RUNNING} on {OLDER_MINOR} with the gate, beside no numaplace: mean",
+}
+"""These have no limit: the wait for that kubelet's timer varies by more than numaplace adds."""
 
 
 def measure_admission() -> Iterator[Row]:
@@ -53,6 +61,18 @@ def measure_admission() -> Iterator[Row]:
     failed, of_webhook = figures["open"]
     name = "600 ordinary pods: reviews that fail open, beside the Go webhook"
     yield Row(name, "reviews", failed, of_webhook, max_value=of_webhook)
+
+
+def measure_older_admission() -> Iterator[Row]:
+    """Time pods on a kubelet that notices a started container only once a second."""
+    if os.geteuid():
+        print(f"bench: skipped the admissions on kubelet {OLDER_MINOR}, which need root", file=sys.stderr)
+        return
+    kubelet = subprocess.check_output([ROOT / "e2e/kubelet/get.sh", OLDER_MINOR], text=True).strip()
+    env = os.environ | {"NUMAPLACE_KUBELET": kubelet, "NUMAPLACE_E2E_GATE_NODES": "5"}
+    figures = printed_figures([str(ROOT / "e2e/cluster/run.sh"), "--admission_time"], env)
+    for key, name in OLDER_ROWS.items():
+        yield Row(name, "ms", *figures[key])
 
 
 def _figures(*arguments: str, **settings: str) -> Mapping[str, tuple[float, float]]:

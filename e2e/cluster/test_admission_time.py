@@ -11,7 +11,8 @@ import time
 from collections.abc import Iterator
 from itertools import islice, permutations
 from pathlib import Path
-from statistics import median
+from random import Random
+from statistics import mean, median
 
 import pytest
 import yaml
@@ -25,6 +26,12 @@ from harness.waiters import until
 FILLS, PODS_EACH = int(setting("ADMISSIONS", "2")), 24
 PAUSE_SECONDS = 0.1
 """After a start, the kubelet and the daemon still have work. That would compete with the next pod."""
+RELIST_SECONDS = 1.0
+"""Before 1.36, a pod becomes Running only at the kubelet's next relist of containers, which has this period.
+
+After a fixed pause, a pod would arrive in step with the previous node's timer, and the result would show the
+offsets between the kubelets' timers. So each pause is longer by a random part of the period.
+"""
 EXEMPT_PODS = "/api/v1/namespaces/kube-system/pods"
 """The chart's webhook is not called for this namespace."""
 DEVICES = {f"vf-{number}": (number % NUMA_NODES,) for number in range(NUMA_NODES * VFS_EACH)}
@@ -94,13 +101,14 @@ def _resident_mib(worker: Worker) -> float:
     return size_bytes / 2**20
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(300 + 450 * FILLS)
 def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
     while len(gated.workers) < 5:
         gated.add_worker()
     gate, relay, attached, webhook, alone = gated.workers[:5]
     paths = {gate: PODS, relay: EXEMPT_PODS, attached: EXEMPT_PODS, webhook: PODS, alone: EXEMPT_PODS}
     times: dict[Worker, list[tuple[float, float]]] = {worker: [] for worker in paths}
+    chance = Random(setting("SEED", "1"))
     with (
         _vendor_plugin(gated, relay, relay=tmp_path / "device-plugins"),
         _vendor_plugin(gated, attached, relay=tmp_path / "a/device-plugins", attach=True),
@@ -113,8 +121,8 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
         for _ in range(FILLS):
             for order in islice(permutations(times), 0, 5 * PODS_EACH, 5):
                 for worker in order:
+                    time.sleep(PAUSE_SECONDS + chance.uniform(0, RELIST_SECONDS))
                     times[worker].append(_start_ms(gated, worker, paths[worker]))
-                    time.sleep(PAUSE_SECONDS)
             gated.api.delete(EXEMPT_PODS, grace_seconds=0)
             gated.clear()
         assert attached.metric("decisions_total").total() >= relay.metric("decisions_total").total() > 0
@@ -124,10 +132,13 @@ def test_timing(gated: GatedCluster, tmp_path: Path) -> None:
     assert bindings.pop("no_daemon") == len(times[webhook])
     assert bindings.total() == len(times[gate]), "the gate must see the pods of its node, and no others"
     assert gate.metric("turn_requests_total"), "the gate did not ask the daemon"
-    for name, worker in (("relay", relay), ("gate", gate), ("webhook", webhook)):
+    for name, worker in (("relay", relay), ("attached", attached), ("gate", gate), ("webhook", webhook)):
         for at, until_then in enumerate(("admission", "running")):
             ours, theirs = (median(pair[at] for pair in times[one]) for one in (worker, alone))
             print(f"figure {until_then}_{name}: {ours:.1f} ms (alone {theirs:.1f})")
+        # The wait for a relist is spread evenly over a second, so its mean varies less than its median.
+        ours, theirs = (mean(running for _, running in times[one]) for one in (worker, alone))
+        print(f"figure mean_running_{name}: {ours:.1f} ms (alone {theirs:.1f})")
     ours, theirs = (median(pair[0] for pair in times[one]) for one in (attached, relay))
     print(f"figure attached: {ours:.1f} ms (alone {theirs:.1f})")
     print("figure attached_memory: {:.1f} MiB (alone {:.1f})".format(*resident))
