@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 UV     := $(BIN)/python requirements/uv_as_pip.py
 INSTALL := $(UV) pip install --quiet --python $(BIN)/python
 
-.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-vendors check fix bench study proto schema lock lowest record clean
+.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-short e2e-vendors check fix bench study proto schema lock lowest record clean
 
 # pip installs only uv, which installs the rest several times faster.
 $(BIN)/uv: requirements/installer.lock
@@ -33,13 +33,25 @@ $(STAMP): $(RUNS) requirements/dev.lock | $(BIN)/uv
 demo: $(RUNS)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/numaplace demo
 
-# One process more than there are cores, because some tests wait; each process collects all tests. A file's tests stay
-# together. NUMAPLACE_TEST_SEEDS: a sixth of the seeds and examples is tried without it; 1 tries all, as .ci/run does.
-PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $$(($$(nproc) + 1)) --dist loadfile
+# Tests wait about as long as they compute, so there are more workers than cores. Each worker collects all tests, which
+# takes seconds of CPU time. A file's tests stay together.
+WORKERS ?= $(shell echo $$(($$(nproc) + 3)))
+PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
+PARALLEL := -n $(WORKERS) --dist loadfile
 
 # T: files or directories, with pytest's options if needed. A part runs in one process, which starts sooner.
+# NUMAPLACE_TEST_SEEDS=1 runs every test with all seeds and examples, as .ci/run does (tests/effort.py).
 test: $(STAMP)
-	$(if $(T),PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(T),$(PYTEST) tests)
+ifdef T
+	$(PYTEST) $(T)
+else ifdef NUMAPLACE_TEST_SEEDS
+	$(PYTEST) $(PARALLEL) tests
+else
+	$(PYTEST) $(PARALLEL) $$(sed -n 's/^tests/--ignore=&/p' tests/slow.txt) tests
+	@echo 'The tests in tests/slow.txt did not run. To include them:'
+	@echo '  make test T=tests/daemon            every test of a directory or file'
+	@echo '  NUMAPLACE_TEST_SEEDS=1 make test    every test with all seeds, as in CI'
+endif
 
 # Lines and branches of plugin/ that the tests, or those of T, do not run. Their child processes count.
 coverage: $(STAMP)
@@ -52,7 +64,7 @@ coverage: $(STAMP)
 # alerts; needs Go, which builds all of them once (tests/chart/tool.sh).
 chart: $(STAMP)
 	set -- $$(tests/chart/tool.sh helm promtool promql) && [ $$# = 3 ] && \
-	NUMAPLACE_HELM=$$1 NUMAPLACE_PROMTOOL=$$2 NUMAPLACE_PROMQL=$$3 $(PYTEST) tests/chart
+	NUMAPLACE_HELM=$$1 NUMAPLACE_PROMTOOL=$$2 NUMAPLACE_PROMQL=$$3 $(PYTEST) $(PARALLEL) tests/chart
 
 # Imports the tests of every lane through the lane's own script, so that a lane that seldom runs cannot break unseen.
 # Needs Go, for one protocol file; builds and starts nothing.
@@ -61,13 +73,29 @@ collect: $(STAMP)
 	e2e/cluster/run.sh --collect-only -qqq .
 	$(BIN)/python e2e/kubelets.py --collect-only
 
-# Two simulated nodes at a time: the tests spend much of their time waiting for a kubelet.
+# Several simulated nodes at a time: the tests spend much of their time waiting for a kubelet. No cluster runs beside
+# them, because a whole cluster has the CPU weight of one process, and test_busy_node.py takes a core.
+NODES_AT_ONCE ?= 2
 e2e: $(STAMP)
-	e2e/run.sh -n 2 --dist loadfile --no-loadscope-reorder
-	e2e/cluster/run.sh --chaos
-	e2e/cluster/run.sh --gate_twin test_fit_labels.py test_gate.py
-	e2e/cluster/run.sh --twin -k generated
-	e2e/cluster/run.sh --cause -k each_rejection
+	e2e/run.sh -n $(NODES_AT_ONCE) --dist loadfile --no-loadscope-reorder
+	$(MAKE) --no-print-directory e2e-short
+
+# The short forms of four cluster suites, as arguments of e2e/cluster/run.sh.
+SHORT_gate  := test_gate_twin.py test_fit_labels.py test_gate.py
+SHORT_chaos := test_chaos.py
+SHORT_twin  := test_twin.py -k generated
+SHORT_cause := test_cause.py -k each_rejection
+
+# All programs are built first: two suites must not build the same one, and a build would starve a running suite.
+# The gate's suite runs alone, because its bursts need every core.
+CLUSTERS_AT_ONCE ?= 2
+e2e-short: $(STAMP)
+	e2e/cluster/run.sh --prepare $(filter %.py,$(SHORT_gate) $(SHORT_chaos) $(SHORT_twin) $(SHORT_cause))
+	$(MAKE) --no-print-directory --keep-going --jobs $(CLUSTERS_AT_ONCE) --output-sync $(addprefix e2e-short-,chaos twin cause)
+	$(MAKE) --no-print-directory e2e-short-gate
+
+e2e-short-%: $(STAMP)
+	NUMAPLACE_E2E_SUITE=short-$* e2e/cluster/run.sh --capture=no $(or $(SHORT_$*),$(error no short suite is named $*))
 
 # In emulated machines with real NUMA nodes and real VFs (e2e/guest/README.md).
 e2e-guest: $(STAMP)
