@@ -24,8 +24,8 @@ def manifest(of):
 
 
 @asynccontextmanager
-async def sent(served, body, *, size=None):
-    reader, writer = await asyncio.open_connection("127.0.0.1", served.node.port)
+async def sent(served, body, *, size=None, source="127.0.0.1"):
+    reader, writer = await asyncio.open_connection("127.0.0.1", served.node.port, local_addr=(source, 0))
     try:
         writer.write(
             b"POST /turn HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (size or len(body), body)

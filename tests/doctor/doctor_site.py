@@ -67,6 +67,16 @@ class Report:
     def warning(self, check: str, code: str, *values: str) -> Finding:
         return self.one(check, Level.WARNING, code, *values)
 
+    def assert_remedied(self, finding: str, words: str, *, after: Report) -> None:
+        """The advice of ``CHECK CODE`` has the words, and ``after`` has neither it nor a new one as bad."""
+        found, *_ = self.with_code(*finding.split())
+        assert words in found.advice
+        assert not after.with_code(*finding.split())
+        known = {(one.check, one.code, one.level) for one in self.findings}
+        new = [one for one in after.findings if (one.check, one.code, one.level) not in known]
+        as_bad = [one for one in new if one.level in (found.level, Level.PROBLEM)]
+        assert not as_bad, as_bad
+
 
 @dataclass
 class Patient:

@@ -12,6 +12,7 @@ from yaml_text import read_yaml
 
 ROOT = Path(__file__).parents[2]
 REMEDIES = ROOT / "tests/cases/remedies"
+OTHERS = read_yaml((REMEDIES / "others.yaml").read_text())
 
 
 def read_names():
@@ -61,17 +62,20 @@ def codes_in_source(*, skipped_levels=()):
 
 def test_the_remedy_of_each_warning_and_problem_is_listed():
     listed = {case["finding"] for case in read_yaml((REMEDIES / "applied.yaml").read_text())["cases"]}
-    for by_check in read_yaml((REMEDIES / "others.yaml").read_text())["doctor"].values():
-        listed |= {f"{check} {code}" for check, codes in by_check.items() for code in codes}
+    listed.update(*OTHERS["doctor's tests"].values())
+    for by_check in OTHERS["doctor"].values():
+        remaining = {f"{check} {code}" for check, codes in by_check.items() for code in codes}
+        assert not remaining & listed, "these findings have a test, or two reasons for having none"
+        listed |= remaining
     missing = codes_in_source(skipped_levels=("ok", "unknown")) - listed
     assert not missing, f"add {sorted(missing)} to a file in tests/cases/remedies"
     assert listed <= CODES
 
 
 def test_the_tests_of_the_other_remedies_exist():
-    for test in read_yaml((REMEDIES / "others.yaml").read_text())["commands and Events"].values():
+    for test in (*OTHERS["commands and Events"].values(), *OTHERS["doctor's tests"]):
         file, _, name = test.partition("::")
-        assert f"def {name}" in (ROOT / file).read_text(), test
+        assert (f"def {name}(" if name else "def test_") in (ROOT / file).read_text(), test
 
 
 def test_codes_are_stable_and_well_formed():

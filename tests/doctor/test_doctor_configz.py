@@ -36,10 +36,13 @@ async def test_no_file_is_needed(running: Patient, api: FakeApiServer) -> None:
 
 
 async def test_a_file_that_a_flag_overrides_is_reported(running: Patient, api: FakeApiServer) -> None:
-    running.kubelet_file(topologyManagerPolicy="single-numa-node")
-    report = await running.examine()
+    file = running.kubelet_file(topologyManagerPolicy="single-numa-node")
+    report = await running.examine(kubelet=running.site.document()["kubelet"] | {"configFile": str(file)})
     report.warning(CHECK, "file-differs", "topologyManagerPolicy is 'best-effort', not 'single-numa-node'")
     report.one(CHECK, Level.OK, "topology-manager-aligns", "best-effort")
+    # The file is at the usual path, where doctor also finds it without the key.
+    after = await running.examine()
+    report.assert_remedied(f"{CHECK} file-differs", "remove kubelet.configFile", after=after)
 
 
 async def test_a_file_for_the_next_start_is_examined(running: Patient, api: FakeApiServer) -> None:

@@ -49,9 +49,15 @@ async def test_a_vendors_plugin_in_numaplaces_place(running: Patient) -> None:
 
 
 async def test_devices_that_are_not_numaplaces(running: Patient) -> None:
-    async with running.site.serving(resources=VF_ONLY), vendor(running, VF, ["shared-0", "shared-1"]):
-        report = await running.examine(resources=VF_ONLY)
-    assert "another resource name" in report.problem("other-plugins", "unknown-devices", "shared-0").advice
+    renamed = [VF_ONLY[0] | {"name": "example.com/vf"}]
+    async with contextlib.AsyncExitStack() as stack:
+        async with running.site.serving(resources=VF_ONLY):
+            await stack.enter_async_context(vendor(running, VF, ["shared-0", "shared-1"]))
+            report = await running.examine(resources=VF_ONLY)
+        async with running.site.serving(resources=renamed):
+            after = await running.examine(resources=renamed)
+    report.problem("other-plugins", "unknown-devices", "shared-0")
+    report.assert_remedied("other-plugins unknown-devices", "another resource name", after=after)
 
 
 @pytest.mark.parametrize(
@@ -178,7 +184,11 @@ def teapot() -> Iterator[str]:
 async def test_something_else_at_the_address(running: Patient) -> None:
     with teapot() as address:
         report = await running.examine(http={"address": address})
-    assert "another port" in report.problem("daemon", "address-in-use", "418").advice
+        http = http_anywhere()
+        async with running.site.serving(http=http):
+            after = await running.examine(http=http)
+    report.problem("daemon", "address-in-use", "418")
+    report.assert_remedied("daemon address-in-use", "another port", after=after)
 
 
 async def test_no_http_at_the_address(running: Patient) -> None:

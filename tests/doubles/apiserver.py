@@ -23,6 +23,8 @@ from .apiserver_objects import FakeObjects, Object
 Selects = Callable[[Object], bool]
 
 _DRA_PATH = re.compile(r"/apis/resource\.k8s\.io/v1(?:/namespaces/([^/]+))?/(\w+)(?:/([^/]+))?")
+_RESOURCE_PATH = re.compile(r"/(?:api|apis/[^/]+)/[^/]+(?:/namespaces/[^/]+)?/(\w+)(/.+)?")
+_WRITE_VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch"}
 _DRA_KINDS = {
     "resourceslices": "ResourceSlice",
     "resourceclaims": "ResourceClaim",
@@ -36,7 +38,8 @@ class FakeApiServer:
     ``kubelets`` are the configurations of the nodes' kubelets. ``refuse`` has a status per refused call:
     ``list``, ``watch``, ``events``, ``configz``, ``objects``, ``namespaces``, or a DRA resource such as
     ``resourceslices``; ``refuse_once``: for the next one only. ``retry_after`` is the header of these
-    responses. ``connections`` are the open ones.
+    responses. ``connections`` are the open ones. ``verbs`` limits a resource, with its subresources, to some
+    verbs of RBAC: ``{"nodes": ["get"]}``.
     """
 
     def __init__(self) -> None:
@@ -48,6 +51,7 @@ class FakeApiServer:
         self.authorizations: list[str | None] = []
         self.refuse: dict[str, int] = {}
         self.refuse_once: dict[str, int] = {}
+        self.verbs: dict[str, list[str]] = {}
         self.retry_after = ""
         self.kubelets: dict[str, Object] = {}
         self.objects = FakeObjects()
@@ -282,8 +286,19 @@ class _Handler(BaseHTTPRequestHandler):
         self.api.requests.append((method, url.path, query))
         return url.path, query
 
+    def _is_authorized(self) -> bool:
+        url = urlsplit(self.path)
+        found = _RESOURCE_PATH.fullmatch(url.path)
+        if not found or found[1] not in self.api.verbs:
+            return True
+        of_collection = "watch" if "watch" in parse_qs(url.query) else "list"
+        verb = _WRITE_VERBS.get(self.command, "get" if found[2] else of_collection)
+        return verb in self.api.verbs[found[1]]
+
     def _refused(self, what: str) -> bool:
         status = self.api.refuse_once.pop(what, None) or self.api.refuse.get(what)
+        if not self._is_authorized():
+            status = 403
         if status:
             self._answer(status, {"kind": "Status", "message": f"{what} is refused"})
         return status is not None

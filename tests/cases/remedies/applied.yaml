@@ -100,9 +100,9 @@ cases:
         config: *nri
         kubelet: {cpuManagerPolicy: none, topologyManagerPolicy: none}
   - finding: dra permission-denied
-    node: {draDrivers: [gpu.nvidia.com], forbidden: [deviceclasses]}
+    node: {draDrivers: [gpu.nvidia.com], verbs: {deviceclasses: []}}
     remedies:
-      allow list and watch of deviceclasses: {forbidden: []}
+      allow list and watch of deviceclasses: {verbs: {deviceclasses: [list, watch]}}
   - finding: nri kubelet-managers-enabled
     node: {config: *nri, kubelet: {<<: *static-cpus, topologyManagerPolicy: restricted}}
     remedies:
@@ -220,6 +220,86 @@ cases:
     node: {<<: *best-effort, config: {gate: null, resources: *own-vfs, steering: {requests: [{nvidia.com/gpu: 1}]}}}
     remedies:
       add to steering.requests: {config: {steering: {requests: [{nvidia.com/gpu: 1, intel.com/vf: 1}]}}}
+  - finding: steering shared-cards
+    node:
+      <<: *best-effort
+      plugins: {nvidia.com/gpu: {ids: shares, redirected: true}}
+      config:
+        gate: null
+        resources: [{name: nvidia.com/gpu, relay: {chooser: vendor}}]
+        steering: {requests: [{nvidia.com/gpu: 1}]}
+    remedies:
+      relay.chooser to numaplace: {config: {resources: [{name: nvidia.com/gpu, relay: {chooser: numaplace}}]}}
+  - finding: steering marker-in-init-container
+    node: {<<: *best-effort, pods: {first: {nvidia.com/gpu: 1, init: {numaplace.io/numa: 1}}}}
+    remedies:
+      request the marker in app containers: {pods: {first: {numaplace.io/numa: 1, init: {numaplace.io/numa: 0}}}}
+  - finding: steering turns-forbidden
+    node: {<<: *best-effort, gateChecks: 5, config: {gate: {serviceAccount: infra/other}}}
+    remedies:
+      check gate.serviceAccount: {config: {gate: {serviceAccount: infra/gate}}}
+  - finding: steering other-requests-may-come
+    node:
+      kubelet: {topologyManagerPolicy: single-numa-node}
+      plugins: {nvidia.com/gpu: null}
+      config:
+        gate: null
+        # If all resources packed, doctor would report settings-missing instead.
+        resources: [*own-gpus, {name: intel.com/vf, sriov: {drivers: [iavf]}, strategy: least-allocated}]
+        steering: {requests: [{nvidia.com/gpu: 1}]}
+      pods: {first: {nvidia.com/gpu: 4}, second: {nvidia.com/gpu: 1}}
+      deleted: [first]
+    remedies:
+      "trustRequests: true": {config: {steering: {trustRequests: true}}}
+  - finding: steering wait-ignored
+    node: {config: {relay: {exclude: [nvidia.com/gpu]}}, pods: {first: {nvidia.com/gpu: 2}}, waiting: [first]}
+    remedies:
+      remove the cause: {config: {relay: {exclude: []}}}
+      or the label: {waiting: []}
+  - finding: steering policy-unknown
+    node: {<<: *best-effort, config: {kubelet: {configFile: ""}}}
+    remedies:
+      # Without the key, the described node names its kubelet's file.
+      set kubelet.configFile: {config: {kubelet: null}}
+
+  - finding: cluster api-server-not-used
+    node: {env: [KUBECONFIG], config: {cluster: {enabled: true}}}
+    remedies:
+      the daemon needs NODE_NAME: {env: [KUBECONFIG, NODE_NAME]}
+  - finding: cluster watch-disconnected
+    node: {verbs: {pods: []}}
+    remedies:
+      allow list and watch of pods: {verbs: {pods: [list, watch]}}
+  - finding: cluster topology-producer-conflict
+    node: {otherProducerWroteMinutesAgo: 0, config: {cluster: {nodeResourceTopology: true}}}
+    remedies:
+      stop the other producer on this node, wait 3 minutes and restart: {otherProducerWroteMinutesAgo: 3}
+      "cluster.nodeResourceTopology: false": {config: {cluster: {nodeResourceTopology: false}}}
+  - finding: cluster fit-labels-incomplete
+    node:
+      config:
+        cluster: {fitLabels: true}
+        resources:
+          - sriov: {drivers: [iavf]}
+            name: "a-long-label-a-long-label-a-long-label-a-long-label-abcdefg.\
+              a-long-label-a-long-label-a-long-label-a-long-label-abcdefg.\
+              a-long-label-a-long-label-a-long-label-a-long-label-abcdefg.\
+              a-long-label-a-long-label-a-long-label-a-long-label-abcdefg.com/vf"
+    remedies:
+      with domains of at most: {config: {resources: *own-vfs}}
+  - finding: cluster fit-labels-stale
+    node: {verbs: {nodes: [get]}, config: {cluster: {fitLabels: true}}}
+    remedies:
+      allow get and patch of nodes: {verbs: {nodes: [get, patch]}}
+      "cluster.fitLabels: false": {config: {cluster: {fitLabels: false}}}
+  - finding: cluster topology-publish-failed
+    node: {verbs: {noderesourcetopologies: []}, config: {cluster: {nodeResourceTopology: true}}}
+    remedies:
+      allow get, create and update of noderesourcetopologies: {verbs: {noderesourcetopologies: [get, create, update]}}
+  - finding: cluster topology-publish-failed
+    node: {config: {cluster: {nodeResourceTopology: true}, kubelet: {configFile: ""}}}
+    remedies:
+      set kubelet.configFile: {config: {kubelet: null}}
 
   - finding: numa numaplace-limit-exceeded
     node: {numaNodes: 34}

@@ -31,13 +31,46 @@ commands and Events:
     tests/simulate/test_rejection_cause.py::test_each_advised_change_gets_the_pod_admitted
   "NUMANotSteered: request the marker": tests/daemon/remedies/test_doctor_remedies.py
 
-# The findings of doctor, by check.
-doctor:
-  # tests/doctor and tests/daemon/test_daemon_unknowns.py have the node before and after.
-  applied by another test:
-    devices: [pci-bus-flat, devices-excluded]
-    kubelet-config: [strategy-differs]
+# Other tests that apply a remedy of doctor, each with its findings. Advice may have alternatives that no test applies,
+# such as a mount instead of a key.
+doctor's tests:
+  tests/chart/test_chart_render_remedies.py::test_an_upgrade_restores_the_deleted_object:
+    [installation affinity-policy-missing, installation gate-missing, installation label-policy-missing]
+  tests/chart/test_chart_render_remedies.py::test_enabling_the_gate:
+    [installation affinity-policy-missing, installation wait-without-gate]
+  tests/doctor/test_doctor_remedies_on_the_host.py::test_the_advised_key_corrects_the_path:
+    [devices scan-failed, pod-resources socket-unreachable, registration directory-missing,
+     registration not-a-directory, registration socket-missing]
+  tests/doctor/test_doctor_remedies_on_the_host.py::test_a_deadline_of_more_than_twice_the_printed_time_is_enough:
+    [pod-resources slow-response, pods-api slow-response]
+  tests/doctor/test_doctor_remedies_on_the_host.py::test_removing_a_doubtful_feature_gate:
+    [kubelet-config setting-may-be-invalid]
+  tests/doctor/test_doctor_configz.py::test_a_file_that_a_flag_overrides_is_reported:
+    [kubelet-config file-differs]
+  tests/doctor/test_doctor_plugins_daemon.py::test_something_else_at_the_address:
+    [daemon address-in-use]
+  tests/doctor/test_doctor_plugins_daemon.py::test_devices_that_are_not_numaplaces:
+    [other-plugins unknown-devices]
+  tests/daemon/features/pinning/test_daemon_held_devices.py::test_the_advised_permission_locates_the_devices:
+    [dra devices-not-located]
+  # The following tests see the finding go, but do not compare the findings of other checks.
+  e2e/cluster/test_guide.py::test_going_back_with_kubectl_apply_leaves_every_node_its_devices:
+    [installation fit-labels-abandoned, installation gate-unused, installation plugins-stranded,
+     installation redirection-unused]
+  e2e/cluster/test_guide.py::test_doctor_names_the_node_on_which_a_rollout_evicts_a_pod:
+    [installation upgrade-evicts]
+  tests/daemon/test_daemon_unknowns.py::test_a_topology_file_must_fit_the_flat_bus:
+    [devices pci-bus-flat]
+  tests/doctor/test_doctor_devices.py::test_a_whole_card_that_is_left_out_is_named_with_the_key:
+    [devices devices-excluded]
+  tests/doctor/test_doctor_kubelet_config.py::test_the_printed_kubelet_options_have_numaplaces_weights:
+    [kubelet-config strategy-differs]
+  # Only for the reason "shared", and judged by the metric of the same containers.
+  tests/daemon/features/pinning/test_daemon_nri_life.py::test_a_container_without_its_cpus_is_reported_until_it_has_them:
+    [nri containers-degraded]
 
+# The remaining findings of doctor, by check.
+doctor:
   # Read a log, start or restart a program, repair the host, or give doctor another option.
   changes no setting, label or pod:
     cluster: [topology-not-published]
@@ -46,7 +79,7 @@ doctor:
       [handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered, not-running,
        open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
     devices: [devices-not-allocatable, devices-unhealthy]
-    installation: [gate-failing, gate-unreachable, not-handed-back, plugins-stranded]
+    installation: [gate-failing, gate-unreachable, not-handed-back]
     kubelet-config:
       [file-changed, file-invalid, kubelet-not-tested, running-policy-differs, state-file-conflict,
        strategy-support-unknown]
@@ -56,39 +89,33 @@ doctor:
     other-plugins: [allocated-devices-missing, duplicate-daemon]
     pod-resources: [call-failed, deadline-exceeded, not-implemented, rate-limited]
     pods-api: [call-failed]
-    registration: [socket-missing, socket-not-listening]
+    registration: [socket-not-listening]
     relay:
       [daemon-config-differs, further-stream, more-plugin-faults, more-registrations-parked, not-handed-back,
        plugin-exit-missed, plugin-fault, plugin-unavailable, plugin-unresponsive, socket-not-listening]
     steering: [daemon-config-differs, failed, model-contradicted, state-unknown, turns-overdue, unannounced-pods]
 
-  # The described node has neither Helm nor a real API server, and its daemon runs in no pod.
-  not applied, because it changes the cluster's objects or the daemon's pod:
-    cluster:
-      [api-server-not-used, fit-labels-stale, objects-dropped, topology-producer-conflict, topology-publish-failed,
-       watch-disconnected]
-    daemon: [cpu-starved]
-    dra: [devices-not-located]
-    installation:
-      [affinity-policy-missing, fit-labels-abandoned, gate-missing, gate-unused, gate-without-namespaces,
-       label-policy-missing, redirection-unused, upgrade-evicts, wait-without-gate]
+  not applied, because it needs a host with SELinux or AppArmor:
     nri: [permission-denied]
-    pod-resources: [permission-denied, socket-unreachable]
+    pod-resources: [permission-denied]
     pods-api: [permission-denied]
-    registration: [directory-missing, directory-read-only, not-a-directory, not-a-socket, permission-denied]
-    steering: [pods-denied, turns-forbidden]
+    registration: [permission-denied]
 
-  # Most of these need a fault or a history of pods.
-  not applied, because no description causes the finding:
-    cluster: [fit-labels-incomplete]
-    daemon: [address-in-use, fallbacks-used]
-    devices: [scan-failed]
-    kubelet-config: [file-differs, setting-may-be-invalid]
-    nri: [containers-degraded, cpuset-conflict]
-    other-plugins: [unknown-devices]
-    pod-resources: [slow-response]
-    pods-api: [slow-response]
+  not applied, because it changes the mounts or the CPU request of the daemon's container:
+    daemon: [cpu-starved]
+    registration: [directory-read-only, not-a-socket]
+
+  not applied, because it needs the scheduler, or the gate behind an API server:
+    installation: [gate-without-namespaces]
+    steering: [pods-denied]
+
+  # A restart alone removes these findings, so a test has to repeat the fault after the remedy.
+  not applied, because the finding reports the daemon's history:
+    daemon: [fallbacks-used]
+    nri: [cpuset-conflict]
     relay: [bypassed-repeatedly, plugin-left-relay]
-    steering:
-      [circuit-breaker-open, marker-in-init-container, other-requests-may-come, policy-unknown, shared-cards,
-       too-many, wait-ignored]
+    steering: [circuit-breaker-open]
+
+  not applied, because it needs input beyond the daemon's limits:
+    cluster: [objects-dropped]
+    steering: [too-many]

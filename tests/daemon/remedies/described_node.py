@@ -9,9 +9,10 @@ import json
 import socket
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from itertools import count
 
-from cluster_site import env_of, known, settled
+from cluster_site import NODE, PATH, env_of, known, settled
 from daemon_site import MACHINE, build_site, http_anywhere, pod, until
 from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
@@ -21,10 +22,11 @@ from nri_site import PATIENT_RUNTIME
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import MARKER
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.features.steering.turns.waits import STARTING_SECONDS
 from numaplace.demo.emulator import ContainerSpec
 from personas import NVIDIA
 from relay_site import relay_site
-from turn_requests import manifest, post, turn
+from turn_requests import manifest, post, request, turn
 from vendor_server import VendorServer
 from waiting import LIMIT_SECONDS
 
@@ -38,18 +40,30 @@ RECOMMENDED = {
     },
     "kubelet": {},
     "version": "v1.37.2",
-    # By resource. ``ids`` are the host's ``gpus`` or ``vfs``, or ``opaque``. A plugin can also be
-    # ``redirected``, or list its devices ``withoutNuma``.
+    # By resource. ``ids`` are the host's ``gpus``, ``shares`` of them or ``vfs``, or ``opaque``. A plugin
+    # can also be ``redirected``, or list its devices ``withoutNuma``.
     "plugins": {"nvidia.com/gpu": {"socket": "nvidia-gpu.sock", "ids": "gpus"}},
     "draDrivers": [],
-    # The resources for which the API server denies the daemon's requests.
-    "forbidden": [],
+    # By resource, the only verbs that the API server allows. Other resources have no limit.
+    "verbs": {},
+    # The variables that the daemon gets.
+    "env": ["KUBECONFIG", "NODE_NAME"],
+    # The last write of another program to the node's NodeResourceTopology object, if any.
+    "otherProducerWroteMinutesAgo": None,
     "runtimeHasNri": True,
     "numaNodes": 2,
-    # The limits of each pod, by name.
+    # How often the gate, which runs as infra/gate, asks whether a pod would fit.
+    "gateChecks": 0,
+    # The limits of each pod, by name. The key ``init`` has those of an init container.
     "pods": {},
+    # The pods that have the label to wait for alignment.
+    "waiting": [],
+    # The pods that are deleted after all have started.
+    "deleted": [],
 }
 POD_MEMORY_BYTES = 1 << 30
+# The daemon accepts 127.0.0.1 without asking whose address it is.
+GATE_ADDRESS = "127.0.0.2"
 
 
 def patched(document, patch):
@@ -70,6 +84,7 @@ class DescribedNode(VendorServer):
         super().__init__(relay, api, {})
         self._description = description
         self._uses_cluster = description["config"].get("cluster", {}).get("enabled", True)
+        self._uses_cluster &= "NODE_NAME" in description["env"]
         self._aligns = description["kubelet"].get("topologyManagerPolicy", "none") != "none"
         self._admissions = count(1)
         self.set_version(description["version"])
@@ -78,6 +93,8 @@ class DescribedNode(VendorServer):
             "vfs": {id_: numa for id_, numa in self.site.truth.items() if not id_.startswith("GPU-")},
             "opaque": {f"device-{number}": number // 4 for number in range(8)},
         }
+        gpus = self._ids["gpus"]
+        self._ids["shares"] = {f"{id_}::{share}": numa for id_, numa in gpus.items() for share in (0, 1)}
 
     async def start(self):
         stack, nri_socket = self.relay.stack, self.site.root / "nri.sock"
@@ -85,21 +102,33 @@ class DescribedNode(VendorServer):
         if self._description["runtimeHasNri"]:
             await stack.enter_async_context(FakeRuntime(nri_socket, PATIENT_RUNTIME).running())
         await self._start_plugins(redirected=False)
-        env, config = env_of(self.site, self.api), self._config(nri_socket)
+        variables, config = env_of(self.site, self.api), self._config(nri_socket)
+        env = {name: variables[name] for name in self._description["env"]}
         serving = self.site.serving(wait=False, env=env, times=TIMES, **config)
         self.served = self.relay.served = await stack.enter_async_context(serving)
         await self._start_plugins(redirected=True)
         await until(self._is_settled, "the daemon to know the node")
         await self._let_steering_decide()
+        check = request(_pod("checked", {"nvidia.com/gpu": 1}), check=True)
+        for _ in range(self._description["gateChecks"]):
+            await post(self.served, check, source=GATE_ADDRESS)
         for name, limits in self._description["pods"].items():
             await self.create(name, limits)
+        for name in self._description["deleted"]:
+            await self.delete(name)
         await self._let_steering_decide()
 
     def _fill_cluster(self):
         metadata = {"namespace": "infra", "name": "gate", "uid": "g"}
         spec = {"serviceAccountName": "gate", "containers": []}
-        self.api.put({"metadata": metadata, "spec": spec, "status": {"podIP": "127.0.0.1"}})
-        self.api.refuse.update(dict.fromkeys(self._description["forbidden"], 403))
+        self.api.put(
+            {"metadata": metadata, "spec": spec, "status": {"phase": "Running", "podIP": GATE_ADDRESS}}
+        )
+        self.api.verbs = self._description["verbs"]
+        node = self.api.objects.by_path[f"/api/v1/nodes/{NODE}"]
+        node["metadata"] = {"name": NODE, "uid": "n", "resourceVersion": "0"}
+        if (minutes := self._description["otherProducerWroteMinutesAgo"]) is not None:
+            self.api.objects.by_path[PATH] = _topology_of_another_producer(timedelta(minutes=minutes))
         registry = self.kubelet.device_plugins_dir.with_name("plugins_registry")
         for driver in self._description["draDrivers"]:
             devices = [entry(f"device-{numa}", {NUMA: numa}) for numa in (0, 1)]
@@ -124,7 +153,8 @@ class DescribedNode(VendorServer):
         for resource, plugin in self._description["plugins"].items():
             if plugin.get("redirected", False) != redirected:
                 continue
-            vendor = replace(NVIDIA, resource=resource, socket=plugin["socket"], prefer=None)
+            prefer = NVIDIA.prefer if plugin["ids"] == "shares" else None
+            vendor = replace(NVIDIA, resource=resource, socket=plugin["socket"], prefer=prefer)
             devices = [
                 Device(id_, () if plugin.get("withoutNuma") else (numa,))
                 for id_, numa in self._ids[plugin["ids"]].items()
@@ -163,12 +193,17 @@ class DescribedNode(VendorServer):
             await until(has_decided, "steering to decide")
 
     async def _knows_cluster(self):
-        claims, forbidden = await self._page("/claims"), self._description["forbidden"]
+        claims = await self._page("/claims")
+        forbidden = {name for name, verbs in self._description["verbs"].items() if not verbs}
+        for path in ("/fit-labels", "/node-resource-topology"):
+            _, status = await self.served.page(path)
+            if "not been written yet" in status:
+                return False
         return (
-            self.served.node.services.probe.latest.version
-            and self.served.count("numaplace_cluster_watch_connected")
+            self.served.node.services.probe.known.version
+            and ("pods" in forbidden or self.served.count("numaplace_cluster_watch_connected"))
             and sorted(claims["drivers"]) == sorted(self._description["draDrivers"])
-            and all(claims["codes"].get(name) == "403" for name in forbidden)
+            and ("deviceclasses" not in forbidden or claims["codes"].get("deviceclasses") == "403")
         )
 
     async def _undecided_resources(self, config):
@@ -208,7 +243,12 @@ class DescribedNode(VendorServer):
         document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
         for container in document["spec"]["containers"]:
             container["resources"]["requests"] = container["resources"]["limits"]
-        if self._aligns and "gate" in self._description["config"]:
+        if name in self._description["waiting"]:
+            # The daemon holds such pods for a while after the gate's first request.
+            await self.would_wait(name, limits)
+            self.served.clock.skip(STARTING_SECONDS)
+            await self._announce(document, alignmentWait={"hold": True})
+        elif self._aligns and "gate" in self._description["config"]:
             await self._announce(document)
         self.api.put(document | bound(document))
         await known(self.served, name)
@@ -217,11 +257,13 @@ class DescribedNode(VendorServer):
         await settled(self.served)
         await self.served.listed(1)
 
-    async def _announce(self, document):
+    async def _announce(self, document, **fields):
         """Request the pod's turn, as the gate does."""
         self.api.put(document)
-        _, response = await post(self.served, json.dumps({"pod": document, "waitSeconds": 8}).encode())
-        assert json.loads(response)["verdict"] == "allow"
+        _, response = await post(
+            self.served, json.dumps({"pod": document, "waitSeconds": 8, **fields}).encode()
+        )
+        assert json.loads(response)["verdict"] == "allow", response
 
     async def delete(self, name):
         await self.kubelet.remove(("default", name))
@@ -246,10 +288,17 @@ class DescribedNode(VendorServer):
         return event["message"]
 
 
+def _topology_of_another_producer(age):
+    time = (datetime.now(UTC) - age).isoformat()
+    write = {"manager": "nfd-topology-updater", "time": time, "fieldsV1": {"f:zones": {}}}
+    return {"metadata": {"name": NODE, "resourceVersion": "0", "managedFields": [write]}, "zones": []}
+
+
 def _pod(name, limits):
-    devices, cpus = {key: amount for key, amount in limits.items() if key != "cpu"}, limits.get("cpu", 0)
+    devices = dict(limits)
+    cpus, init = devices.pop("cpu", 0), devices.pop("init", None)
     main = ContainerSpec("main", devices, cpus=cpus, memory_bytes=POD_MEMORY_BYTES if cpus else 0)
-    return pod(name, containers=(main,))
+    return pod(name, containers=(main,), init_containers=(ContainerSpec("init", init),) if init else ())
 
 
 @asynccontextmanager

@@ -27,7 +27,7 @@ from numaplace.util.subscribers import Subscribers
 from numaplace.util.trouble_log import TroubleLog
 
 _CANNOT_WATCH = "pods cannot be watched; will retry, decisions use PodResources alone"
-_WATCH_ADVICE = "allow list and watch of pods, or set cluster.enabled: false"
+_WATCH_ADVICE = "allow list and watch of pods"
 _CANNOT_SEND = "an Event cannot be sent"
 _EVENTS_ADVICE = "allow create of events, or set cluster.events: false"
 

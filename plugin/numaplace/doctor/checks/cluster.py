@@ -23,7 +23,7 @@ _ADVICE = {
     "CREDENTIALS": "mount the service account's token and ca.crt, or correct the kubeconfig",
     "UNAVAILABLE": "let the daemon reach the API server: NetworkPolicy, proxy, KUBERNETES_SERVICE_HOST",
 }
-_LOOK = "see the API server's response in the daemon's log, or set cluster.enabled: false"
+_LOOK = "see the API server's response in the daemon's log"
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:

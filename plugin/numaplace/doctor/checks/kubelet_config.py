@@ -40,7 +40,8 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
             "restart the kubelet, and then the pod that the file is mounted in; until then steering "
             "ignores the file",
         )
-    if facts.kubelet_differences:
+    # doctor also finds the file by itself, but the daemon reads it only if the key names it.
+    if facts.kubelet_differences and facts.config.kubelet.config_file:
         yield Finding.warning(
             "file-differs",
             "the running kubelet differs from its configuration file, which is ignored",

@@ -378,6 +378,29 @@ async def test_missing_permissions_fail_no_pod(dra, mode, denied):
         assert "claimed devices are not counted" in await dra.command("fit", f"{GPU}=1", output="table")
 
 
+@pytest.mark.parametrize(
+    ("resource", "verbs"), [("resourceslices", ["list", "watch"]), ("resourceclaims", ["get"])]
+)
+async def test_the_advised_permission_locates_the_devices(dra, resource, verbs):
+    async def warnings():
+        findings = (await dra.command("doctor"))["findings"]
+        return {one["code"]: one["advice"] for one in findings if one["level"] in ("warning", "problem")}
+
+    dra.api.verbs[resource] = []
+    async with dra.serving("follow") as served:
+        dra.api.put(claim("p", {"gpu": "gpu-4"}))
+        dra.announce("p", {"main": ""}, limits={VF: 1})
+        await served.shows(1, UNLOCATED)
+        await dra.start("p", vfs=1)
+        before = await warnings()
+        assert f"allow {' and '.join(verbs)} of {resource}" in before.pop("devices-not-located")
+    dra.api.verbs[resource] = verbs
+    # The restart skips the daemon's backoff.
+    async with dra.serving("follow") as served:
+        await served.shows(1, "numaplace_allocated", resource=DRIVER)
+        assert (await warnings()).keys() <= before.keys()
+
+
 async def test_a_late_claim_fails_no_pod_and_is_read_later(dra, monkeypatch):
     monkeypatch.setattr("numaplace.daemon.features.pinning.device_nodes.LIST_SECONDS", 0.2)
     answer, released = fake._Handler._get_kind, []

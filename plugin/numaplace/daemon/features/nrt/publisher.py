@@ -37,6 +37,7 @@ from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, rea
 from numaplace.daemon.features.nrt.objects import (
     NO_DEFINITION,
     OTHER_PRODUCER,
+    RECENT,
     Content,
     NodeResourceTopology,
 )
@@ -59,8 +60,8 @@ _NO_POLICY = (
 _ADVICE = {
     NO_DEFINITION: "install the CustomResourceDefinition noderesourcetopologies.topology.node.k8s.io: set "
     "the chart's nodeResourceTopologyCRD.create, or install a scheduler that reads it",
-    OTHER_PRODUCER: "stop the other producer on this node and restart numaplace, or set "
-    "cluster.nodeResourceTopology: false",
+    OTHER_PRODUCER: f"stop the other producer on this node, wait {RECENT.seconds // 60} minutes and restart "
+    "numaplace; or set cluster.nodeResourceTopology: false",
     **dict.fromkeys(
         NOT_PERMITTED, "allow get, create and update of noderesourcetopologies.topology.node.k8s.io"
     ),

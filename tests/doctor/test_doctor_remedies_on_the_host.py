@@ -1,0 +1,49 @@
+"""Remedies for a host with a fault or with unusual paths. The host stays as it is, and a setting changes."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+from doctor_site import Report
+from numaplace.demo.emulator import Faults
+from numaplace.doctor.checks.table import examine
+
+
+@pytest.mark.parametrize(
+    ("finding", "key", "wrong_path"),
+    [
+        ("registration directory-missing", "kubelet.devicePluginDirectory", "missing"),
+        ("registration not-a-directory", "kubelet.devicePluginDirectory", "kubelet.yaml"),
+        ("registration socket-missing", "kubelet.devicePluginDirectory", "host"),
+        ("pod-resources socket-unreachable", "kubelet.podResourcesSocket", "missing"),
+        ("devices scan-failed", "host.sysfs", "missing"),
+    ],
+)
+async def test_the_advised_key_corrects_the_path(running, finding, key, wrong_path):
+    section, name = key.split(".")
+    correct = running.site.document()[section]
+    before = await running.examine(**{section: correct | {name: str(running.site.root / wrong_path)}})
+    before.assert_remedied(finding, key, after=await running.examine(**{section: correct}))
+
+
+@pytest.mark.parametrize(("check", "call"), [("pod-resources", "List"), ("pods-api", "ListPods")])
+async def test_a_deadline_of_more_than_twice_the_printed_time_is_enough(running, check, call):
+    running.site.pods_api = True
+    running.kubelet.faults = Faults(delays_seconds={call: 0.05})
+    facts = await running.facts(deadline="20ms")
+    before = Report(examine(facts))
+    millis = float(re.search(r"([\d.]+) ms", before.warning(check, "slow-response").detail)[1])
+    # The measurement is kept, because a second call may take longer on a busy machine.
+    config = running.site.config(deadline=f"{2 * millis + 2:.0f}ms")
+    after = Report(examine(replace(facts, config=config)))
+    before.assert_remedied(f"{check} slow-response", "raise deadline to more than twice", after=after)
+
+
+async def test_removing_a_doubtful_feature_gate(patient):
+    patient.kubelet_file(featureGates={"NodeSwap": False})
+    before = await patient.examine()
+    patient.kubelet_file(featureGates={})
+    after = await patient.examine()
+    before.assert_remedied("kubelet-config setting-may-be-invalid", "remove the gate", after=after)
