@@ -95,7 +95,7 @@ def _vfs(host: FakeHost) -> tuple[dict[str, int], dict[str, str]]:
 
 
 def _nvidia(host: FakeHost, installed: Installed) -> dict[str, int]:
-    gpus = nvidia_gpus(installed)
+    gpus = nvidia_gpus(installed) if installed.gpus_file.exists() else {}
     nodes = {uuid: 2 * index // len(gpus) for index, uuid in enumerate(gpus)}
     for uuid, address in gpus.items():
         host.gpu("nvidia", address, numa=nodes[uuid], uuid=uuid)
@@ -108,6 +108,7 @@ def _amd(host: FakeHost, *, numa_known: bool) -> dict[str, int]:
     }
     for address, node in nodes.items():
         host.gpu("amd", address, numa=node if numa_known else -1)
+        host.xgmi_hive(address, 1)
         host.tree.link(f"sys/module/amdgpu/drivers/pci:amdgpu/{address}", host.tree.pci(address))
     return nodes
 
@@ -177,6 +178,12 @@ def set_amd_links(root: Path, *, xgmi: Collection[tuple[int, int]]) -> None:
         values = dict(line.split() for line in file.read_text().splitlines())
         if {values["node_from"], values["node_to"]} not in linked:
             file.write_text(_lines(values | {"type": _PCIE}))
+    hive_of = {gpu: hive for hive, pair in enumerate(xgmi, start=1) for gpu in pair}
+    for gpu, file in enumerate(sorted(root.glob("sys/bus/pci/devices/*/xgmi_hive_info/xgmi_hive_id"))):
+        if gpu in hive_of:
+            file.write_text(str(hive_of[gpu]))
+        else:
+            file.unlink()
 
 
 def _lines(values: Mapping[str, object]) -> str:

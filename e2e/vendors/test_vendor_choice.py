@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from dataclasses import replace
 from itertools import combinations
 
 import pytest
@@ -11,7 +12,8 @@ from harness.flows import run_one_by_one
 from harness.pods import Pod, unique
 from harness.waiters import until
 from vendors.gpus import BRIDGES, card_of, start
-from vendors.host import nvidia_gpus
+from vendors.host import nvidia_gpus, set_amd_links
+from vendors.plugins import AMD
 from vendors.site import vendor_site
 
 STRATEGIES = ("none", "most-allocated", "least-allocated")
@@ -95,3 +97,30 @@ def test_single_gpus_fill_one_bridge_after_the_other(site, devices):
     index = list(nvidia_gpus(site.installed)).index
     for _ in range(3):
         assert tuple(sorted(index(*run_pod(site, plugin, 1)[1]) for _ in range(2))) in BRIDGES[devices]
+
+
+@pytest.fixture
+def eight_amd_gpus(monkeypatch, installed):
+    if AMD.missing(installed):
+        pytest.skip("amd is not in NUMAPLACE_VENDORS")
+    monkeypatch.setattr("vendors.host.GPUS_PER_NODE", 4)
+    return replace(AMD, devices=8)
+
+
+@pytest.mark.parametrize(
+    ("hives", "expected"),
+    [
+        pytest.param((), [[0, 1], [4, 5]], id="one-hive"),
+        pytest.param(((0, 2), (1, 3), (4, 6), (5, 7)), [[0, 2], [4, 6]], id="pairs"),
+        pytest.param(((0, 4), (1, 5), (2, 6), (3, 7)), [[0, 4], [1, 5]], id="across-numa"),
+        pytest.param(((0, 1),), [[0, 1], [2, 3]], id="partly-unknown"),
+    ],
+)
+@pytest.mark.parametrize("site", ["least-allocated"], indirect=True)
+def test_amds_gpus_follow_the_strategy_unless_that_costs_a_link(eight_amd_gpus, site, hives, expected):
+    if hives:
+        set_amd_links(site.hardware.root, xgmi=hives)
+    site.run(eight_amd_gpus)
+    site.wait_full()
+    index = list(site.hardware.devices[AMD.resource]).index
+    assert [sorted(map(index, run_pod(site, AMD, 2)[1])) for _ in expected] == expected
