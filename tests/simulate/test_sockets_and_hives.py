@@ -16,8 +16,11 @@ ONE_HIVE, PAIRS = "01234567", "01 23 45 67"
 PACK = {"goal": "pack"}
 
 
-def scenario(numa_nodes, *pods, gpu=NVIDIA, links="", placement=PACK, node=None, **more):
-    """A machine with two sockets. A pod is its number of GPUs, or a request. Each NIC is a rail."""
+def scenario(numa_nodes, *pods, gpu=NVIDIA, links="", placement=PACK, node=None, init=0, **more):
+    """A machine with two sockets. A pod is its number of GPUs, or a request. Each NIC is a rail.
+
+    ``init`` is the number of GPUs of the last pod's init container.
+    """
     names = {"G": gpu} | {f"N{number}": f"example.com/rail{number}" for number in range(8)}
     section = node_section(numa_nodes, names, per_socket=len(numa_nodes) // 2)
     section["links"] = [{"resource": gpu, "ids": [f"G{n}" for n in group]} for group in links.split()]
@@ -26,12 +29,14 @@ def scenario(numa_nodes, *pods, gpu=NVIDIA, links="", placement=PACK, node=None,
         {"create": {"name": f"p{number}", "containers": [{"name": "main", **request}]}}
         for number, request in enumerate(requests)
     ]
+    if init:
+        steps[-1]["create"]["initContainers"] = [{"name": "init", gpu: init}]
     return parse({"node": section | (node or {}), "placement": placement, "steps": steps, **more})
 
 
 def last_gpus(played):
     """Return the numbers of the last pod's GPUs, such as ``45``."""
-    [container] = simulate(played).steps[-1].containers
+    container = simulate(played).steps[-1].containers[-1]
     return "".join(sorted(id_[1:] for held in container.devices.values() for id_ in held.ids if "G" in id_))
 
 
@@ -122,3 +127,14 @@ def test_of_nvidias_bridges_a_pod_gets_one_beside_its_rails():
 )
 def test_amds_gpus_follow_the_goal(*, numa_nodes, links, goal, pods, expected):
     assert last_gpus(scenario(numa_nodes, *pods, gpu=AMD, links=links, placement={"goal": goal})) == expected
+
+
+@pytest.mark.parametrize("gpu", [NVIDIA, AMD])
+def test_an_init_containers_gpu_is_part_of_the_next_containers_best_set(gpu):
+    assert last_gpus(scenario(XE9680, 1, 2, init=1, gpu=gpu, links=PAIRS)) == "23"
+    assert last_gpus(scenario(FOUR_TIMES_TWO, 1, 4, init=1, gpu=gpu, links=ONE_HIVE)) == "4567"
+
+
+def test_a_pod_does_not_span_sockets_to_leave_a_link_between_them_whole():
+    layout = ["G G", "G", "G", "G (GN)"]
+    assert last_gpus(scenario(layout, with_rails(AMD, "0"), 3, gpu=AMD, links="01 23 45")) == "012"

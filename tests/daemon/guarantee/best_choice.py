@@ -41,9 +41,8 @@ class BestChoice:
                 yield from self._better_choice(holding, taken=taken, reused=reused)
                 taken |= self._ids(holding)
             elif container.devices != pod.containers[-1].devices:
-                reused = self._ids(
-                    holding
-                )  # gpudirect.md: "reuses only some of an init container's GPUs or NICs"
+                # gpudirect.md: the kubelet picks reused devices without a call
+                reused = self._ids(holding)
 
     def _ids(self, holding: Holding) -> set[str]:
         return {id_ for name in self._pools for id_ in holding.devices.get(name, ())}

@@ -77,6 +77,10 @@ class Case:
     rails: bool = False
 
     @property
+    def packs(self) -> bool:
+        return self.strategy == "most-allocated"
+
+    @property
     def numa_nodes(self) -> range:
         return range(len(MACHINES[self.machine].numa_nodes))
 

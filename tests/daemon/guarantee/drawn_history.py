@@ -61,9 +61,7 @@ class History:
 
     def _best_choice(self) -> BestChoice:
         case, others = self._node.case, [outcome for _, outcome in self._node.running.values()]
-        return BestChoice(
-            self._node.pools, others, aligns=case.policy != "none", packs=case.strategy == "most-allocated"
-        )
+        return BestChoice(self._node.pools, others, aligns=case.policy != "none", packs=case.packs)
 
     async def _create(self, pod: Pod, *, simulate: bool) -> Outcome:
         if len(pod.containers) > 1 or not pod.containers[0].devices:
@@ -93,7 +91,7 @@ class History:
         before = [judge.text(outcome) for _, outcome in node.running.values()]
         twin, simulated = node.twin(pod), await node.simulate(pod) if simulate else None
         outcome, steered = await node.create(pod)
-        faults = list(judge.guarantee(pod, outcome, twin, steered=steered))
+        faults = list(judge.guarantee(pod, outcome, twin, steered=steered, packs=node.case.packs))
         faults += best_choice.faults(pod, outcome)
         for holding in outcome.values():
             faults += judge.variables(holding)

@@ -28,12 +28,16 @@ class Judge:
         self._users = Counter(self._gpus.devices[id_].card for id_ in set().union(*held))
 
     def guarantee(
-        self, pod: Pod, outcome: Outcome, twin: Iterator[Outcome], *, steered: bool
+        self, pod: Pod, outcome: Outcome, twin: Iterator[Outcome], *, steered: bool, packs: bool
     ) -> Iterator[str]:
         """No pod is worse off than with the kubelet and the vendors' plugins alone."""
         costs = self._costs(pod, outcome)
         if steered:
             del costs["GPUs without an NVLink"]  # steering.md: "may have had better-linked GPUs"
+        first, main = pod.containers[0], pod.containers[-1]
+        if first.role == "init" and first.devices != main.devices and not (packs or self._gpus.has_hives):
+            # production.md: under spread, it "can miss an NVLink bridge"
+            del costs["GPUs without an NVLink"]
         if any(self._pools[name].is_rail for one in pod.containers for name in one.devices):
             del costs["NUMA nodes"]  # production.md: "its GPUs follow the NICs", and not the CPUs
         if outcome and self._gpus.way == "direct" and self._requested_gpus(pod):
@@ -41,7 +45,9 @@ class Judge:
         suspects, no_better = {name for name in costs if costs[name]}, Counter()
         for alone in islice(twin, TWIN_RUNS):
             theirs = self._costs(pod, alone)
-            no_better.update(name for name in suspects if not alone or theirs[name] >= costs[name])
+            # production.md: several shares "come from different cards"
+            is_poorer = not alone or (outcome and self._cards(pod, alone) < self._cards(pod, outcome))
+            no_better.update(name for name in suspects if is_poorer or theirs[name] >= costs[name])
             suspects = {name for name in suspects if no_better[name] <= TOLERATED_RUNS}
             if not suspects:
                 return
@@ -194,6 +200,9 @@ class Judge:
 
     def _requested_gpus(self, pod: Pod) -> int:
         return sum(one.devices.get(self._gpus.name, 0) for one in pod.lasting)
+
+    def _cards(self, pod: Pod, outcome: Outcome) -> int:
+        return sum(len({gpu.card for gpu in self._own_gpus(outcome[one.name])}) for one in pod.lasting)
 
     def _own_gpus(self, holding: Holding) -> list[Hardware]:
         return self._devices(holding).get(self._gpus.name, [])

@@ -46,9 +46,9 @@ class Links:
             chosen = chosen.union(sorted(best & pool)[:need])
         return chosen
 
-    def merit(self, chosen: Ids, *, free: Ids) -> tuple[int, ...]:
-        """Count, tier by tier, the links among the chosen GPUs, and then among those that stay free."""
-        return tuple(linked_pairs(gpus, tier) for gpus in (chosen, free - chosen) for tier in self.tiers)
+    def pairs(self, gpus: Ids) -> tuple[int, ...]:
+        """Count, tier by tier, the links among these GPUs."""
+        return tuple(linked_pairs(gpus, tier) for tier in self.tiers)
 
 
 NO_LINKS = Links()

@@ -151,23 +151,31 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
     if own.switch_ports:
         request = _with_nics_first(request, own.switch_ports)
     wanted_cpus = asker.rest.get(CPU, 0) if request.free_cpus else 0
-    return place(
-        PlacementRequest(
-            request.offered,
-            request.must_include,
-            request.size,
-            asker,
-            freed_at=node.freed_at(request.resource),
-            own=own,
-            role=role,
-            cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
-            within=request.within,
-            fitting=request.fitting,
-            links_first=served.leads,
-        ),
+    wanted = PlacementRequest(
+        request.offered,
+        request.must_include,
+        request.size,
+        asker,
+        freed_at=node.freed_at(request.resource),
+        own=own,
+        role=role,
+        cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
+        within=request.within,
+        fitting=request.fitting,
+        links_first=served.leads,
+    )
+    place_here = partial(
+        place,
         index=index,
         topology=node.topology,
         snapshot=node.snapshot,
         options=options,
         interrupt=node.interrupt,
     )
+    heirs_size = asker.rest.get(request.resource, 0)
+    if heirs_size > request.size and own.kind is DeviceKind.GPU and own.sharing.whole:
+        # A larger container must reuse these GPUs (``reuse``), so they are a part of its best set. On their
+        # own, they would fill a gap, such as a GPU whose linked neighbor is in use.
+        heirs_gpus = place_here(replace(wanted, size=heirs_size, fitting=None)).ids
+        wanted = replace(wanted, available=heirs_gpus, fitting=None)
+    return place_here(wanted)

@@ -280,12 +280,17 @@ class _Placer:
         is_unequal = are_whole_gpus and len(set(map(len, self._index.on_node.values()))) > 1
         return is_unequal and self._scorer.options.weights == Weights()
 
-    def _whole_links(self, mask: int) -> tuple[int, ...]:
-        """Measure the links that the container gets on these NUMA nodes, and those that it leaves."""
+    def _whole_links(self, mask: int) -> tuple[float, ...]:
+        """Measure the links that the container gets on these NUMA nodes, and those that it leaves.
+
+        With ``prefer_closest``, it does not span sockets only to leave a link to a later pod.
+        """
         links, offered = self._request.own.links, self._offered
         pool = offered & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
         chosen = links.best_fit(pool, self._request.size - len(self._musts), free=offered)
-        return links.merit(chosen.union(self._musts), free=offered)
+        gets, leaves = links.pairs(chosen.union(self._musts)), links.pairs(offered - chosen)
+        distance = average_distance(self._topology, mask) if self._scorer.options.prefer_closest else 0
+        return (*gets, -distance, *leaves)
 
     def pick(self, choice: MaskChoice) -> Picked:
         request = self._request

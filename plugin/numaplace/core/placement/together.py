@@ -27,7 +27,7 @@ class Together:
     near: Near | None = None
 
 
-Measure = Callable[[int], tuple[int, ...]]
+Measure = Callable[[int], tuple[float, ...]]
 """Returns how well a mask meets a criterion; more is better."""
 
 Merits = Mapping[Criterion, tuple[Near, Measure]]
