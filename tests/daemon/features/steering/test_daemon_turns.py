@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
@@ -14,6 +13,7 @@ from daemon_site import GPU, SOURCES, VF, http_anywhere, pod, until
 from gated_site import TIMES, bind, bound, box, ended, gated, homes, spec, steered_turn
 from msgspec.structs import replace as replace_fields
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.sockets import SocketIdentity
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.api.turn import MAX_REQUEST_BYTES
@@ -147,7 +147,7 @@ async def test_the_daemon_and_the_simulator_steer_after_an_init_container(root, 
 
 @pytest.mark.parametrize(("kubelet_started", "reason"), [(30, ""), (90, "init-containers-may-hold-it")])
 async def test_only_a_kubelet_restart_makes_a_finished_init_container_count(
-    root, api, kubelet_started, reason
+    root, api, monkeypatch, kubelet_started, reason
 ):
     """The pod was created at the Unix time 60, so it is older than the daemon in both cases."""
     site = gpu_site(root)
@@ -161,7 +161,11 @@ async def test_only_a_kubelet_restart_makes_a_finished_init_container_count(
         api.put(stored)
         await known(served, "initialized")
         await ended(served, "admitted", 2)
-        os.utime(next(root.rglob(f"device-plugins/{KUBELET_SOCKET}")), (kubelet_started, kubelet_started))
+        # The daemon would take a change of the real socket's time for a restart of the kubelet.
+        sockets = {
+            site.kubelet.device_plugins_dir / KUBELET_SOCKET: SocketIdentity(0, 0, kubelet_started * 10**9)
+        }
+        monkeypatch.setattr("numaplace.daemon.features.steering.feature.socket_identity", sockets.get)
         assert (await turn(served, spec("large", large), check=True))["reason"] == reason
 
 
