@@ -106,7 +106,7 @@ def test_the_readmes_quickstart_shows_a_gain(fresh: Fresh) -> None:
     else:
         pytest.fail("the large pod is not split without numaplace")
     until(lambda: "large-example" in fresh.shell("kubectl numaplace report").out, "the daemon's next poll")
-    follow("Estimate the gain")
+    assert "Split containers: about 0 with it" in follow("Estimate the gain")
 
     follow("Pack")
     assert "[LLLL]" in follow("Run the pods")
