@@ -130,7 +130,7 @@ def test_the_tutorial_fails_without_the_output_of_its_page(folder: Path) -> None
         stub(folder, name, _TELLS)
     done = subprocess.run([_E2E / "kind/tutorial.sh"], input="", capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert "'kubectl logs -l app=try' did not print" in done.stderr
+    assert "'kubectl logs -l app=try | sort' did not print" in done.stderr
 
 
 def test_the_tutorial_keeps_a_cluster_that_exists(folder: Path) -> None:

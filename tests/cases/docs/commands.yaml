@@ -150,7 +150,7 @@
 - {command: kubectl apply -f docs/examples/kind/small-pods.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: kubectl apply -f docs/examples/kind/large-pod.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: kubectl wait --for=condition=Ready --timeout=5m pod -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
-- {command: kubectl logs -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
+- {command: kubectl logs -l app=try | sort, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: helm install numaplace charts/numaplace --namespace numaplace --wait --values docs/examples/values.yaml --values docs/examples/kind/values.yaml, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: kubectl delete pod -l app=try, test: "e2e/cluster/test_quickstart.py::test_the_page"}
 - {command: kubectl describe pod small-b, test: "e2e/cluster/test_quickstart.py::test_the_page"}
