@@ -81,8 +81,14 @@ class Case:
         return self.strategy == "most-allocated"
 
     @property
+    def hardware(self) -> Machine:
+        """A script that reproduces a fault may add its machine as a plain list of NUMA nodes."""
+        found = MACHINES[self.machine]
+        return found if isinstance(found, Machine) else Machine(found)
+
+    @property
     def numa_nodes(self) -> range:
-        return range(len(MACHINES[self.machine].numa_nodes))
+        return range(len(self.hardware.numa_nodes))
 
 
 def draw_case(seed: int) -> Case:
@@ -177,7 +183,7 @@ def draw_pod(random: Random, name: str, *, shape: str, free: Mapping[str, int], 
 
 def install(case: Case, host: FakeHost) -> list[tuple[StandIn, Pool]]:
     """Write the machine, and return its resources: the GPUs, then compute and storage NICs, or rails."""
-    machine = MACHINES[case.machine]
+    machine = case.hardware
     for numa in case.numa_nodes:
         cpus = f"{numa * CPUS_PER_NODE}-{(numa + 1) * CPUS_PER_NODE - 1}"
         distances = servers.distances_from(numa, case.numa_nodes, per_socket=machine.per_socket)

@@ -8,7 +8,7 @@ from itertools import combinations, count
 from random import Random
 
 from best_choice import BestChoice
-from drawn_cases import MACHINES, SHAPES, draw_pod
+from drawn_cases import SHAPES, draw_pod
 from drawn_node import DrawnNode
 from ground_truth import Outcome, Pod
 from guarantee_judge import Judge
@@ -35,7 +35,7 @@ class History:
         sizes = Counter(one.numa for one in gpus.devices.values())
         await self._step("last-free", {**node.free(), gpus.name: sizes[0]})
         filling = set(node.running)
-        if MACHINES[node.case.machine].per_socket > 1:
+        if node.case.hardware.per_socket > 1:
             # The lowest free NUMA nodes are now on different sockets.
             await self._step("last-free", {**node.free(), gpus.name: sizes[2] + sizes[3]})
             await node.delete(*node.running.keys() - filling)
