@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
+from numaplace.core.explain.room import find_room
 from numaplace.core.model.names import Strategy
+from numaplace.core.state.view import AlignmentPolicy
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting, with_setting
-from numaplace.simulate.simulator.run import simulate
+from numaplace.simulate.simulator.run import Simulator, simulate
 from scenario_cases import parse
 from servers import XE9680, node_section
 
@@ -138,3 +143,11 @@ def test_an_init_containers_gpu_is_part_of_the_next_containers_best_set(gpu):
 def test_a_pod_does_not_span_sockets_to_leave_a_link_between_them_whole():
     layout = ["G G", "G", "G", "G (GN)"]
     assert last_gpus(scenario(layout, with_rails(AMD, "0"), 3, gpu=AMD, links="01 23 45")) == "012"
+
+
+@pytest.mark.parametrize(("gpus", "room"), [(3, 0b0011), (4, 0)])
+def test_no_room_is_promised_where_best_effort_splits_the_gpus_of_an_empty_node(gpus, room):
+    node = node_section(["G G N", "G N", "G", "G G"], {"G": NVIDIA, "N": "example.com/vf"})
+    view = Simulator(parse({"node": node})).node.view()
+    view = replace(view, policy=AlignmentPolicy(PolicyName.BEST_EFFORT))
+    assert find_room(view, {NVIDIA: gpus, "example.com/vf": 1}).mask == room

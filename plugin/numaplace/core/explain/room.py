@@ -15,6 +15,8 @@ from numaplace.core.explain.evictions import evictions
 from numaplace.core.explain.remedies import ALIGNING_REMEDY
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
+from numaplace.core.model.located import LocatedResources, packable_gpus
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import (
     CPU,
     MARKER,
@@ -88,7 +90,7 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
         if model.policy is PolicyName.NONE and not node.nri and not is_one_choice:
             room = _unaligned_room(node, model, wanted=wanted, but=but)
         else:
-            room = _room(node, _Judge(model, wanted), now, but=but)
+            room = _room(node, _Judge(model, wanted, node.located), now, but=but)
         return replace(room, uncounted=uncounted)
     except _UnknownError as unknown:
         return Room(0, problem=str(unknown), uncounted=uncounted, known=False)
@@ -140,7 +142,7 @@ def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but
     now = node.without(but)
     if mask := landing(now):
         return Room(mask)
-    judge = _Judge(model, wanted)
+    judge = _Judge(model, wanted, node.located)
     if_aligning = _room(node, judge, now, but=but)
     policy_helps = if_aligning.mask and any(map(is_compute, wanted.total))
     alternative = f"there is room now, but {_UNALIGNED}" if policy_helps and not if_aligning.leaving else ""
@@ -163,12 +165,13 @@ class _Judge:
     empty node has them, such as for 8 GPUs of two nodes with one CPU, it is measured by what that one gives.
     """
 
-    def __init__(self, model: KubeletModel, wanted: Request) -> None:
+    def __init__(self, model: KubeletModel, wanted: Request, located: LocatedResources) -> None:
         self.policy = model.policy
         self._refuses = model.refuses
         self._strict = model if model.refuses else replace(model, policy=PolicyName.RESTRICTED)
         self._lenient = replace(model, policy=PolicyName.BEST_EFFORT)
         self._wanted = wanted
+        self._gpus = wanted.total.keys() & packable_gpus(located)
         self._best: Prediction | None = None
         # A container with exclusive CPUs is Guaranteed, so it also has pinned memory if it names none.
         pins_memory = isinstance(model.memory, StaticMemoryPolicy)
@@ -193,7 +196,20 @@ class _Judge:
         if self._best is None:
             return self._preferred(snapshot)
         found = predict(self._lenient, _state(self._lenient, snapshot), self._wanted)
-        return 0 if harm(found, instead_of=self._best) else self._nodes(found)
+        mask = self._nodes(found)
+        return 0 if harm(found, instead_of=self._best) or self._spills_gpus(snapshot, mask) else mask
+
+    def _spills_gpus(self, snapshot: Snapshot, mask: int) -> bool:
+        """Return whether the container would get GPUs of each of these NUMA nodes, and of a further one.
+
+        ``best-effort`` intersects hints, so its NUMA nodes need not hold the request, even on the empty node.
+        With 2 + 1 + 1 + 2 GPUs, it takes the first two NUMA nodes for four GPUs and a NIC.
+        """
+        for name in self._gpus:
+            free = [snapshot.usage(name, 1 << node).free for node in nodes_of(mask)]
+            if all(free) and sum(free) < self.total[name]:
+                return True
+        return False
 
     def _preferred(self, snapshot: Snapshot) -> int:
         state = _state(self._strict, snapshot)
