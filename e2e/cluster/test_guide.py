@@ -84,6 +84,7 @@ def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
     assert node.held()[running] == held
 
     remove(fresh)
+    fresh.shell(f"kubectl delete pod {running}")
     fresh.run(node, {NVIDIA: 1})
     assert fresh.plugin_containers(GPU_OPERATOR) == plugins
 
