@@ -56,6 +56,8 @@ class Kind(Enum):
     """A vendor's plugin serves the time slices of two GPUs as ``SHARED``."""
     DRA = auto()
     """GPUs and VFs are in ResourceSlices."""
+    NO_DEVICES = auto()
+    """The node has neither devices nor a daemon."""
 
 
 @dataclass(frozen=True)
@@ -90,6 +92,7 @@ class EmulatedNodes:
         self.placed: dict[str, Placed] = {}
         self.running: dict[str, Placed] = {}
         self.bound: dict[str, str] = {}
+        self._bound_uids: set[str] = set()  # A StatefulSet reuses its pods' names.
         self._on_kubelet: dict[str, str] = {}
         self.denied, self.unschedulable, self.rejected = set[str](), set[str](), set[str]()
 
@@ -111,6 +114,9 @@ class EmulatedNodes:
         kubelet = self.kubelets[name] = KubeletEmulator(folder, machine)
         self.call(kubelet.start())
         self.kinds[name] = kind
+        if kind is Kind.NO_DEVICES:
+            self._register(name, {})
+            return
         resource = SHARED if kind is Kind.SHARES else self.resource
         self._register(name, {} if kind is Kind.DRA else {resource: str(2 * EACH[self.resource])})
         if kind is Kind.DRA:
@@ -294,7 +300,8 @@ class EmulatedNodes:
         name, node = pod["metadata"]["name"], pod["spec"].get("nodeName")
         if deleted:
             tasks.create_task(self._end(name))
-        elif node in self.kubelets and name not in self.bound:
+        elif node in self.kubelets and pod["metadata"]["uid"] not in self._bound_uids:
+            self._bound_uids.add(pod["metadata"]["uid"])
             self.bound[name] = self._on_kubelet[name] = node
             tasks.create_task(self._admit(pod))
         elif denial_of(pod):
