@@ -45,12 +45,13 @@ def notes(values: dict[str, Any], directory: Path, *arguments: str) -> str:
     [
         ({"goal": "observe"}, False),
         ({"goal": "pack"}, True),
-        ({"goal": "pack", "config": {"variables": False}}, False),
+        ({"goal": "pack", "config": {"variables": False, "preferClosestNUMANodes": False}}, False),
     ],
     ids=str,
 )
-def test_a_goal_turns_the_variables_on(values, on, tmp_path):
-    assert load(render(IMAGE | values, tmp_path).one("ConfigMap"), tmp_path).config.variables is on
+def test_a_goal_turns_on_the_variables_and_the_closest_numa_nodes(values, on, tmp_path):
+    config = load(render(IMAGE | values, tmp_path).one("ConfigMap"), tmp_path).config
+    assert (config.variables, config.prefer_closest) == (on, on)
 
 
 @pytest.mark.parametrize(

@@ -81,8 +81,11 @@ class Judge:
 
     def refusal(self, holding: Holding | None) -> Iterator[str]:
         """A container is split or rejected if ``fit`` found no room for it."""
-        if holding is not None and not self.is_split(holding):
-            yield "fit found no room for an aligned container"
+        if holding is None or self.is_split(holding):
+            return
+        if holding.memory and holding.memory < {gpu.numa for gpu in self._own_gpus(holding)}:
+            return  # fit compares with the empty node, where pinned memory is beside all the GPUs.
+        yield "fit found no room for an aligned container"
 
     def is_split(self, holding: Holding) -> bool:
         """As concepts.md defines it. NICs that follow their GPUs do not count."""
