@@ -127,7 +127,8 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     assert restart in fresh.shell("kubectl numaplace doctor --all-nodes").err
     Section(fresh, "README.md", "Remove").run("--for=delete")
     print(said := fresh.shell("kubectl numaplace cleanup").err)
-    assert restart in said
+    # With NUMAPLACE_KUBELET, the first node can have an older kubelet too.
+    assert restart in said.replace(f" {fresh.site.node.name} ", " ")
     assert fresh.plugin_containers(*OPERATORS) == plugins
     assert fresh.shell(restart).out.count("deleted") == len(OPERATORS)
     for operator in OPERATORS:
