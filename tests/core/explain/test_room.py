@@ -58,6 +58,11 @@ def leaving(found: tuple[tuple[str, str], ...]) -> set[str]:
     return {name for _, name in found}
 
 
+def test_a_device_of_an_unlisted_pod_is_free_on_the_empty_node() -> None:
+    admitting = replace(node(pod("a", "0a")), granted={GPU: frozenset({"1a"})})
+    assert find_room(admitting, {GPU: 8}).problem == "no eviction was found that would help"
+
+
 def test_a_request_that_fits_needs_nobody_to_leave() -> None:
     found = find_room(node(pod("a", "0a")), {GPU: 4, CPU: 8})
     assert (found.mask, found.leaving, found.problem) == (0b10, (), "")

@@ -120,7 +120,9 @@ def rejection_cause(node: NodeView, request: Amounts) -> Cause | None:
 def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
-    if not judge.compare_with(node.without({pod.key for pod in node.pods})):
+    # The empty node also lacks the devices that are granted to pods that are not listed yet.
+    empty = NodeView.of(node.topology, node.allocatable, devices=node.devices, located=node.located)
+    if not judge.compare_with(empty.snapshot):
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
     if judge.spreads and (mask := judge.mask(now)):
         return Room(mask)
