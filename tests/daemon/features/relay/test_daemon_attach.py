@@ -72,6 +72,24 @@ async def test_pods_follow_the_strategy_and_the_plugin_keeps_its_streams(node, v
     assert plugin.exited is None
 
 
+async def test_the_kubelet_may_respond_to_the_registration_before_it_connects(node, monkeypatch):
+    await node.vendor(NVIDIA)
+    plugins, connecting = node.kubelet._plugins, []
+
+    async def connect_later(request, connect=plugins._register):
+        await asyncio.sleep(0.1)
+        await connect(request)
+
+    async def respond_first(request):
+        connecting.append(asyncio.create_task(connect_later(request)))
+        return ""
+
+    monkeypatch.setattr(plugins, "_register", respond_first)
+    async with node.serving():
+        await node.attached(GPU)
+        assert len(connecting) == 1
+
+
 async def test_amds_plugin_survives_that_numaplace_comes_and_goes(node):
     plugin = await node.vendor(AMD)
     for number in range(2):

@@ -112,6 +112,8 @@ class FrontRegistration:
         await self._watch.until(lambda: self._is_asked or call.done() or self._server.socket_lost or None)
         if call.done():
             call.result()
+            # The API also allows the kubelet to respond first, and to connect afterwards.
+            await self._wait(lambda: self._is_asked, seconds=_TIMES.stream_start_seconds)
         if not self._is_asked:
             raise PeerError(f"{self._server.path.name}: the kubelet has not connected", code="ABORTED")
 
