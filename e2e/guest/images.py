@@ -52,7 +52,7 @@ def main(arguments: Sequence[str]) -> None:
     payload = made.part(
         "guest-payload",
         [str(kernel).encode(), code, init.read_bytes(), repr(sorted(programs.items())).encode()],
-        lambda path: write_payload(path, tools=tools, init=init, programs=programs, modules=modules),
+        lambda path: write_payload(path, packages=packages, init=init, programs=programs, modules=modules),
     )
     print(f"kernel={vmlinux}\ninitrd={initrd}\npayload={payload}")
     for name, layer, digest in zip(("base", "app"), *layers(image), strict=True):
@@ -158,7 +158,7 @@ def _cpio(files: dict[str, bytes]) -> Iterator[bytes]:
 
 
 def write_payload(
-    target: Path, *, tools: Path, init: Path, programs: dict[str, str], modules: Modules
+    target: Path, *, packages: Path, init: Path, programs: dict[str, str], modules: Modules
 ) -> None:
     with tempfile.TemporaryDirectory(dir=target.parent) as scratch:
         folder = Path(scratch)
@@ -169,13 +169,14 @@ def write_payload(
         for applet in ("ip", "insmod", "unshare", "nsenter", "poweroff"):
             (folder / "bin" / applet).symlink_to("busybox")
         shutil.copy(init, folder / "init.sh")
+        shutil.copytree(packages / "systemd", folder / "systemd", symlinks=True)
         already = set(modules.closure(BOOT_MODULES))
         for name in DEVICE_MODULES:
             wanted = [path for path in modules.closure([name]) if path not in already]
             for path in wanted:
                 shutil.copy(path, folder / "modules")
             (folder / f"modules/{name}.order").write_text("".join(f"{path.name}\n" for path in wanted))
-        _squash(tools, target, str(folder))
+        _squash(packages / "root", target, str(folder))
 
 
 def layers(image: Path) -> tuple[list[str], list[str]]:

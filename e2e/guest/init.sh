@@ -2,10 +2,26 @@
 # shellcheck shell=dash
 # The guest's first process, twice. In the initial RAM file system it mounts the file systems of the disks over each
 # other and goes on in them; there, it starts the agent and ends what has no parent. Each step is told on the console.
+# With the kernel argument with_systemd, it becomes systemd instead, whose only service is the agent.
 up() { read -r now _ </proc/uptime; echo "$now"; }
 say() { echo "@@ $* (up $(up))"; }
 
-if [ -d /payload ]; then
+if [ -d /payload ] && [ -n "${with_systemd:-}" ]; then
+    cat >/etc/systemd/system/agent.service <<END
+[Unit]
+DefaultDependencies=no
+[Service]
+ExecStart=/payload/bin/agent serve
+ExecStartPost=/bin/echo @@ agent started
+StandardOutput=tty
+Environment=PATH=$PATH HOME=$HOME GOMAXPROCS=$GOMAXPROCS
+TasksMax=infinity
+END
+    # An empty file: this is no first boot, at which systemd would enable its other services.
+    : >/etc/machine-id
+    echo n1 >/etc/hostname
+    exec /lib/systemd/systemd --unit=agent.service
+elif [ -d /payload ]; then
     /payload/bin/agent serve &
     say "agent started"
     while :; do wait; done
@@ -30,7 +46,8 @@ busybox mount -t squashfs -o ro /dev/vdb /app
 busybox mount -t squashfs -o ro /dev/vdc /payload
 busybox mount -t tmpfs tmpfs /volatile
 busybox mkdir /volatile/upper /volatile/work
-busybox mount -t overlay -o lowerdir=/app:/base,upperdir=/volatile/upper,workdir=/volatile/work overlay /root
+layers=/app:/base${with_systemd:+:/payload/systemd}
+busybox mount -t overlay -o lowerdir="$layers",upperdir=/volatile/upper,workdir=/volatile/work overlay /root
 say "file systems mounted"
 cd /root || exit 1
 busybox mkdir -p payload var/lib/containerd var/lib/kubelet var/log run tmp sys/fs/cgroup

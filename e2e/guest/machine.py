@@ -44,6 +44,8 @@ class Machine:
     nodes: tuple[NumaNode, ...]
     # Room for memory that is plugged in later.
     memory_slots: int = 0
+    # systemd is the first process, and the cgroup driver of containerd and the kubelet.
+    systemd: bool = False
 
     @property
     def cpus(self) -> int:
@@ -57,7 +59,9 @@ class Machine:
         call are dear where a processor's caches of them are emulated. On a busy machine the emulated timer
         is late, and a kernel that checks it gives up.
         """
-        return f"possible_cpus={self.cpus} mitigations=off no_timer_check intel_iommu=on"
+        arguments = f"possible_cpus={self.cpus} mitigations=off no_timer_check intel_iommu=on"
+        # The kernel passes an argument that it does not know to init.sh, as a variable.
+        return f"{arguments} with_systemd=1" if self.systemd else arguments
 
     def bus(self, node: int) -> int:
         """The number of the node's PCI root bus."""

@@ -89,12 +89,13 @@ class Runtime:
 
     def __init__(self, guest: Guest) -> None:
         self._agent = guest.agent
+        self._systemd = guest.machine.systemd
         self._process: RemoteProcess | None = None
 
     def start(self, workload: Path) -> None:
         """Start it; ``workload`` is the program that containers and sandboxes run."""
         agent = self._agent
-        agent.write("/etc/containerd.toml", _CONTAINERD)
+        agent.write("/etc/containerd.toml", f"{_CONTAINERD}    SystemdCgroup = {json.dumps(self._systemd)}\n")
         self._launch()
         agent.write(
             "/run/workload.tar", one_program_image(WORKLOAD, workload, entrypoint=("/agent", "probe"))
@@ -147,7 +148,9 @@ class GuestNode:
             f"mkdir -p {MANIFESTS} /run/volumeplugins; rm -f {STATE}/*_manager_state {log_path('kubelet')}"
         )
         self.options = options
-        agent.write(CONFIGURATION, yaml.safe_dump(_configuration(options)))
+        agent.write(
+            CONFIGURATION, yaml.safe_dump(_configuration(options, systemd=self.guest.machine.systemd))
+        )
         flags = {
             "--config": CONFIGURATION,
             "--hostname-override": NODE_NAME,
@@ -318,7 +321,7 @@ def _patiently(ask: Callable[[], T]) -> T:
             time.sleep(ASK_SECONDS)
 
 
-def _configuration(options: KubeletOptions) -> dict[str, object]:
+def _configuration(options: KubeletOptions, *, systemd: bool) -> dict[str, object]:
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -330,7 +333,7 @@ def _configuration(options: KubeletOptions) -> dict[str, object]:
         "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
         "authorization": {"mode": "AlwaysAllow"},
         "failSwapOn": False,
-        "cgroupDriver": "cgroupfs",
+        "cgroupDriver": "systemd" if systemd else "cgroupfs",
         "enforceNodeAllocatable": ["pods"],
         "makeIPTablesUtilChains": False,
         "localStorageCapacityIsolation": False,

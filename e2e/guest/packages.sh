@@ -5,6 +5,7 @@
 #
 #   root/      QEMU with igb NICs that have VFs (bookworm's own is too old: backports), squashfs tools, busybox, runc
 #   kernel/    a kernel with its modules; the -cloud kernel lacks igb, igbvf and vfio-pci
+#   systemd/   systemd, as a layer below the root file system of the guests that boot it
 #   versions   what was unpacked
 set -euo pipefail
 self=$(realpath "$0")
@@ -51,10 +52,17 @@ run apt-get "${options[@]}" install --yes --download-only squashfs-tools busybox
 (cd "$scratch/kernel" && run apt-get "${options[@]}" download "$kernel")
 for package in "$scratch"/apt/archives/*.deb; do dpkg -x "$package" "$scratch/new/root"; done
 dpkg -x "$scratch"/kernel/*.deb "$scratch/new/kernel"
-for package in "$scratch"/apt/archives/*.deb "$scratch"/kernel/*.deb; do
+# The image has a merged /usr, and its links would hide this layer's /bin and /lib.
+mkdir -p "$scratch/systemd/partial" "$scratch"/new/systemd/usr/{bin,lib}
+ln -s usr/bin usr/lib "$scratch/new/systemd"
+run apt-get "${options[@]}" -o "Dir::Cache::Archives=$scratch/systemd" install --yes --download-only systemd
+for package in "$scratch"/systemd/*.deb; do
+    dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$scratch/new/systemd"
+done
+for package in "$scratch"/apt/archives/*.deb "$scratch"/kernel/*.deb "$scratch"/systemd/systemd_*.deb; do
     dpkg-deb --show --showformat='${Package} ${Version}\n' "$package"
 done >"$scratch/new/versions"
-rm -rf "$scratch"/new/root/usr/share/{doc,man,locale,icons}
+rm -rf "$scratch"/new/{root,systemd}/usr/share/{doc,man,locale,icons}
 mv "$scratch/new" "$target.part"
 mv "$target.part" "$target"
 say "packages: done in $((SECONDS - started)) s, $(du -sm "$target" | cut -f1) MB: $(grep -E '^(qemu-system-x86|linux-image[^ ]*|runc) ' "$target/versions" | tr '\n' ',')"

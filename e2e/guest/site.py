@@ -105,9 +105,11 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(built: Mapping[str, Path], scratch: Path, *, logs: GuestLogs) -> Iterator[Site]:
+def running_site(
+    built: Mapping[str, Path], scratch: Path, *, logs: GuestLogs, machine: Machine = TWO_NODES
+) -> Iterator[Site]:
     """Run the guest until the block ends."""
-    with running_guest(TWO_NODES, built, scratch, logs=logs) as guest:
+    with running_guest(machine, built, scratch, logs=logs) as guest:
         guest.make_vfs()
         runtime = Runtime(guest)
         runtime.start(built["agent"])

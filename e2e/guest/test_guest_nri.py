@@ -8,18 +8,16 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 from guest.node import probe_manifest
-from guest.site import LIMIT_SECONDS, NET, POD_SECONDS, Site
+from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
+from guest.site import NET, POD_SECONDS, Site
 from harness.flows import run_one_by_one
 from harness.kubelet import KubeletOptions
 from harness.pods import Container, Pod, unique
 from harness.report import Report
 from harness.waiters import until
 
-WHOLE = {"cpu": 1, "memory": "64Mi"}
 TWO = {"cpu": 2, "memory": "64Mi"}
-HALF = {"cpu": "500m", "memory": "64Mi"}
 QUICK_RESTARTS = KubeletOptions(extra={"crashLoopBackOff": {"maxContainerRestartPeriod": "10s"}})
-ALL = frozenset(range(6))
 STEPS = int(os.environ.get("NUMAPLACE_GUEST_NRI_STEPS", "12"))
 STEPS_PER_RESTART = max(3, STEPS // 12)
 SEED = int(os.environ.get("NUMAPLACE_GUEST_NRI_SEED", "7"))
@@ -29,23 +27,6 @@ SEED = int(os.environ.get("NUMAPLACE_GUEST_NRI_SEED", "7"))
 def no_pods_left(site: Site) -> Iterator[None]:
     yield
     site.node.clear()
-
-
-def serve(site: Site, mode: str, *, kubelet: KubeletOptions | None = None, **nri: object) -> None:
-    """Have a daemon that containerd is connected to."""
-    site.under(kubelet or KubeletOptions())
-    site.serve("least-allocated", more={"nri": {"mode": mode, **nri}, "rescanInterval": "60s"})
-    if mode != "off":
-        wait_connected(site)
-
-
-def wait_connected(site: Site) -> None:
-    until(
-        lambda: site.daemon.metric("numaplace_nri_connected") == 1,
-        "containerd to be connected",
-        limit_seconds=LIMIT_SECONDS,
-        detail=site.daemon.tail,
-    )
 
 
 def test_processes_and_their_memory_are_beside_the_vfs(site: Site, report: Report) -> None:
@@ -127,22 +108,6 @@ def test_exclusive_cpus_over_pods_and_restarts(site: Site, report: Report) -> No
     report.lines.append(
         f"exclusive: {len(pods)} pods at the end, "
         f"no CPU twice and none lost in {STEPS} steps, {restarted} restarts"
-    )
-
-
-def run(site: Site, limits: Mapping[str, str | int]) -> str:
-    pod = Pod.of(unique("p"), limits)
-    run_one_by_one(site.node, [pod], limit_seconds=POD_SECONDS)
-    return pod.name
-
-
-def wait_for_cpus(site: Site, pod: str, cpus: frozenset[int]) -> None:
-    until(
-        lambda: site.node.bound(pod).cpus == cpus,
-        f"{pod} to run on CPUs {sorted(cpus)}",
-        limit_seconds=LIMIT_SECONDS,
-        every_seconds=1,
-        detail=lambda: (site.node.bound(pod).cpus, site.daemon.tail()),
     )
 
 

@@ -1,0 +1,103 @@
+"""NRI with the systemd cgroup driver on cgroup v2.
+
+systemd owns the containers' cgroups, and writes its units' properties to them again at each reload. A cpuset
+that had only reached the kernel would then be lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from guest.keeper import GuestLogs
+from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
+from guest.site import NET, TWO_NODES, Site, running_site
+
+Cpusets = Mapping[str, tuple[frozenset[int], frozenset[int]]]
+"""The CPUs and the memory nodes of each pod."""
+
+BOTH_NODES = frozenset({0, 1})
+
+
+@pytest.fixture(scope="module")
+def site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[Site]:
+    with running_site(
+        built, scratch / "systemd", logs=logs, machine=replace(TWO_NODES, systemd=True)
+    ) as site:
+        yield site
+
+
+@pytest.fixture(autouse=True)
+def no_pods_left(site: Site) -> Iterator[None]:
+    yield
+    site.node.clear()
+
+
+def check(site: Site, expected: Cpusets, *, after: str) -> None:
+    bound = {pod: site.node.bound(pod) for pod in expected}
+    assert {pod: (one.cpus, one.memory_nodes) for pod, one in bound.items()} == expected, f"after {after}"
+
+
+def reload_systemd(site: Site, pods: Iterable[str]) -> None:
+    site.guest.agent.run("systemctl", "daemon-reload")
+    # systemd responds to the next request only when it has written the cgroups.
+    scopes = [f"cri-containerd-{site.node.container_id(pod)}.scope" for pod in pods]
+    assert site.guest.agent.run("systemctl", "is-active", *scopes).split() == ["active"] * len(scopes)
+
+
+def check_with_reload(site: Site, expected: Cpusets, *, after: str) -> None:
+    check(site, expected, after=after)
+    reload_systemd(site, expected)
+    check(site, expected, after=f"{after} and a reload of systemd")
+
+
+def check_through_restarts(site: Site, expected: Cpusets) -> None:
+    check_with_reload(site, expected, after="the pods' start")
+    site.runtime.restart()
+    wait_connected(site)
+    check_with_reload(site, expected, after="a restart of containerd")
+    site.daemon.kill()
+    check_with_reload(site, expected, after="the daemon's exit")
+    site.daemon.start()
+    wait_connected(site)
+    check_with_reload(site, expected, after="a restart of the daemon")
+
+
+def test_follow(site: Site) -> None:
+    serve(site, "follow", memory=True)
+    expected = {run(site, HALF): (ALL, BOTH_NODES)}
+    for _ in BOTH_NODES:
+        pod = run(site, {**HALF, NET: 1})
+        [node] = site.placement().nodes(pod)
+        expected[pod] = site.guest.numa_nodes()[node], frozenset({node})
+    assert len(set(expected.values())) == 3
+    check_through_restarts(site, expected)
+
+    # The control: a reload does undo a cpuset that systemd was not told of.
+    scope = f"/sys/fs/cgroup/kubepods.slice/*/cri-containerd-{site.node.container_id(pod)}.scope"
+    site.guest.agent.shell(f"cd {scope}; echo 0 >cpuset.cpus")
+    assert site.node.bound(pod).cpus == {0}
+    reload_systemd(site, [pod])
+    check(site, expected, after="a reload of systemd")
+
+
+def test_exclusive(site: Site) -> None:
+    """The sharing pod starts first, so it gets each of its later cpusets as an update."""
+    serve(site, "exclusive")
+    sharing, first = run(site, HALF), run(site, {**WHOLE, NET: 1})
+    [node] = site.placement().nodes(first)
+    cpus = site.node.bound(first).cpus
+    assert len(cpus) == 1
+    assert cpus < site.guest.numa_nodes()[node]
+    wait_for_cpus(site, sharing, ALL - cpus)
+    check_through_restarts(site, {sharing: (ALL - cpus, BOTH_NODES), first: (cpus, BOTH_NODES)})
+
+    second = run(site, WHOLE)
+    other_cpus = site.node.bound(second).cpus
+    assert len(other_cpus - cpus) == len(other_cpus) == 1
+    site.node.delete(first)
+    wait_for_cpus(site, sharing, ALL - other_cpus)
+    expected = {sharing: (ALL - other_cpus, BOTH_NODES), second: (other_cpus, BOTH_NODES)}
+    check_with_reload(site, expected, after="a pod's deletion")
