@@ -35,6 +35,8 @@ make_base() {
     private debootstrap --variant=minbase --include="$packages" "$suite" "$scratch/root" "$mirror" >"$scratch/log" 2>&1 ||
         { tail -n 30 "$scratch/log" >&2; return 1; }
     rm -rf "$scratch"/root/var/cache/apt/* "$scratch"/root/var/lib/apt/lists/* "$scratch"/root/usr/share/{doc,man,locale}/*
+    # As in the official Python images.
+    find "$scratch/root/usr" -name '*.pyc' -delete
     cp "$certificates" "$scratch/root/etc/ssl/certs/ca-certificates.crt"
     printf '[global]\ncert = %s\n' "$certificates" >"$scratch/root/etc/pip.conf"
     tar --one-file-system --exclude=./dev/* --exclude=./proc/* --exclude=./sys/* -C "$scratch/root" -cf "$base.part" .

@@ -4,7 +4,7 @@
 #
 #   packages                  a folder: QEMU and a kernel (packages.sh)
 #   kernel, initrd            what a guest boots
-#   base, app, payload        its disks: two layers of the image of the Dockerfile, and kubelet, containerd, runc,
+#   base, app, payload        its disks: the layers of the image of the Dockerfile, and kubelet, containerd, runc,
 #                             agent and kernel modules
 #   image                     the image's archive, to run the daemon as a container
 #   agent                     the file, which is also the workload

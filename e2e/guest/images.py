@@ -22,6 +22,7 @@ import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 # What the root file system and the agent need; the rest is loaded by tests.
 # ext4 asks the kernel for crc32c by a name that only an installed modprobe resolves.
@@ -55,11 +56,12 @@ def main(arguments: Sequence[str]) -> None:
         lambda path: write_payload(path, packages=packages, init=init, programs=programs, modules=modules),
     )
     print(f"kernel={vmlinux}\ninitrd={initrd}\npayload={payload}")
-    for name, layer, digest in zip(("base", "app"), *layers(image), strict=True):
+    *base, app = layers(image)
+    for name, own in (("base", base), ("app", [app])):
         disk = made.part(
             f"guest-{name}",
-            [digest.encode()],
-            lambda path, layer=layer: squash_layer(path, tools=tools, image=image, layer=layer),
+            [layer.digest.encode() for layer in own],
+            lambda path, own=own: squash_layers(path, own, tools=tools, image=image),
         )
         print(f"{name}={disk}")
 
@@ -179,26 +181,32 @@ def write_payload(
         _squash(packages / "root", target, str(folder))
 
 
-def layers(image: Path) -> tuple[list[str], list[str]]:
-    """Return names and digests of two layers of an image in docker's format: base, application."""
+class Layer(NamedTuple):
+    file: str
+    digest: str
+
+
+def layers(image: Path) -> list[Layer]:
+    """Return the layers of an image in docker's format. The last one is the application."""
     with tarfile.open(image) as archive:
         manifest = json.loads(archive.extractfile("manifest.json").read())[0]
         config = json.loads(archive.extractfile(manifest["Config"]).read())
-    names, digests = manifest["Layers"], config["rootfs"]["diff_ids"]
-    if len(names) != 3:
-        raise ValueError(f"{image}: {len(names)} layers, expected the base image's and two of our own")
-    # The one between them only takes away from the base.
-    return names[::2], digests[::2]
+    return list(map(Layer, manifest["Layers"], config["rootfs"]["diff_ids"]))
 
 
-def squash_layer(target: Path, *, tools: Path, image: Path, layer: str) -> None:
-    with tarfile.open(image) as archive:
-        content = archive.extractfile(layer)
-        with tempfile.NamedTemporaryFile(dir=target.parent) as tar:
-            shutil.copyfileobj(content, tar)
-            tar.flush()
-            tar.seek(0)
-            _squash(tools, target, "-", "-tar", stdin=tar)
+def squash_layers(target: Path, stack: Sequence[Layer], *, tools: Path, image: Path) -> None:
+    """Write the first layer, with the files that the others add, such as the standard library's bytecode."""
+    written: set[Path] = set()
+    with tarfile.open(image) as archive, tempfile.TemporaryFile(dir=target.parent) as tar:
+        with tarfile.open(fileobj=tar, mode="w") as merged:
+            for layer in stack:
+                with tarfile.open(fileobj=archive.extractfile(layer.file)) as files:
+                    for file in files:
+                        if Path(file.name) not in written:
+                            written.add(Path(file.name))
+                            merged.addfile(file, files.extractfile(file) if file.isfile() else None)
+        tar.seek(0)
+        _squash(tools, target, "-", "-tar", stdin=tar)
 
 
 def _squash(tools: Path, target: Path, source: str, *options: str, stdin=None) -> None:
