@@ -27,7 +27,7 @@ spec:
     Shows each container's devices, CPUs and memory by NUMA node, explains why a
     pod was rejected, estimates what numaplace would gain, and checks nodes.
 
-$("$here/kubectl-numaplace" --help | sed -n '/^Commands/,/^Examples/{/^Examples/!p}' | sed '/^$/d; s/^/    /')
+$("$here/kubectl-numaplace" --help | sed -n '/^Usage/,/^Examples/{/^Usage/d; /^Examples/!p}' | sed '/^$/d; s/^/    /')
   caveats: |
     This plugin needs the numaplace DaemonSet, and permission to exec in its pods:
     $source/blob/v$version/docs/install.md
