@@ -151,3 +151,11 @@ def test_no_room_is_promised_where_best_effort_splits_the_gpus_of_an_empty_node(
     view = Simulator(parse({"node": node})).node.view()
     view = replace(view, policy=AlignmentPolicy(PolicyName.BEST_EFFORT))
     assert find_room(view, {NVIDIA: gpus, "example.com/vf": 1}).mask == room
+
+
+def test_gpus_that_need_more_numa_nodes_than_best_efforts_hint_have_room():
+    node = node_section(["G N", "G"] * 2, {"G": NVIDIA, "N": "example.com/vf"})
+    view = replace(
+        Simulator(parse({"node": node})).node.view(), policy=AlignmentPolicy(PolicyName.BEST_EFFORT)
+    )
+    assert find_room(view, {NVIDIA: 4, "example.com/vf": 1}).mask

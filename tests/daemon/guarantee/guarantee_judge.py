@@ -45,6 +45,8 @@ class Judge:
         suspects, no_better = {name for name in costs if costs[name]}, Counter()
         for alone in islice(twin, TWIN_RUNS):
             theirs = self._costs(pod, alone)
+            if theirs["GPUs without a near NIC"] > costs["GPUs without a near NIC"]:
+                theirs["NUMA nodes"] = costs["NUMA nodes"]  # production.md: "its GPUs follow the NICs"
             # production.md: several shares "come from different cards"
             is_poorer = not alone or (outcome and self._cards(pod, alone) < self._cards(pod, outcome))
             no_better.update(name for name in suspects if is_poorer or theirs[name] >= costs[name])
@@ -89,14 +91,20 @@ class Judge:
 
     def is_split(self, holding: Holding) -> bool:
         """As concepts.md defines it. NICs that follow their GPUs do not count."""
-        devices, gpus = self._devices(holding), {one.numa for one in self._own_gpus(holding)}
-        nics = {name: some for name, some in devices.items() if name != self._gpus.name}
-        follow = all(
-            nic.numa in gpus or gpus - {one.numa for one in self._pools[name].devices.values()}
-            for name in nics
-            for nic in nics[name]
-        )
+        gpus = self._own_gpus(holding)
+        nics = {name: some for name, some in self._devices(holding).items() if name != self._gpus.name}
+        follow = all(self._follows(nic, gpus, self._pools[name]) for name in nics for nic in nics[name])
         return self._is_too_wide(holding) and (not follow or self._is_too_wide(self._leading(holding)))
+
+    def _follows(self, nic: Hardware, gpus: list[Hardware], pool: Pool) -> bool:
+        """Return whether, for some GPU, the pool has no NIC on a nearer NUMA node."""
+
+        def distance(gpu, other):
+            return gpu.socket != other.socket, gpu.numa != other.numa
+
+        return any(
+            distance(gpu, nic) == min(distance(gpu, one) for one in pool.devices.values()) for gpu in gpus
+        )
 
     def _is_too_wide(self, holding: Holding) -> bool:
         def holds(nodes):

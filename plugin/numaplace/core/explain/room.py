@@ -202,14 +202,16 @@ class _Judge:
         return 0 if harm(found, instead_of=self._best) or self._spills_gpus(snapshot, mask) else mask
 
     def _spills_gpus(self, snapshot: Snapshot, mask: int) -> bool:
-        """Return whether the container would get GPUs of each of these NUMA nodes, and of a further one.
+        """Return whether the container would get GPUs of each of these NUMA nodes, and of a needless other.
 
         ``best-effort`` intersects hints, so its NUMA nodes need not hold the request, even on the empty node.
         With 2 + 1 + 1 + 2 GPUs, it takes the first two NUMA nodes for four GPUs and a NIC.
         """
         for name in self._gpus:
             free = [snapshot.usage(name, 1 << node).free for node in nodes_of(mask)]
-            if all(free) and sum(free) < self.total[name]:
+            sizes = (snapshot.usage(name, 1 << node).allocatable for node in snapshot.topology.nodes)
+            most_on_as_many = sum(sorted(sizes, reverse=True)[: len(free)])
+            if all(free) and sum(free) < self.total[name] <= most_on_as_many:
                 return True
         return False
 
