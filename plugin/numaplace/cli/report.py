@@ -22,14 +22,16 @@ from numaplace.cli.table import NOTHING, filled, render_table
 from numaplace.cli.unknowns import Unknowns
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
-from numaplace.core.model.located import kinds_of
+from numaplace.core.model.located import kinds_of, packable_gpus
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import Amounts, PodKey, ResourceName
+from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.state.gpu_nics import GpuNics, gpu_nics
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology, misaligned_containers
 from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import PolicyName
 
 DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
 """The last line. The kubectl plugin leaves it out with ``--watch``."""
@@ -157,6 +159,16 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
     each = [Counter(amounts_with_topology(view.snapshot, one)) for one in found.pod.containers]
     if sum(map(bool, each)) == 1:
         return True
+    is_unaligned = view.policy is not None and view.policy.name is PolicyName.NONE and not view.nri
+    competes = sum(not one.keys().isdisjoint(packable_gpus(view.located)) for one in each) > 1
+    if (
+        is_unaligned
+        and competes
+        and found.container.cpus
+        and len(ids_by_resource(found.container.devices)) > 1
+    ):
+        # A sibling may take the last GPU beside a NIC. The next GPU follows another NIC, but no CPU does.
+        return False
     room = find_room(view, sum(each, Counter[ResourceName]()), but={found.pod.key, *leaving})
     return not room.leaving and width(room.mask) == found.needed
 
