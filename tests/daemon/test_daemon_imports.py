@@ -23,9 +23,12 @@ OFF = (
     "numaplace.daemon.features.relay.relay",
     "numaplace.daemon.features.relay.registry",
     "numaplace.daemon.features.relay.vendors",
+    "numaplace.adapters.kubelet.attach",
     "numaplace.adapters.nri",
 )
 NEVER = (
+    "_bz2",
+    "_lzma",
     "cryptography",
     "difflib",
     "google.protobuf.json_format",

@@ -10,10 +10,9 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
 from numaplace.adapters.kubelet.attach_records import record_files
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.plugin.server import socket_path
@@ -36,6 +35,7 @@ from numaplace.util.pacing import Backoff
 from numaplace.util.supervise import end_tasks, supervise
 
 if TYPE_CHECKING:
+    from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
     from numaplace.daemon.features.relay.relay import Relay
 
 ABANDONED_SECONDS, LONGEST_ABANDONED_SECONDS = 2.0, 30.0
@@ -88,7 +88,6 @@ class DevicePlugins:
         self.watch = SocketWatch(config.kubelet.device_plugin_directory, self.directories)
         self.resources = ResourcesInService(self.watch)
         self.handover = handover.Handover(metrics=metrics, log=log)
-        self._abandoned = AbandonedRecords()
         self._relay: Relay | None = None
         self._relay_running = AsyncExitStack()
         self._attachment: Attachment
@@ -217,11 +216,18 @@ class DevicePlugins:
                 ):
                     await self._serve(self._given)
 
+    @cached_property
+    def _abandoned(self) -> AbandonedRecords:
+        # Imported with the first record: only kubelets before 1.37 need any.
+        from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
+
+        return AbandonedRecords()
+
     async def _watch_left_plugins(self) -> None:
         """Watch the plugins that this daemon or an earlier one has left, and is not attached to again."""
         backoff = Backoff(first_seconds=ABANDONED_SECONDS, longest_seconds=LONGEST_ABANDONED_SECONDS)
         while True:
-            if await self._abandoned.visit(self.watch.directory):
+            if not record_files(self.watch.directory) or await self._abandoned.visit(self.watch.directory):
                 backoff.reset()
             await asyncio.sleep(backoff.pause())
 

@@ -7,10 +7,9 @@ import re
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
-from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
 from numaplace.adapters.kubelet.channel import to_the_end
-from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 from numaplace.adapters.kubelet.plugin.registration import Registrar
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.adapters.kubelet.signals import Signal
@@ -25,6 +24,9 @@ from numaplace.metrics.labels import FallbackReason, RegistrationResult
 from numaplace.util.errors import PeerError
 from numaplace.util.supervise import end_tasks, supervise
 from numaplace.util.trouble_log import TroubleLog
+
+if TYPE_CHECKING:
+    from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
 TURN_SECONDS = 5.0
 """How long a first scan waits for those before it: a driver that hangs holds up its own resource only."""
@@ -241,6 +243,9 @@ class RunningResource:
 
     async def _run_in_front(self, front: Front) -> None:
         """Register once. A cancellation takes effect after leaving, so the front must be ended with it."""
+        # Imported with its first use: a daemon without the relay does not need it.
+        from numaplace.adapters.kubelet.plugin.front import FrontRegistration
+
         if not self._was_in_front:
             await self._until_ready()
         if self._retired or front.ended or self._watch.kubelet() != front.kubelet:
@@ -268,6 +273,8 @@ class RunningResource:
             await _end(registering)
 
     async def _leave_to_returned_plugin(self, registering: asyncio.Task[None]) -> None:
+        from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
+
         if self._kubelet is None or self._kubelet.falls_back:
             return
         async with sparing_returned_plugin(
