@@ -320,11 +320,17 @@ class Site:
         node = Node(
             config, metrics=metrics, log=log, clock=clock, env=env, times=times, relay_times=relay_times
         )
+        await until(self._has_no_stale_endpoint, "the kubelet to notice the previous daemon's exit")
         async with node.running():
             if wait:
                 await self.registered(*(resource.name for resource in config.resources))
                 await until(lambda: all(node.resources.registered.values()))
             yield Served(node, metrics, log, clock)
+
+    def _has_no_stale_endpoint(self) -> bool:
+        """The devices of a daemon that has just exited would pass for those of the next daemon."""
+        sockets = (Path(one.socket_path) for one in self.kubelet.endpoints)
+        return all(path.exists() for path in sockets if path.match("numaplace-*.sock"))
 
     async def registered(self, *resources: ResourceName) -> None:
         for name in resources or self.resources:
