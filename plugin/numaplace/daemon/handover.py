@@ -1,7 +1,7 @@
 """Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
 
 Each resource, the relay, NRI, the fit labels and NodeResourceTopology have three lock files. Daemons that
-share none of these parts run side by side, and an observing daemon locks nothing.
+share none of these parts run side by side, and an observing daemon locks none of them.
 
 - ``serve``: to register with the kubelet, steer, connect to NRI, and write Events and NodeResourceTopology.
 - ``own``: to connect to vendors' plugins and write ``relay.json``. A daemon releases it last.

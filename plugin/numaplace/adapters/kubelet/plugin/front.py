@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from typing import Protocol
@@ -113,7 +112,7 @@ class FrontRegistration:
         if call.done():
             call.result()
             # The API also allows the kubelet to respond first, and to connect afterwards.
-            await self._wait(lambda: self._is_asked, seconds=_TIMES.stream_start_seconds)
+            await self._watch.wait_for(lambda: self._is_asked, seconds=_TIMES.stream_start_seconds)
         if not self._is_asked:
             raise PeerError(f"{self._server.path.name}: the kubelet has not connected", code="ABORTED")
 
@@ -135,7 +134,7 @@ class FrontRegistration:
         with suppress(OSError):
             remove_leftovers(self._server.path, prefix=socket_prefix(self._resource))
         # If the server stopped before the kubelet has opened its stream, the plugin would get that stream.
-        await self._wait(lambda: self._server.had_stream, seconds=_TIMES.handover_seconds)
+        await self._watch.wait_for(lambda: self._server.had_stream, seconds=_TIMES.handover_seconds)
 
     async def _stay(self) -> Cause:
         watching = asyncio.create_task(self._end_request_when_lost())
@@ -158,7 +157,7 @@ class FrontRegistration:
 
     async def _end_stream(self) -> None:
         self._server.end_streams()
-        await self._wait(lambda: not self._server.streams, seconds=_TIMES.handover_seconds)
+        await self._watch.wait_for(lambda: not self._server.streams, seconds=_TIMES.handover_seconds)
         await asyncio.sleep(SETTLE_SECONDS)
 
     async def _stop(self) -> None:
@@ -197,8 +196,3 @@ class FrontRegistration:
         except (PeerError, OSError):
             return False
         return True
-
-    async def _wait(self, condition: Callable[[], bool], *, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._watch.until(lambda: condition() or None)

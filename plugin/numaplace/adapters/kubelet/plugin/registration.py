@@ -188,8 +188,8 @@ class Registrar:
             if not told and self._clock() - waiting_since > SILENT_SECONDS:
                 told = True
                 self._on_registered(self._handler.resource, False, f"{path}: no listener")  # noqa: FBT003
-            await self._watch_until(
-                lambda: self._watch.kubelet() not in (None, kubelet) or None, seconds=looks.pause()
+            await self._watch.wait_for(
+                lambda: self._watch.kubelet() not in (None, kubelet), seconds=looks.pause()
             )
             if self._watch.kubelet() != kubelet:
                 return False
@@ -209,7 +209,7 @@ class Registrar:
         stream_due_at = accepted_at + self._times.stream_start_seconds
         if self._hurried:
             seconds = self._times.repair_stream_seconds
-            await self._watch_until(lambda: server.had_stream or None, seconds=seconds)
+            await self._watch.wait_for(lambda: server.had_stream, seconds=seconds)
             stream_due_at = accepted_at
         reason = await self._watch.until(
             lambda: self._loss(server, kubelet, stream_due_at),
@@ -280,7 +280,7 @@ class Registrar:
         try:
             # Before a repair, the kubelet has already left the former server.
             seconds = 0 if self._hurried else self._times.handover_seconds
-            await self._watch_until(lambda: server.had_stream or None, seconds=seconds)
+            await self._watch.wait_for(lambda: server.had_stream, seconds=seconds)
         finally:
             await former.stop(self._times.stop_grace_seconds)
 
@@ -330,9 +330,4 @@ class Registrar:
 
     async def _pause(self, kubelet: SocketIdentity, seconds: float) -> None:
         """Wait; a kubelet other than the one that was tried ends the pause."""
-        await self._watch_until(lambda: self._watch.kubelet() not in (None, kubelet) or None, seconds=seconds)
-
-    async def _watch_until(self, condition: Callable[[], bool | None], *, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._watch.until(condition)
+        await self._watch.wait_for(lambda: self._watch.kubelet() not in (None, kubelet), seconds=seconds)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -75,6 +75,12 @@ class SocketWatch:
             return await self._changed.until(condition)
         finally:
             self._due.remove(due)
+
+    async def wait_for(self, condition: Callable[[], bool], *, seconds: float) -> None:
+        """Return when the condition is true, or after the time limit."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self.until(lambda: condition() or None)
 
     def next_checkpoint(self) -> Callable[[], Awaitable[object]]:
         """Return a wait for a checkpoint that begins after this call. Without inotify, it may never end."""
