@@ -71,8 +71,7 @@ def test_mixed_pods_land_where_the_kep_puts_them(
         for pod in pods:
             responses.append(turn(daemon, pod))
             site.node.create(pod)
-            # In a burst of static pods, a turn can become overdue. cluster/test_gate.py has bursts.
-            settle(site, [pod])
+        settle(site, pods)
         assert [one.nodes for one in landings(site, pods)] == wanted, responses
         until(lambda: count(daemon, "turns_total") == len(pods), "the last turn to end")
         ends = samples(daemon, "turns_total")

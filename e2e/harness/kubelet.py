@@ -33,6 +33,12 @@ from harness.waiters import until
 NODE_NAME = "n1"
 RESERVED_CPUS = "0"
 
+_HOSTS = f"127.0.0.1 localhost {NODE_NAME}\n"
+"""Without an API server, the kubelet resolves its node's name for each admission (``NodeAddress``).
+
+Each DNS query that the machine's name server drops would stop all admissions for five seconds.
+"""
+
 # Arguments: the scratch folder, pairs of source and target up to "--", then the command.
 _MOUNT_AND_EXEC = """
 set -e
@@ -107,6 +113,7 @@ class Kubelet:
         for path in (state, folder / "log", self.manifests, self._host):
             path.mkdir(parents=True, exist_ok=True)
         topology.write(self._host)
+        (folder / "hosts").write_text(_HOSTS)
         self.config_file = folder / "kubelet.yaml"
         self.config_file.write_text(yaml.safe_dump(self._configuration(runtime_socket)))
 
@@ -162,6 +169,7 @@ class Kubelet:
             (host / "proc/meminfo", "/proc/meminfo"),
             (host / "proc/cpuinfo", "/proc/cpuinfo"),
             *((host / "proc/sys" / name, f"/proc/sys/{name}") for name in KERNEL_TUNABLES),
+            (self._folder / "hosts", "/etc/hosts"),
             (self._folder / "log", "/var/log"),
             (self._folder / "lib", "/var/lib"),
         ]
