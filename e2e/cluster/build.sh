@@ -5,7 +5,7 @@
 #   build.sh [name ...]     all of these without names:
 #
 #   kubelet       the file (../kubelet/get.sh), or NUMAPLACE_KUBELET
-#   older_kubelet the file, two minor versions older
+#   older_kubelet the file, of Kubernetes 1.34 from conda-forge
 #   pause         the file, the process of a pod's sandbox
 #   webhook       the file, an admission webhook that allows at once
 #   controlplane  a folder: kube-apiserver, kube-controller-manager, kube-scheduler, kubectl
@@ -65,8 +65,7 @@ if [[ $wanted == *" kubelet "* ]]; then
     echo "kubelet=$kubelet"
 fi
 if [[ $wanted == *" older_kubelet "* ]]; then
-    # No kubelet may be newer than its control plane.
-    kubelet=$(../kubelet/get.sh "${NUMAPLACE_E2E_SERVERS:-1.35}")
+    kubelet=$(../kubelet/get.sh 1.34)
     echo "older_kubelet=$kubelet"
 fi
 for version in 1.30.3 1.34.3; do

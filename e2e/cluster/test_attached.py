@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import re
-import threading
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.manual import Section, wait_until_attached
+from cluster.pod_stream import ADMITTED, stream_of_pods, wait_for_new_pod
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, VF
-from harness.pods import Pod, unique
 from harness.waiters import until
 
 OPERATORS = (GPU_OPERATOR, SRIOV_OPERATOR)
@@ -27,32 +23,6 @@ def install(fresh: Fresh, values: str) -> None:
     Section(fresh, "README.md", "Install").run("namespace.yaml")
     fresh.shell(f"helm install {RELEASE} --set image.repository={IMAGE_REPOSITORY},{values}")
     fresh.shell(ROLLED_OUT)
-
-
-@contextmanager
-def stream_of_pods(fresh: Fresh) -> Iterator[list[str]]:
-    """Run one pod with a GPU and a VF after the other, in three threads; yield the outcomes so far."""
-    api, node, over, outcomes = fresh.site.api, fresh.site.node, threading.Event(), []
-
-    def run() -> None:
-        while not over.is_set():
-            pod = Pod.of(unique("stream"), {NVIDIA: 1, VF: 1})
-            path = f"/api/v1/namespaces/default/pods/{pod.name}"
-            node.create(pod)
-            while (status := api.get(path)["status"])["phase"] == "Pending" and "startTime" not in status:
-                time.sleep(0.1)
-            outcomes.append(status.get("message", "failed") if status["phase"] == "Failed" else "admitted")
-            api.delete(path, grace_seconds=0)
-
-    threads = [threading.Thread(target=run, daemon=True) for _ in range(3)]
-    for thread in threads:
-        thread.start()
-    try:
-        yield outcomes
-    finally:
-        over.set()
-        for thread in threads:
-            thread.join(60)
 
 
 def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_a_pod(fresh: Fresh) -> None:
@@ -72,7 +42,7 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
         "helm rollback numaplace -n numaplace",
         "kubectl -n numaplace delete pod -l app.kubernetes.io/component=default",
     )
-    with stream_of_pods(fresh) as outcomes:
+    with stream_of_pods(fresh, node) as outcomes:
         for step in steps:
             fresh.shell(step)
             fresh.shell(ROLLED_OUT)
@@ -81,10 +51,9 @@ def test_a_goal_packs_gpus_beside_their_nics_and_no_change_of_the_release_fails_
         assert "was restarted" in Section(fresh, "README.md", "Remove").run()
         assert not any(fresh.fit_labels())
         until(lambda: not node.daemon_pods(), "the daemon to be gone")
-        before = len(outcomes)
-        until(lambda: len(outcomes) > before + 3, "pods without numaplace")
+        wait_for_new_pod(outcomes)
     print(f"{len(outcomes)} pods")
-    assert set(outcomes) == {"admitted"}
+    assert set(outcomes) == {ADMITTED}
     fresh.wait_for_devices(NVIDIA, VF)
     after = [fresh.plugin_pod(operator, node) for operator in OPERATORS]
     assert [one["metadata"]["uid"] for one in after] == plugins

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from cluster.builds import built
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.large_node import ALL
 from cluster.manual import wait_until_attached
+from cluster.pod_stream import ADMITTED, stream_of_pods, wait_for_new_pod
 from cluster.releases import RELEASES, released_chart, releases_since
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, SOURCES, VF
@@ -264,4 +266,33 @@ def test_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, release: str, 
     wait_until_the_release_is_attached()
     for node in nodes:
         fresh.run(node, {NVIDIA: 1, VF: 1})
+    assert fresh.plugin_containers(*operators) == plugins
+
+
+@pytest.mark.parametrize("release", releases_since("0.6.0"))
+def test_no_pod_of_a_stream_fails_in_the_upgrade_or_the_rollback(fresh: Fresh, release: str) -> None:
+    nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
+    for operator in operators:
+        fresh.deploy(operator)
+    plugins = fresh.plugin_containers(*operators)
+    fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
+    install(fresh, release, {}, tag=RELEASES[release].commit, goal="pack")
+    for node in nodes:
+        wait_until_attached(fresh, *operators, node=node)
+    steps = (
+        (f"upgrade numaplace charts/numaplace {SAME_FILE} --set image.tag={__version__}", __version__),
+        ("rollback numaplace", release),
+    )
+
+    with ExitStack() as stack:
+        streams = [stack.enter_context(stream_of_pods(fresh, node)) for node in nodes]
+        for command, version in steps:
+            fresh.shell(f"helm {command} -n numaplace")
+            wait_for_daemons(fresh, version)
+            for node, outcomes in zip(nodes, streams, strict=True):
+                wait_until_attached(fresh, *operators, node=node)
+                wait_for_new_pod(outcomes)
+
+    print(f"pods on each node: {[len(outcomes) for outcomes in streams]}")
+    assert [set(outcomes) for outcomes in streams] == [{ADMITTED}] * len(nodes)
     assert fresh.plugin_containers(*operators) == plugins

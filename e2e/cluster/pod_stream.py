@@ -1,0 +1,57 @@
+"""Pods that keep arriving on a node while a test changes the installation."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from cluster.api import Json
+from cluster.fresh import Fresh
+from cluster.testsite import NodeSite
+from harness.hardware import NVIDIA, VF
+from harness.pods import Pod, unique
+from harness.waiters import until
+
+ADMITTED = "admitted"
+PODS_AT_ONCE = 3
+
+
+@contextmanager
+def stream_of_pods(fresh: Fresh, node: NodeSite) -> Iterator[list[str]]:
+    """Run pods with a GPU and a VF. Yield the outcomes so far: ``ADMITTED``, or the kubelet's message."""
+    over, outcomes = threading.Event(), []
+
+    def run() -> None:
+        while not over.is_set():
+            outcomes.append(_outcome_of_a_pod(fresh, node))
+
+    with ThreadPoolExecutor(PODS_AT_ONCE) as pool:
+        threads = [pool.submit(run) for _ in range(PODS_AT_ONCE)]
+        try:
+            yield outcomes
+        finally:
+            over.set()
+    for thread in threads:
+        thread.result()
+
+
+def wait_for_new_pod(outcomes: list[str]) -> None:
+    """Wait for the outcome of a pod that is created after this call."""
+    created = len(outcomes) + PODS_AT_ONCE
+    until(lambda: len(outcomes) > created, "another pod of the stream")
+
+
+def _outcome_of_a_pod(fresh: Fresh, node: NodeSite) -> str:
+    api, pod = fresh.site.api, Pod.of(unique("stream"), {NVIDIA: 1, VF: 1})
+    path = f"/api/v1/namespaces/default/pods/{pod.name}"
+
+    def kubelets_status() -> Json | None:
+        status = api.get(path)["status"]
+        return status if status["phase"] != "Pending" or "startTime" in status else None
+
+    node.create(pod)
+    status = until(kubelets_status, f"the admission of {pod.name}", limit_seconds=120, every_seconds=0.1)
+    api.delete(path, grace_seconds=0)
+    return status.get("message", "failed") if status["phase"] == "Failed" else ADMITTED
