@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import aiohttp
 import yaml
@@ -29,7 +29,9 @@ from bench.stats import Row, middle_round, percentile
 from tests.doubles.apiserver import FakeApiServer
 
 NODES = 2000
-BINDINGS_PER_SECOND, LOAD_SECONDS, REFERENCE_SECONDS = 200, 15, 4
+BINDINGS_PER_SECOND = 200
+ROUNDS, BINDINGS_PER_ROUND = 15, 400
+"""The gate and the reference alternate, so that both meet the same changes of the machine's speed."""
 MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
 MAX_CPU_RATIO = 5.8
@@ -137,10 +139,13 @@ async def _measure_replica(directory: Path, calls: int) -> list[Row]:
         reference = _Webhook(session, int(str(allowing.fact()["port"])), trust)
         pairs = [[await one.bind_ms("pod-0", "other") for one in (gate, reference)] for _ in range(calls)]
         own, bare = middle_round([one for one, _ in pairs], [one for _, one in pairs], 50, rounds=5)
-        _, bare_before = await _load(reference, allowing.pid, seconds=REFERENCE_SECONDS)
-        times_ms, cpu_ms = await _load(gate, pid, seconds=LOAD_SECONDS)
-        _, bare_after = await _load(reference, allowing.pid, seconds=REFERENCE_SECONDS)
-        bare_cpu_ms = (bare_before + bare_after) / 2
+        times_ms, gate_cpu_ms, reference_cpu_ms = [], [], []
+        for first in range(0, ROUNDS * BINDINGS_PER_ROUND, BINDINGS_PER_ROUND):
+            loaded = await _load(gate, pid, first=first)
+            times_ms += loaded.times_ms
+            gate_cpu_ms.append(loaded.cpu_ms_each)
+            reference_cpu_ms.append((await _load(reference, allowing.pid, first=first)).cpu_ms_each)
+        cpu_ms, bare_cpu_ms = middle_round(gate_cpu_ms, reference_cpu_ms, 50, rounds=ROUNDS)
         load = f"gate: {BINDINGS_PER_SECOND} bindings a second, {NODES} nodes"
         name = "gate: binding for a node without a daemon, beside a webhook that allows (p50)"
         return [
@@ -152,14 +157,20 @@ async def _measure_replica(directory: Path, calls: int) -> list[Row]:
         ]
 
 
-async def _load(webhook: _Webhook, pid: int, *, seconds: int) -> tuple[list[float], float]:
-    """Send at a fixed rate, however slow the responses; return their times, and the CPU time of one."""
+class _Round(NamedTuple):
+    times_ms: list[float]
+    cpu_ms_each: float
+
+
+async def _load(webhook: _Webhook, pid: int, *, first: int) -> _Round:
+    """Send a round's bindings at a fixed rate, however slow the responses, from the ``first`` node on."""
     began, before, sent = time.monotonic(), cpu_seconds(pid), []
-    for number in range(BINDINGS_PER_SECOND * seconds):
+    for number in range(BINDINGS_PER_ROUND):
         await asyncio.sleep(began + number / BINDINGS_PER_SECOND - time.monotonic())
-        sent.append(asyncio.create_task(webhook.bind_ms(f"pod-{number % NODES}", f"node-{number % NODES}")))
+        node = (first + number) % NODES
+        sent.append(asyncio.create_task(webhook.bind_ms(f"pod-{node}", f"node-{node}")))
     times_ms = await asyncio.gather(*sent)
-    return times_ms, 1000 * (cpu_seconds(pid) - before) / len(times_ms)
+    return _Round(times_ms, 1000 * (cpu_seconds(pid) - before) / len(times_ms))
 
 
 @asynccontextmanager
