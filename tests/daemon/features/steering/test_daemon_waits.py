@@ -5,16 +5,17 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+from contextlib import AsyncExitStack
 
 import pytest
 from cluster_site import env_of, known
-from daemon_site import GPU, SOURCES, VF, pod, until
+from daemon_site import GPU, SOURCES, VF, http_anywhere, pod, until
 from dra_objects import NUMA, claim, device_class, entry, resource_slice
 from gated_site import bound, box, gated, spec
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.turns import waits
-from steering_site import gpu_site, steering_site
+from steering_site import gpu_site, steering, steering_site
 from turn_requests import manifest, turn
 
 HOLD = {"alignmentWait": {"hold": True}}
@@ -78,6 +79,33 @@ async def test_a_new_daemon_does_not_release_a_pod_before_it_can_have_attached(r
         object.__setattr__(served.node.services, "acts", lambda: False)
         assert (await turn(served, one, **HOLD))["verdict"] == "unavailable"
         assert (await turn(served, one))["verdict"] == "allow"
+
+
+async def test_the_first_request_does_not_make_an_old_daemon_new(root):
+    site = steering_site(root, policy=PolicyName.NONE, managers=False)
+    vfs, gpus = ([{"name": name, **SOURCES[name]}] for name in (VF, GPU))
+    async with gated(site, resources=gpus) as served, site.serving(resources=vfs):
+        served.clock.skip(waits.STARTING_SECONDS)
+        await served.poller.live_with_capacity(timeout_seconds=20)
+        response = await turn(served, pod("p", {VF: 2}), **HOLD)
+        assert (response["verdict"], response["alignment"]) == ("allow", "never")
+
+
+async def test_a_daemon_is_new_when_it_takes_over_after_a_long_standby(root, monkeypatch):
+    monkeypatch.setattr(waits, "STARTING_SECONDS", 1000)
+    site = steering_site(root, policy=PolicyName.NONE, managers=False)
+    vfs, gpus = ([{"name": name, **SOURCES[name]}] for name in (VF, GPU))
+    settings = steering(site, resources=gpus, steering={}, gate={"serviceAccount": "infra/gate"})
+    async with site.kubelet, site.serving(resources=vfs), AsyncExitStack() as old_daemon:
+        await old_daemon.enter_async_context(site.serving(resources=gpus))
+        async with site.serving(wait=False, http=http_anywhere(), **settings) as served:
+            assert (await turn(served, pod("early", {VF: 1})))["cause"] == "another daemon serves the node"
+            served.clock.skip(waits.STARTING_SECONDS)
+            await old_daemon.aclose()
+            await until(lambda: served.registered)
+            await served.poller.live_with_capacity(timeout_seconds=20)
+            response = await turn(served, pod("p", {VF: 2}), **HOLD)
+            assert (response["verdict"], response["cause"]) == ("unavailable", "its daemon has just started")
 
 
 async def test_a_label_that_cannot_act_gives_an_event_and_reaches_doctor(root, api):

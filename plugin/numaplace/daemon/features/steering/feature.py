@@ -64,6 +64,7 @@ class SteeringFeature(Feature):
         self.on_allowed: Subscribers[[Pod, tuple[int, ...]]] = Subscribers()
         """Called with each pod that the gate may bind, and its planned NUMA nodes."""
         self._waits: Waits | None = None
+        self._acting_since: float | None = None
         config = services.config()
         self.controller = SteeringController(
             SteeringContext(
@@ -107,7 +108,15 @@ class SteeringFeature(Feature):
         return "" if stock is None else steered_text(mask, instead_of=stock, strategy=strategy)
 
     def acting_tasks(self) -> Tasks:
-        return {"steering": self.controller.run}
+        return {"steering": self._act}
+
+    async def _act(self) -> None:
+        if self._acting_since is None:
+            self._acting_since = self.services.clock()
+        await self.controller.run()
+
+    def _acting_seconds(self) -> float:
+        return 0.0 if self._acting_since is None else self.services.clock() - self._acting_since
 
     def endpoints(self) -> Mapping[str, Endpoint]:
         return {Steering.PATH: lambda: partial(steering_response, self._view())}
@@ -122,7 +131,7 @@ class SteeringFeature(Feature):
         # A daemon without a gate does not need this module in memory.
         from numaplace.daemon.features.steering.turns.waits import Waits
 
-        self._waits = self._waits or Waits(self.services)
+        self._waits = self._waits or Waits(self.services, acting_seconds=self._acting_seconds)
         return self._waits
 
     def described(self, state: State) -> State:

@@ -6,6 +6,7 @@ The gate reads the label, and decides whether the pod may be held (``gate.waitin
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -40,15 +41,18 @@ MODEL_SHARE = 0.5
 
 
 class Waits:
-    """``in_use`` is true once the gate has seen the label. ``arrivals`` includes pods that await a turn."""
+    """``in_use`` is true once the gate has seen the label. ``arrivals`` includes pods that await a turn.
 
-    def __init__(self, services: NodeServices) -> None:
+    ``acting_seconds`` returns how long the daemon has served the node. Time on standby does not count.
+    """
+
+    def __init__(self, services: NodeServices, *, acting_seconds: Callable[[], float]) -> None:
         self._services = services
         self._ignored = Recent[PodKey, tuple[PodUid, str]](limit=256)
         self.arrivals = Arrivals(services.clock)
         self.in_use = False
         self._planning = asyncio.Lock()
-        self._started_at = services.clock()
+        self._acting_seconds = acting_seconds
 
     @property
     def ignored(self) -> tuple[str, ...]:
@@ -76,7 +80,7 @@ class Waits:
         if outlook.split and wait.hold:
             cause = f"container {outlook.split} would be split over NUMA nodes"
             return TurnResponse(Verdict.SPLIT, cause=cause, alignment=Alignment.LATER)
-        if outlook.obstacle and wait.hold and self._services.clock() < self._started_at + STARTING_SECONDS:
+        if outlook.obstacle and wait.hold and self._acting_seconds() < STARTING_SECONDS:
             return TurnResponse(Verdict.UNAVAILABLE, cause="its daemon has just started")
         if not (outlook.split or outlook.obstacle):
             return TurnResponse(alignment=Alignment.NOW)
