@@ -34,11 +34,16 @@ def cluster(facts: Facts) -> Iterator[Finding]:
     elif seen is not None and seen.values("numaplace_build_info"):
         yield _used(seen, wanted=mode is ClusterMode.ON)
         if dropped := [sample for sample in seen.values(DROPPED) if sample.value]:
+            kinds = (sample.labels.get("kind") for sample in dropped)
+            surplus = " and ".join(
+                "ended or oversized pods" if kind == "pods" else f"unused {kind}" for kind in kinds
+            )
             yield Finding.warning(
                 "objects-dropped",
                 "some objects of the API server exceed the daemon's limits, so decisions do not count them",
                 ", ".join(f"{sample.labels.get('kind')}: {sample.value:.0f}" for sample in dropped),
-                "delete ended or oversized pods; see docs/security.md#objects-of-the-api-server",
+                f"delete {surplus}. If the warning stays, restart the daemon, so that it reads the dropped "
+                "objects again; see docs/security.md#objects-of-the-api-server",
             )
         if facts.config.cluster.fit_labels:
             yield from fit_labels(seen.fit_labels)

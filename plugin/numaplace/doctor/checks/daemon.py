@@ -129,8 +129,8 @@ def _complaints(seen: DaemonFact) -> Iterator[Finding]:
             "some responses were sent without a decision or without live state; all were valid",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
             "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or unavailable, "
-            "deadline: the decision took too long (raise deadline), error and invalid-answer: "
-            "please report",
+            "deadline: the decision took too long, error and invalid-answer: please report. If PodResources "
+            "or the decision was slow, raise deadline. The warning stays until the daemon restarts",
         )
     throttled = sum(
         one.value

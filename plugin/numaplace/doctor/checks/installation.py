@@ -156,7 +156,8 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
             "gate-without-namespaces",
             f"the binding gate works, but does not see the label {WAIT_LABEL} on namespaces",
             state.removeprefix("limited: "),
-            "allow its service account to list and watch namespaces, as the chart does, or label the pods",
+            "allow its service account to list and watch namespaces, as the chart does. Until then, "
+            "label the pods",
         )
     elif state:
         yield Finding.problem(

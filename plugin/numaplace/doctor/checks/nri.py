@@ -8,6 +8,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import NriMode
 from numaplace.core.model.ranges import ranges
+from numaplace.doctor.checks.registration import LIFT_CONFINEMENT, RUN_AS_ROOT
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding
 from numaplace.metrics.nri import Inactive
@@ -152,7 +153,7 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
                 "permission-denied",
                 "the container runtime's NRI socket cannot be reached",
                 f"{socket}: permission denied",
-                "run as root; with SELinux enforcing see docs/nri.md",
+                RUN_AS_ROOT if facts.uid else LIFT_CONFINEMENT,
             )
     if page is None:
         return Finding.unknown(
@@ -194,5 +195,5 @@ def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
             f"another component sets the CPUs of containers with devices: {count:.0f} times since the start",
             "they had a cpuset already when numaplace was called",
             "most likely another NRI plugin, such as dra-driver-cpu or nri-plugins (the container runtime's "
-            "log names them): remove it, or set nri.mode: off",
+            "log names them): remove it and restart the daemon, or set nri.mode: off",
         )

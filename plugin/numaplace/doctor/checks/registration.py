@@ -13,6 +13,12 @@ _FOLDER_ADVICE = (
     "kubelet.devicePluginDirectory"
 )
 
+RUN_AS_ROOT = "run doctor as root on the node, or in the daemon's pod"
+LIFT_CONFINEMENT = (
+    "SELinux or AppArmor denies it (ausearch -m avc). With SELinux, set the chart's value "
+    "seLinuxOptions: {type: spc_t}; with AppArmor, allow the path in the container's profile"
+)
+
 
 def registration(facts: Facts) -> Iterator[Finding]:
     folder = facts.folder
@@ -62,8 +68,8 @@ def _socket(facts: Facts) -> Finding:
             "kubelet.sock is not a socket",
             f"{socket.path} is a {socket.kind.value if socket.kind is PathKind.DIRECTORY else 'file'}",
             "a mount of the socket file made before the kubelet's start leaves an empty directory: stop the "
-            "container that mounts it, remove it, mount the parent directory instead, and restart the "
-            "kubelet",
+            f"container that mounts it, remove {socket.path}, mount the parent directory instead, and "
+            "restart the kubelet",
         )
     if not socket.listening:
         return Finding.problem(
@@ -87,12 +93,11 @@ def denied(facts: Facts, what: str) -> Finding:
             "permission-denied",
             f"{what} by this user",
             f"permission denied for user id {facts.uid}",
-            "run doctor as root on the node, or in the daemon's pod",
+            RUN_AS_ROOT,
         )
     return Finding.problem(
         "permission-denied",
         f"{what}, although this is root",
         "permission denied for user id 0",
-        "SELinux or AppArmor denies it (ausearch -m avc): give the container a type that may "
-        "use the kubelet's sockets, with the chart's value seLinuxOptions: {type: spc_t}",
+        LIFT_CONFINEMENT,
     )

@@ -180,11 +180,13 @@ def _resource(facts: Facts, page: RelayStatus, one: VendorPlugin) -> Finding:
         case "away" if not one.endpoint and one.resource in _kubelets_resources(facts):
             return _not_redirected(facts, one.resource)
         case "away" if not one.healthy and one.resource in _kubelets_resources(facts):
+            key = "resources" if one.resource in _named(facts) else "relay.accept"
             return Finding.warning(
                 "plugin-left-relay",
                 f"{one.resource}: {owner} has left the relay, and registers with the kubelet",
                 f"{one.endpoint}, for {one.for_seconds:.0f} s",
-                "if that is intended, remove the resource from numaplace's configuration",
+                f"if that is intended, remove the resource from {key}, and set relay.attach so that "
+                "numaplace still chooses its devices. Otherwise redirect it again (docs/relay.md#redirect)",
             )
         case _:
             return Finding.problem(

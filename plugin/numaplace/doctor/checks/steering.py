@@ -31,6 +31,14 @@ _NOT_PREDICTED = (
     "restart the kubelet if its configuration was changed; otherwise nothing needs to be done: "
     "numaplace decides inside the NUMA nodes that the kubelet chooses"
 )
+_REJECTED_WITH_GATE = (
+    "see that such pods do not bypass the gate, as with spec.nodeName or in an excluded namespace "
+    "(docs/gate.md#limits), or keep steering.headroom free"
+)
+_REJECTED_WITHOUT_GATE = (
+    "name all requests in steering.requests (with steering.mode: always if their sizes differ), or keep "
+    "steering.headroom free"
+)
 LASTING = {
     Reason.POLICY_UNKNOWN: "allow the daemon get on nodes/configz and connections to the kubelet's port "
     "(kubelet 1.33 or newer); or set kubelet.configFile to the file that the kubelet runs with, and in a "
@@ -253,12 +261,12 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
         return
     if seen.breaker.open:
         why = next((text for code, text in seen.reasons() if code == Reason.HELD_OFF), "a pod was rejected")
+        remedy = _REJECTED_WITH_GATE if config.gate.service_account else _REJECTED_WITHOUT_GATE
         yield Finding.warning(
             "circuit-breaker-open",
             f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
             f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
-            "kubectl describe that pod; if this recurs, name all requests in steering.requests or keep "
-            "steering.headroom free",
+            f"kubectl describe that pod; if this recurs, {remedy}",
         )
         return
     yield from _now(seen, config)

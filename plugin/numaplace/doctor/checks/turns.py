@@ -74,7 +74,8 @@ def _reported(use: GateUse, account: str) -> Iterator[Finding]:
             "pods-denied",
             "pods stay Pending: the scheduler keeps choosing this node, which would reject them",
             _some(use.denied_pods),
-            "if another node fits them, give them the affinity of the fit labels: docs/scheduler.md",
+            "if another node fits them, set cluster.fitLabels, and recreate them with the affinity of the "
+            "fit labels: docs/scheduler.md",
         )
     if use.ignored_waits:
         yield Finding.warning(
