@@ -5,6 +5,7 @@ No gate runs here. It counts as reachable, and as having written its ``caBundle`
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -12,6 +13,8 @@ from chart_tools import load, render
 from doctor.doctor_site import Report, build_patient
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.cluster_objects import parse_cluster_objects
+from numaplace.doctor.facts import PathKind
+from yaml_text import read_yaml
 
 WITH_POLICIES, WITHOUT_POLICIES = "1.37.0", "1.34.0"
 PACK = {"goal": "pack"}
@@ -88,3 +91,24 @@ def test_an_upgrade_restores_the_deleted_object(doctor, code, values, version, d
 def test_enabling_the_gate(doctor, code, values, version):
     before, after = (doctor(values | {"gate": {"enabled": enabled}}, version) for enabled in (False, True))
     before.assert_remedied(f"installation {code}", "the chart's gate.enabled", after=after)
+
+
+async def test_all_denied_sockets_lead_to_one_value_that_sets_the_selinux_type(root):
+    """Only a host with SELinux can show that the type is enough."""
+    patient = build_patient(root)
+    patient.site.pods_api = True
+    async with patient.kubelet:
+        facts = await patient.facts(nri={"mode": "follow", "socket": str(root / "nri.sock")})
+    socket = replace(facts.kubelet_socket, denied=True)
+    confined = replace(
+        facts,
+        kubelet_socket=socket,
+        pod_resources=replace(facts.pod_resources, socket=socket),
+        pods_api=replace(facts.pods_api, socket=socket),
+        nri_socket=PathKind.DENIED,
+    )
+    report, checks = Report(examine(confined)), ("registration", "pod-resources", "pods-api", "nri")
+    [advice] = {report.problem(check, "permission-denied").advice for check in checks}
+    advised = read_yaml(re.search(r"the chart's value (\w+: \{.*?\})", advice)[1])
+    chart = render(PACK | advised | {"image": {"repository": "example.com/numaplace"}}, root)
+    assert chart.pod()["securityContext"]["seLinuxOptions"] == {"type": "spc_t"}

@@ -1,14 +1,21 @@
-"""Remedies for a host with a fault or with unusual paths. The host stays as it is, and a setting changes."""
+"""Remedies for a host with a fault or with unusual paths. A setting or a mount changes."""
 
 from __future__ import annotations
 
+import asyncio
+import json
 import re
+import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
 from doctor_site import Report
 from numaplace.demo.emulator import Faults
 from numaplace.doctor.checks.table import examine
+from numaplace.doctor.findings import Finding, Level
+
+PRIVATE_MOUNTS = ("unshare", "--map-root-user", "--mount")
 
 
 @pytest.mark.parametrize(
@@ -47,3 +54,34 @@ async def test_removing_a_doubtful_feature_gate(patient):
     patient.kubelet_file(featureGates={})
     after = await patient.examine()
     before.assert_remedied("kubelet-config setting-may-be-invalid", "remove the gate", after=after)
+
+
+async def test_removing_the_directory_in_place_of_the_socket(patient):
+    left_by_a_mount = patient.kubelet.device_plugins_dir / "kubelet.sock"
+    left_by_a_mount.mkdir(parents=True)
+    before = await patient.examine()
+    left_by_a_mount.rmdir()
+    async with patient.kubelet:
+        after = await patient.examine()
+    before.assert_remedied("registration not-a-socket", f"remove {left_by_a_mount}", after=after)
+
+
+def examine_with_mount(patient, mode):
+    """Run ``doctor`` with a mount of the device plugin directory, as in a container."""
+    if subprocess.run([*PRIVATE_MOUNTS, "true"], capture_output=True, check=False).returncode:
+        pytest.skip("this user cannot create a mount namespace")
+    site = patient.site
+    script = f'mount --bind -o {mode} "$0" "$0" && exec "$@"'
+    mounted = [*PRIVATE_MOUNTS, "sh", "-c", script, patient.kubelet.device_plugins_dir]
+    files = ["--config", site.write(site.document()), "--kubelet-config", site.root / "kubelet.yaml"]
+    doctor = [sys.executable, "-m", "numaplace", "doctor", "-o", "json", *files]
+    done = subprocess.run([*mounted, *doctor], capture_output=True, text=True, check=False)
+    assert done.stdout, done.stderr
+    findings = json.loads(done.stdout)["findings"]
+    return Report(tuple(Finding(**one | {"level": Level(one["level"])}) for one in findings))
+
+
+async def test_mounting_the_directory_read_write(running):
+    before = await asyncio.to_thread(examine_with_mount, running, "ro")
+    after = await asyncio.to_thread(examine_with_mount, running, "rw")
+    before.assert_remedied("registration directory-read-only", "mount it read-write", after=after)

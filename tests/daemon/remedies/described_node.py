@@ -26,6 +26,7 @@ from numaplace.daemon.features.steering.turns.waits import STARTING_SECONDS
 from numaplace.demo.emulator import ContainerSpec
 from personas import NVIDIA
 from relay_site import relay_site
+from steering_site import hidden
 from turn_requests import manifest, post, request, turn
 from vendor_server import VendorServer
 from waiting import LIMIT_SECONDS
@@ -44,6 +45,8 @@ RECOMMENDED = {
     # can also be ``redirected``, or list its devices ``withoutNuma``.
     "plugins": {"nvidia.com/gpu": {"socket": "nvidia-gpu.sock", "ids": "gpus"}},
     "draDrivers": [],
+    # Further objects that the API server has when the daemon starts.
+    "objects": [],
     # By resource, the only verbs that the API server allows. Other resources have no limit.
     "verbs": {},
     # The variables that the daemon gets.
@@ -64,6 +67,17 @@ RECOMMENDED = {
 POD_MEMORY_BYTES = 1 << 30
 # The daemon accepts 127.0.0.1 without asking whose address it is.
 GATE_ADDRESS = "127.0.0.2"
+SEVERITY = {"warning": 1, "problem": 2}
+
+
+def assert_remedied(finding, words, *, before, after):
+    """The finding's advice has the words, and the warnings ``after`` have neither it nor a new one as bad."""
+    assert finding in before, before
+    assert words in before[finding]["advice"], before[finding]
+    assert finding not in after, words
+    new = [one for key, one in after.items() if one["level"] != before.get(key, {}).get("level")]
+    as_bad = [one for one in new if SEVERITY[one["level"]] >= SEVERITY[before[finding]["level"]]]
+    assert not as_bad, f"{words}: {as_bad}"
 
 
 def patched(document, patch):
@@ -87,6 +101,8 @@ class DescribedNode(VendorServer):
         self._uses_cluster &= "NODE_NAME" in description["env"]
         self._aligns = description["kubelet"].get("topologyManagerPolicy", "none") != "none"
         self._admissions = count(1)
+        self.plugins = {}
+        self.runtime = FakeRuntime(self.site.root / "nri.sock", PATIENT_RUNTIME)
         self.set_version(description["version"])
         self._ids = {
             "gpus": {id_: numa for id_, numa in self.site.truth.items() if id_.startswith("GPU-")},
@@ -97,10 +113,10 @@ class DescribedNode(VendorServer):
         self._ids["shares"] = {f"{id_}::{share}": numa for id_, numa in gpus.items() for share in (0, 1)}
 
     async def start(self):
-        stack, nri_socket = self.relay.stack, self.site.root / "nri.sock"
+        stack, nri_socket = self.relay.stack, self.runtime.socket
         self._fill_cluster()
         if self._description["runtimeHasNri"]:
-            await stack.enter_async_context(FakeRuntime(nri_socket, PATIENT_RUNTIME).running())
+            await stack.enter_async_context(self.runtime.running())
         await self._start_plugins(redirected=False)
         variables, config = env_of(self.site, self.api), self._config(nri_socket)
         env = {name: variables[name] for name in self._description["env"]}
@@ -124,6 +140,8 @@ class DescribedNode(VendorServer):
         self.api.put(
             {"metadata": metadata, "spec": spec, "status": {"phase": "Running", "podIP": GATE_ADDRESS}}
         )
+        for document in self._description["objects"]:
+            self.api.put(document)
         self.api.verbs = self._description["verbs"]
         node = self.api.objects.by_path[f"/api/v1/nodes/{NODE}"]
         node["metadata"] = {"name": NODE, "uid": "n", "resourceVersion": "0"}
@@ -145,7 +163,7 @@ class DescribedNode(VendorServer):
         config = patched(config, self._description["config"])
         if config["relay"].get("accept") or any("relay" in one for one in config["resources"]):
             config["relay"]["directory"] = str(self.relay.directory)
-        if config.get("nri", {}).get("mode"):
+        if config.get("nri", {}).get("mode") not in (None, False, "off"):
             config["nri"]["socket"] = str(nri_socket)
         return config
 
@@ -161,7 +179,8 @@ class DescribedNode(VendorServer):
             ]
             if redirected:
                 await self.relay.listening()
-            await (self.relay if redirected else self).vendor(vendor, devices=devices)
+            registry = self.relay if redirected else self
+            self.plugins[resource] = await registry.vendor(vendor, devices=devices)
 
     async def _is_settled(self):
         """Return whether the daemon has finished starting. Until then, a missing finding proves nothing."""
@@ -239,13 +258,9 @@ class DescribedNode(VendorServer):
 
     async def create(self, name, limits):
         """Bind and admit a pod, and wait until the daemon has seen its result."""
-        document = manifest(_pod(name, limits))
-        document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
-        for container in document["spec"]["containers"]:
-            container["resources"]["requests"] = container["resources"]["limits"]
+        document = self._next_manifest(name, limits)
         if name in self._description["waiting"]:
-            # The daemon holds such pods for a while after the gate's first request.
-            await self.would_wait(name, limits)
+            # The daemon holds such pods for a while after its start.
             self.served.clock.skip(STARTING_SECONDS)
             await self._announce(document, alignmentWait={"hold": True})
         elif self._aligns and "gate" in self._description["config"]:
@@ -257,6 +272,29 @@ class DescribedNode(VendorServer):
         await settled(self.served)
         await self.served.listed(1)
 
+    async def try_to_admit(self, name, limits):
+        """Admit a pod before the daemon has heard of it, as with ``nodeName``. Return whether it runs."""
+        document = self._next_manifest(name, limits)
+        admission = await self.kubelet.admit(_pod(name, limits))
+        status = {} if admission.admitted else {"phase": "Failed", "reason": admission.reason}
+        self.api.put(document | bound(document) | {"status": status})
+        if admission.admitted:
+            await self._let_steering_decide()
+        return admission.admitted
+
+    async def open_turn(self, name, limits):
+        """Announce a pod that does not reach the kubelet yet, and wait for its topology to arrive there."""
+        response = await self._announce(manifest(_pod(name, limits)))
+        if response["steered"]:
+            await until(lambda: any(hidden(self.site, resource) for resource in limits.keys() - {"cpu"}))
+
+    def _next_manifest(self, name, limits):
+        document = manifest(_pod(name, limits))
+        document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
+        for container in document["spec"]["containers"]:
+            container["resources"]["requests"] = container["resources"]["limits"]
+        return document
+
     async def _announce(self, document, **fields):
         """Request the pod's turn, as the gate does."""
         self.api.put(document)
@@ -264,6 +302,7 @@ class DescribedNode(VendorServer):
             self.served, json.dumps({"pod": document, "waitSeconds": 8, **fields}).encode()
         )
         assert json.loads(response)["verdict"] == "allow", response
+        return json.loads(response)
 
     async def delete(self, name):
         await self.kubelet.remove(("default", name))

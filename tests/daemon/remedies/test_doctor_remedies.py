@@ -5,13 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from described_node import described_node
+from described_node import assert_remedied, described_node
 from effort import sample
 from waiting import until
 from yaml_text import read_yaml
 
 CASES = read_yaml((Path(__file__).parents[2] / "cases/remedies/applied.yaml").read_text())["cases"]
-SEVERITY = {"warning": 1, "problem": 2}
 
 
 @pytest.mark.parametrize("case", sample(CASES), ids=lambda case: case["finding"].replace(" ", ":"))
@@ -23,13 +22,8 @@ async def test_each_remedy_removes_the_finding_and_adds_none(root, case):
             return case["finding"] in found and found
 
         before = await until(with_finding, case["finding"])
-    finding = before.pop(case["finding"])
     for words, change in case["remedies"].items():
-        assert words in finding["advice"]
         async with described_node(root, case["node"], change) as node:
             after = await node.warnings()
-        assert case["finding"] not in after, words
         after.pop(case.get("prices", {}).get(words), None)
-        new = [one for key, one in after.items() if one["level"] != before.get(key, {}).get("level")]
-        as_bad = [one for one in new if SEVERITY[one["level"]] >= SEVERITY[finding["level"]]]
-        assert not as_bad, f"{words}: {as_bad}"
+        assert_remedied(case["finding"], words, before=before, after=after)
