@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 from collections import defaultdict
 
@@ -35,15 +36,17 @@ def total(daemon, metric):
     return sum(float(line.split()[-1]) for line in daemon.metrics().splitlines() if line.startswith(metric))
 
 
-def doctor_codes(daemon):
+def doctor_warnings(daemon):
+    """Return the advice of each warning and problem, by code."""
     command = [COMMAND, "doctor", "-o", "json", "--config", daemon.config_file]
     done = subprocess.run(command, env=daemon.env, capture_output=True, timeout=60, check=False)
-    return {one["code"] for one in json.loads(done.stdout)["findings"]}
+    findings = json.loads(done.stdout)["findings"]
+    return {one["code"]: one["advice"] for one in findings if one["level"] in ("warning", "problem")}
 
 
 @pytest.mark.timeout(300 + START_SECONDS)
 def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, report):
-    sizes, busy = (1, 2, 2, 1), None
+    sizes, busy_waves = (1, 2, 2, 1), 0
     with (
         busy_node(tools, scratch, logs=logs, cores=CORES) as node,
         node.daemon(saturated_start=SATURATED_START) as daemon,
@@ -51,13 +54,22 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
         idle = node.wave(sizes, saturated=False)
         assert [(one.numa_nodes, one.paired) for one in idle.pods] == [({n}, True) for n in (0, 1, 0, 1)]
         # The kernel decides which calls wait. One wave usually has enough of them.
-        while total(daemon, "numaplace_starved_decisions_total") < LEAST_STARVED or not busy:
+        while total(daemon, "numaplace_starved_decisions_total") < LEAST_STARVED or not busy_waves:
             busy = node.wave(sizes, saturated=True)
+            busy_waves += 1
             assert daemon.alive, "the watchdog must not kill a starved daemon"
             assert busy.pods == idle.pods
             assert total(daemon, "numaplace_fallbacks_total") == 0
             assert total(daemon, "numaplace_variables_omitted_total") == 0
-        assert "cpu-starved" in doctor_codes(daemon)
+        before = doctor_warnings(daemon)
+        advised = re.search(r"raise resources.requests.cpu to (\d+)m", before.pop("cpu-starved"))
+        assert daemon.terminate() == 0
+        # A new request replaces the pod. That alone removes the finding, so the load is repeated.
+        with node.daemon() as replacement:
+            node.weights.request(DAEMON, int(advised[1]))
+            for _ in range(busy_waves):
+                assert node.wave(sizes, saturated=True).pods == idle.pods
+            assert doctor_warnings(replacement).keys() <= before.keys()
     report.lines.append(
         f"{len(sizes)} pods took {idle.seconds:.1f} s, and {busy.seconds:.1f} s on a busy core"
     )

@@ -107,11 +107,14 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
     assert len(set(messages)) == 1, messages
     explained = _as_developer(gated, "explain", "twin")
     assert (explained.count("Denied: node n1 would reject"), explained.count("UTC")) == (1, 1), explained
+    warnings = _doctor_warnings(gated)
+    assert "set cluster.fitLabels, and recreate them" in warnings.pop("pods-denied")
     gated.api.delete(f"{PODS}/twin", grace_seconds=0)
     with policies(gated, "spread"), _labelling(gated):
         gated.create("wide", {VF: 4})
         gated.wait_running(2 * NUMA_NODES + 1)
         assert len(n2.numa_nodes()["wide"]) == 1
+        assert _doctor_warnings(gated).keys() <= warnings.keys()
         # Both nodes have a VF, and n1 no longer has the CPUs beside it.
         gated.clear()
         for number in range(NUMA_NODES):
@@ -127,6 +130,12 @@ def test_a_pod_runs_on_the_node_that_can_align_it(gated: GatedCluster) -> None:
         assert len(n2.numa_nodes()["pinned"]) == 1
         denied = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=FailedScheduling")
         assert not [one["message"] for one in denied if one["involvedObject"]["name"] in ("wide", "pinned")]
+
+
+def _doctor_warnings(cluster: GatedCluster) -> dict[str, str]:
+    """Return the advice of each warning and problem on n1, by code."""
+    findings = json.loads(cluster.plugin("doctor", "n1", "-o", "json").stdout)["findings"]
+    return {one["code"]: one["advice"] for one in findings if one["level"] in ("warning", "problem")}
 
 
 def _as_developer(cluster: GatedCluster, *arguments: str) -> str:

@@ -53,6 +53,36 @@ doctor's tests:
     [other-plugins unknown-devices]
   tests/daemon/features/pinning/test_daemon_held_devices.py::test_the_advised_permission_locates_the_devices:
     [dra devices-not-located]
+  tests/doctor/test_doctor_remedies_on_the_host.py::test_removing_the_directory_in_place_of_the_socket:
+    [registration not-a-socket]
+  tests/doctor/test_doctor_remedies_on_the_host.py::test_mounting_the_directory_read_write:
+    [registration directory-read-only]
+  tests/doctor/test_doctor_remedies_for_the_gate.py::test_the_permission_for_namespaces_needs_no_restart:
+    [installation gate-without-namespaces]
+  tests/daemon/remedies/test_history_remedies.py::test_a_longer_deadline_outlasts_a_slow_kubelet:
+    [daemon fallbacks-used]
+  tests/daemon/remedies/test_history_remedies.py::test_only_one_component_sets_cpusets:
+    [nri cpuset-conflict]
+  tests/daemon/remedies/test_history_remedies.py::test_a_redirected_plugin_cannot_bypass_numaplace:
+    [relay bypassed-repeatedly]
+  tests/daemon/remedies/test_history_remedies.py::test_a_plugin_that_has_left_the_relay_is_attached_or_redirected_again:
+    [relay plugin-left-relay]
+  tests/daemon/remedies/test_history_remedies.py::test_steering_without_the_gate_spares_a_larger_pod:
+    [steering circuit-breaker-open]
+  tests/daemon/remedies/test_history_remedies.py::test_steering_with_the_gate_spares_a_larger_pod:
+    [steering circuit-breaker-open]
+  tests/daemon/remedies/test_limit_remedies.py::test_deleting_an_oversized_pod:
+    [cluster objects-dropped]
+  tests/daemon/remedies/test_limit_remedies.py::test_a_restart_reads_the_pod_that_a_deleted_one_had_displaced:
+    [cluster objects-dropped]
+  tests/daemon/remedies/test_limit_remedies.py::test_deleting_a_dropped_resource_slice:
+    [cluster objects-dropped]
+  tests/daemon/remedies/test_limit_remedies.py::test_fewer_requests_need_fewer_predictions:
+    [steering too-many]
+  e2e/test_busy_node.py::test_a_starved_daemon_places_pods_as_on_an_idle_node:
+    [daemon cpu-starved]
+  e2e/cluster/test_fit_labels.py::test_a_pod_runs_on_the_node_that_can_align_it:
+    [steering pods-denied]
   # The following tests see the finding go, but do not compare the findings of other checks.
   e2e/cluster/test_guide.py::test_going_back_with_kubectl_apply_leaves_every_node_its_devices:
     [installation fit-labels-abandoned, installation gate-unused, installation plugins-stranded,
@@ -95,27 +125,9 @@ doctor:
        plugin-exit-missed, plugin-fault, plugin-unavailable, plugin-unresponsive, socket-not-listening]
     steering: [daemon-config-differs, failed, model-contradicted, state-unknown, turns-overdue, unannounced-pods]
 
+  # tests/chart/test_chart_render_remedies.py checks that they share their advice, and renders its value.
   not applied, because it needs a host with SELinux or AppArmor:
     nri: [permission-denied]
     pod-resources: [permission-denied]
     pods-api: [permission-denied]
     registration: [permission-denied]
-
-  not applied, because it changes the mounts or the CPU request of the daemon's container:
-    daemon: [cpu-starved]
-    registration: [directory-read-only, not-a-socket]
-
-  not applied, because it needs the scheduler, or the gate behind an API server:
-    installation: [gate-without-namespaces]
-    steering: [pods-denied]
-
-  # A restart alone removes these findings, so a test has to repeat the fault after the remedy.
-  not applied, because the finding reports the daemon's history:
-    daemon: [fallbacks-used]
-    nri: [cpuset-conflict]
-    relay: [bypassed-repeatedly, plugin-left-relay]
-    steering: [circuit-breaker-open]
-
-  not applied, because it needs input beyond the daemon's limits:
-    cluster: [objects-dropped]
-    steering: [too-many]
