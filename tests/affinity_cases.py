@@ -6,7 +6,7 @@ import random
 from pathlib import Path
 
 import yaml
-from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
+from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
 
 CASES = yaml.safe_load((Path(__file__).parent / "cases/affinity.yaml").read_text())
 
@@ -77,6 +77,8 @@ def generated(seed):
     if index := chance.choice(["", "0", "0", "1"]):
         pod["metadata"].setdefault("labels", {})["apps.kubernetes.io/pod-index"] = index
     if chance.random() < 0.25:
-        key = chance.choice([*KUEUE_TOPOLOGY_ANNOTATIONS, "kueue.x-k8s.io/workload"])
+        # No generated pod has a preference of its own, for which only the command prints terms.
+        topologies = [key for key in KUEUE_TOPOLOGY_ANNOTATIONS if key != KUEUE_PREFERRED_TOPOLOGY]
+        key = chance.choice([*topologies, "kueue.x-k8s.io/workload"])
         pod["metadata"]["annotations"] = {key: "true"}
     return pod

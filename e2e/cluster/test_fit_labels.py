@@ -367,6 +367,12 @@ def test_a_copy_of_a_pod_gets_no_further_terms(packing: GatedCluster) -> None:
     assert _mutable_parts(packing.api.create(f"{PODS}?dryRun=All", copy)) == first
 
 
+def test_a_pod_that_prefers_a_topology_of_kueue_is_left_alone(packing: GatedCluster) -> None:
+    pod = _gpu_pod()
+    pod["metadata"]["annotations"] = {"kueue.x-k8s.io/podset-preferred-topology": "rack"}
+    assert "affinity" not in admitted(packing, pod)
+
+
 def test_a_daemon_set_is_left_alone(packing: GatedCluster) -> None:
     pod = _gpu_pod()
     pod["metadata"]["ownerReferences"] = [

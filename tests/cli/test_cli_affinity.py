@@ -123,7 +123,7 @@ def test_pods_that_something_else_distributes_are_packed_only_on_request(found, 
 
 
 def test_a_label_that_would_scatter_a_kueue_gang_gets_a_note(affinity):
-    topology = {"kueue.x-k8s.io/podset-preferred-topology": "rack"}
+    topology = {"kueue.x-k8s.io/podset-required-topology": "rack"}
     assert "remove its label" in affinity(workload("Job", {"numaplace.io/affinity": "pack"}, topology)).err
     assert not affinity(workload("Job", {}, topology)).err
 
@@ -137,6 +137,11 @@ def test_a_label_that_would_scatter_a_kueue_gang_gets_a_note(affinity):
             [workload("Job", topologySpreadConstraints=[{"whenUnsatisfiable": "ScheduleAnyway"}])],
             0,
             "outvote",
+        ),
+        (
+            [workload("Job", annotations={"kueue.x-k8s.io/podset-preferred-topology": "rack"})],
+            0,
+            "require the topology",
         ),
         ([workload("Job"), {"kind": "Model", "metadata": {"name": "chat"}}], 0, "ignoring Model chat"),
         ([manifest({"id": "p", "containers": [{"x.io/vf": 17}]})], 0, "do not cover x.io/vf"),

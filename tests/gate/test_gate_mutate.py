@@ -95,7 +95,7 @@ def test_only_a_stateful_sets_first_pod_is_packed(owner, index, added):
     assert mutated(pod)["metadata"]["labels"][ADDED_LABEL] == added
 
 
-@pytest.mark.parametrize(("key", "added"), [("podset-preferred-topology", "avoid"), ("workload", "pack")])
+@pytest.mark.parametrize(("key", "added"), [("podset-required-topology", "avoid"), ("workload", "pack")])
 def test_a_kueue_pod_group_is_packed_only_without_a_topology(key, added):
     labels = {"kueue.x-k8s.io/pod-group-name": "train"}
     pod = pod_of(metadata={"labels": labels, "annotations": {f"kueue.x-k8s.io/{key}": "rack"}})
@@ -106,6 +106,7 @@ def test_a_kueue_pod_group_is_packed_only_without_a_topology(key, added):
     "pod",
     [
         pod_of(nodeName="n1"),
+        pod_of(metadata={"annotations": {"kueue.x-k8s.io/podset-preferred-topology": "rack"}}),
         pod_of(metadata={"ownerReferences": [{"kind": "DaemonSet"}]}),
         pod_of(topologySpreadConstraints=[{"whenUnsatisfiable": "ScheduleAnyway"}]),
         pod_of(affinity={"podAffinity": {PREFERRED: [{}]}}),

@@ -26,6 +26,7 @@ Whether the pod prefers some nodes by itself. The scheduler adds up scores, so e
 that. The order of required terms is a preference too: Karpenter tries them one after the other.
 */}}
 {{- define "numaplace.cel.hasOwnPreference" -}}
+object.metadata.?annotations[?"kueue.x-k8s.io/podset-preferred-topology"].orValue("") != "" ||
 dyn(object.spec).?topologySpreadConstraints.orValue([]).exists(one, one.whenUnsatisfiable == "ScheduleAnyway") ||
 ["nodeAffinity", "podAffinity", "podAntiAffinity"].exists(kind,
   size(dyn(object.spec).?affinity[?kind].?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) > 0) ||

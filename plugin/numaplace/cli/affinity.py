@@ -13,7 +13,7 @@ from numaplace.cli.console import Console, add_output_option, command_parser, fi
 from numaplace.cli.manifest import manifest_text
 from numaplace.config.yamlfile.document import items_at, text_at
 from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferred_terms
-from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
+from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
 from numaplace.core.scheduling.choice import (
     CHOICE_LABEL,
     DEFAULT_SCHEDULER,
@@ -116,6 +116,8 @@ def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str
         yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
     if choice is Choice.PACK and _has_kueue_topology(workload):
         yield f"remove its label {CHOICE_LABEL}: Kueue can rank the terms that pack above its topology"
+    if text_at(workload.template_section, "metadata", "annotations", KUEUE_PREFERRED_TOPOLOGY):
+        yield "these terms can scatter a gang with a preferred topology: require the topology, or omit them"
     if _has_own_preference(workload):
         yield "these terms can outvote its own preferences, or hide them from Karpenter, so a goal adds none"
 

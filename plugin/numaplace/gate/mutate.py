@@ -89,6 +89,7 @@ def _is_exempt(pod: NewPod) -> bool:
         or "DaemonSet" in pod.owner_kinds
         or pod.affinity.pod_affinity.preferred
         or pod.affinity.pod_anti_affinity.preferred
+        or pod.prefers_kueue_topology
         or any(one.when_unsatisfiable == "ScheduleAnyway" for one in pod.spec.topology_spread_constraints)
         or len(pod.node_affinity.required.node_selector_terms or ()) > 1
     )

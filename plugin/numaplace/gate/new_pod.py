@@ -14,7 +14,7 @@ from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.adapters.apiserver.objects import ChoiceLabels, KnownPod
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.scheduling.affinity import PREFERRED
-from numaplace.core.scheduling.batch import KUEUE_TOPOLOGY_ANNOTATIONS
+from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
 from numaplace.gate.review import Uid
 
@@ -117,6 +117,10 @@ class NewPod:
     @property
     def has_kueue_topology(self) -> bool:
         return any(entries_of(self.metadata.annotations).values())
+
+    @property
+    def prefers_kueue_topology(self) -> bool:
+        return bool(entries_of(self.metadata.annotations).get(KUEUE_PREFERRED_TOPOLOGY))
 
     @property
     def owner_kinds(self) -> list[str]:

@@ -9,9 +9,17 @@ KUEUE_QUEUE_LABEL = "kueue.x-k8s.io/queue-name"
 KUEUE_POD_SET_LABEL = "kueue.x-k8s.io/podset"
 """Kueue adds it to the pods of a workload that it admits."""
 
+KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
+"""This annotation is a preference of the pod, which even the terms that avoid can outvote.
+
+Kueue ranks racks by the sum of their nodes' scores, and gives up a preferred topology if the best rack cannot
+hold the gang (``findLevelWithFitDomains``). For four pods of 2 GPUs, a rack with three nodes of 2 free GPUs
+outranks a rack with one empty node, so the gang takes both. For a required topology, Kueue tries every rack.
+"""
+
 KUEUE_TOPOLOGY_ANNOTATIONS = (
     "kueue.x-k8s.io/podset-required-topology",
-    "kueue.x-k8s.io/podset-preferred-topology",
+    KUEUE_PREFERRED_TOPOLOGY,
     "kueue.x-k8s.io/podset-unconstrained-topology",
     "kueue.x-k8s.io/podset-slice-required-topology",
     "kueue.x-k8s.io/podset-slice-required-topology-constraints",

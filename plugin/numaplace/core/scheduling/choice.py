@@ -43,8 +43,8 @@ def default_choice(
     and keeps that: packing must outvote the preference for idle nodes, which can be stronger than the
     spreading. Another scheduler has its own scores, such as a gang's network topology.
 
-    Kueue's topology-aware scheduling packs by itself, and can rank the terms above a preferred topology
-    (``findLevelWithFitDomains``). Terms that pack would then scatter a gang over the fullest nodes.
+    Kueue's topology-aware scheduling packs by itself, and can rank nodes by the terms before their room
+    (``sortedDomains``). Terms that pack would then scatter a gang over the fullest nodes.
     """
     is_distributed_by_others = (
         is_replica or has_spread_constraints or has_kueue_topology or scheduler != DEFAULT_SCHEDULER
