@@ -131,7 +131,8 @@ def _follow_plan(services: Services, seed: int) -> bool:
     services.wait(lambda: large in nodes.unschedulable, "the large pod to be unschedulable")
     nodes.wait_for_labels()
     before = cluster.pods()
-    result = cluster.wait(lambda: _fit(services), "the daemons' current states")
+    cluster.wait(lambda: not _unlisted_devices(services), "the daemons to list the new pods")
+    result = _fit(services)
     print(f"\nseed {seed}: {result['plan'] or result['noPlan']}")
     if not (plan := result["plan"]):
         return False
@@ -148,14 +149,16 @@ def _follow_plan(services: Services, seed: int) -> bool:
     return True
 
 
-def _fit(services: Services) -> Json | None:
-    """Return the result, unless a daemon is slow or still counts the devices of a deleted pod."""
+def _unlisted_devices(services: Services) -> int:
+    states = (daemon.page("/state") for daemon in services.nodes.daemons.values())
+    return sum(group.get("unlisted", 0) for state in states for group in state["devices"])
+
+
+def _fit(services: Services) -> Json:
     done = services.cluster.plugin("fit", f"{NVIDIA}=8,cpu=32", *services.nodes.daemons, "-o", "json")
     assert done.returncode == 1, done.stderr
     result = json.loads(done.stdout)
-    if problems := {node["name"]: node["problem"] for node in result["nodes"] if node["aligns"] != "after"}:
-        print(problems)
-        return None
+    assert {node["aligns"] for node in result["nodes"]} == {"after"}, result["nodes"]
     return result
 
 

@@ -60,7 +60,10 @@ def leaving(found: tuple[tuple[str, str], ...]) -> set[str]:
 
 def test_a_device_of_an_unlisted_pod_is_free_on_the_empty_node() -> None:
     admitting = replace(node(pod("a", "0a")), granted={GPU: frozenset({"1a"})})
-    assert find_room(admitting, {GPU: 8}).problem == "no eviction was found that would help"
+    assert find_room(admitting, {GPU: 8}).problem == (
+        "no eviction was found that would help, but some devices' pod is not known; "
+        "if it has just started, try again in a few seconds"
+    )
 
 
 def test_a_request_that_fits_needs_nobody_to_leave() -> None:

@@ -43,7 +43,6 @@ NO_LIMIT = 1 << 60
 MAX_TRIES = 4
 """How many sets of pods to evict the managers check, smallest first."""
 
-_NO_EVICTION = "no eviction was found that would help"
 _UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {ALIGNING_REMEDY}"
 
 
@@ -129,7 +128,15 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
     for leaving in evictions(now, judge.total, spread=judge.spreads)[:MAX_TRIES]:
         if mask := judge.mask(node.without({*but, *leaving})):
             return Room(mask, leaving)
-    return Room(0, problem=_NO_EVICTION)
+    return Room(0, problem=_no_eviction(node, judge.total))
+
+
+def _no_eviction(node: NodeView, wanted: Amounts) -> str:
+    """Explain that no eviction was found. Until the daemon's next List, a new pod's devices have no pod."""
+    problem = "no eviction was found that would help"
+    if any(node.granted.get(resource) for resource in wanted):
+        problem += ", but some devices' pod is not known; if it has just started, try again in a few seconds"
+    return problem
 
 
 def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
@@ -153,7 +160,7 @@ def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but
     ):
         if mask := landing(node.without({*but, *leaving})):
             return Room(mask, leaving, alternative=alternative)
-    return Room(0, problem=_UNALIGNED if policy_helps else _NO_EVICTION)
+    return Room(0, problem=_UNALIGNED if policy_helps else _no_eviction(node, wanted.total))
 
 
 class _UnknownError(Exception):
