@@ -13,8 +13,9 @@ KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
 """This annotation is a preference of the pod, which even the terms that avoid can outvote.
 
 Kueue ranks racks by the sum of their nodes' scores, and gives up a preferred topology if the best rack cannot
-hold the gang (``findLevelWithFitDomains``). For four pods of 2 GPUs, a rack with three nodes of 2 free GPUs
-outranks a rack with one empty node, so the gang takes both. For a required topology, Kueue tries every rack.
+hold the gang (``findLevelWithFitDomains``). Take four pods of 2 GPUs. Two racks with two nodes of 2 free GPUs
+each outrank a rack with one empty node, so the gang takes both. For a required topology, Kueue tries every
+rack.
 """
 
 KUEUE_TOPOLOGY_ANNOTATIONS = (
