@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import aiohttp
 import yaml
@@ -29,9 +29,8 @@ from bench.stats import Row, middle_round, percentile
 from tests.doubles.apiserver import FakeApiServer
 
 NODES = 2000
-BINDINGS_PER_SECOND = 200
-ROUNDS, BINDINGS_PER_ROUND = 15, 400
-"""The gate and the reference alternate, so that both meet the same changes of the machine's speed."""
+BINDINGS_PER_SECOND, LOAD_SECONDS = 200, 15
+CPU_ROUNDS, ROUND_SECONDS = 15, 2
 MAX_RSS_MIB = 128.0
 MAX_NO_DAEMON_RATIO = 2.0
 MAX_CPU_RATIO = 5.8
@@ -139,38 +138,38 @@ async def _measure_replica(directory: Path, calls: int) -> list[Row]:
         reference = _Webhook(session, int(str(allowing.fact()["port"])), trust)
         pairs = [[await one.bind_ms("pod-0", "other") for one in (gate, reference)] for _ in range(calls)]
         own, bare = middle_round([one for one, _ in pairs], [one for _, one in pairs], 50, rounds=5)
-        times_ms, gate_cpu_ms, reference_cpu_ms = [], [], []
-        for first in range(0, ROUNDS * BINDINGS_PER_ROUND, BINDINGS_PER_ROUND):
-            loaded = await _load(gate, pid, first=first)
-            times_ms += loaded.times_ms
-            gate_cpu_ms.append(loaded.cpu_ms_each)
-            reference_cpu_ms.append((await _load(reference, allowing.pid, first=first)).cpu_ms_each)
-        cpu_ms, bare_cpu_ms = middle_round(gate_cpu_ms, reference_cpu_ms, 50, rounds=ROUNDS)
+        times_ms = await _load(gate, seconds=LOAD_SECONDS)
+        without_turn = len(times_ms) - requests["turns"]
+        # They alternate, so that both meet the same changes of the machine's speed.
+        gate_cpu_ms, reference_cpu_ms = [], []
+        for _ in range(CPU_ROUNDS):
+            gate_cpu_ms.append(await _cpu_ms_of_a_binding(gate, pid))
+            reference_cpu_ms.append(await _cpu_ms_of_a_binding(reference, allowing.pid))
+        cpu_ms, bare_cpu_ms = middle_round(gate_cpu_ms, reference_cpu_ms, 50, rounds=CPU_ROUNDS)
         load = f"gate: {BINDINGS_PER_SECOND} bindings a second, {NODES} nodes"
         name = "gate: binding for a node without a daemon, beside a webhook that allows (p50)"
         return [
             Row(name, "ms", own, bare, max_ratio=MAX_NO_DAEMON_RATIO),
             Row(f"{load}: CPU time of one", "ms", cpu_ms, bare_cpu_ms, max_ratio=MAX_CPU_RATIO),
-            Row(f"{load}: without a turn", "bindings", len(times_ms) - requests["turns"], 0, max_value=0),
+            Row(f"{load}: without a turn", "bindings", without_turn, 0, max_value=0),
             Row(f"{load}: p99", "ms", percentile(times_ms, 99), 0),
             Row(f"{load}: peak resident memory", "MiB", rss_mib(pid, "VmHWM"), 0, max_value=MAX_RSS_MIB),
         ]
 
 
-class _Round(NamedTuple):
-    times_ms: list[float]
-    cpu_ms_each: float
-
-
-async def _load(webhook: _Webhook, pid: int, *, first: int) -> _Round:
-    """Send a round's bindings at a fixed rate, however slow the responses, from the ``first`` node on."""
-    began, before, sent = time.monotonic(), cpu_seconds(pid), []
-    for number in range(BINDINGS_PER_ROUND):
+async def _load(webhook: _Webhook, *, seconds: int) -> list[float]:
+    """Send at a fixed rate, however slow the responses; return their times in milliseconds."""
+    began, sent = time.monotonic(), []
+    for number in range(BINDINGS_PER_SECOND * seconds):
         await asyncio.sleep(began + number / BINDINGS_PER_SECOND - time.monotonic())
-        node = (first + number) % NODES
-        sent.append(asyncio.create_task(webhook.bind_ms(f"pod-{node}", f"node-{node}")))
-    times_ms = await asyncio.gather(*sent)
-    return _Round(times_ms, 1000 * (cpu_seconds(pid) - before) / len(times_ms))
+        sent.append(asyncio.create_task(webhook.bind_ms(f"pod-{number % NODES}", f"node-{number % NODES}")))
+    return await asyncio.gather(*sent)
+
+
+async def _cpu_ms_of_a_binding(webhook: _Webhook, pid: int) -> float:
+    before = cpu_seconds(pid)
+    bindings = len(await _load(webhook, seconds=ROUND_SECONDS))
+    return 1000 * (cpu_seconds(pid) - before) / bindings
 
 
 @asynccontextmanager
