@@ -3,15 +3,45 @@
 import asyncio
 import json
 import shutil
+import socket
 import sys
 from pathlib import Path
 
 import interface
 from in_memory import short_folder
 from numaplace import __version__
+from numaplace.adapters.kubelet.attach_records import RecordFile, new_record
+from numaplace.adapters.kubelet.sockets import SocketIdentity
 from released_nodes import exclusive_node, steered_node
 
 ROOT = Path(__file__).parents[1]
+
+
+def attach_record():
+    """Return the content of a file in ``attached``, for a plugin with one GPU."""
+    with short_folder() as root, socket.socket(socket.AF_UNIX) as plugin:
+        plugins = root / "device-plugins"
+        plugins.mkdir()
+        plugin.bind(str(plugins / "nvidia-gpu.sock"))
+        attached = new_record(
+            plugins,
+            "nvidia.com/gpu",
+            socket=plugins / "nvidia-gpu.sock",
+            kubelet=SocketIdentity(1, 2, 3),
+            device_ids=frozenset({"GPU-0"}),
+            pod_resources=root / "pod-resources/other.sock",
+        )
+        return as_stored(attached, root)
+
+
+def as_stored(attached, scratch):
+    """Return the text that the daemon writes for an ``AttachRecord``."""
+    path = scratch / "attached/record.json"
+    file = RecordFile(path)
+    assert file.lock()
+    file.write(attached)
+    file.unlock()
+    return path.read_text()
 
 
 def record(directory):
@@ -26,6 +56,7 @@ def record(directory):
         }
     (directory / "interface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
     (directory / "outputs.json").write_text(json.dumps(outputs) + "\n")
+    (directory / "attached.json").write_text(attach_record() + "\n")
 
 
 if __name__ == "__main__":

@@ -14,9 +14,10 @@ from pathlib import Path
 import interface
 import pytest
 from daemon_site import MACHINE, build_site
+from numaplace.adapters.kubelet.attach_records import RecordFile
 from numaplace.core.pinning.annotation import from_annotation, to_annotation
 from numaplace.daemon.features.relay.memory import VendorMemory
-from record_release import record
+from record_release import as_stored, record
 from released_nodes import FLEET, OWN_DIRECTORY, SCENARIOS, command
 
 ROOT = Path(__file__).parents[2]
@@ -95,6 +96,13 @@ def test_a_released_relay_file_is_read_whole(file, root):
     memory.path.write_text(json.dumps(stored))
     memory.write(memory.read(known_nodes={0, 1}).vendors)
     assert contains(json.loads(memory.path.read_text())["vendors"], stored["vendors"])
+
+
+@each_release("attached.json")
+def test_a_released_attach_record_is_read_whole(file, root):
+    """test_daemon_hand_back.py has the record of 0.6.0."""
+    rewritten = as_stored(RecordFile(file).read(), root)
+    assert contains(json.loads(rewritten), json.loads(file.read_text()))
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
