@@ -48,13 +48,28 @@ def create(site, count):
     return pods
 
 
+def begin_burst(site, count):
+    """Create pods, and return once the kubelet is admitting them.
+
+    An idle daemon leaves at once, which can fail a pod that arrives in that instant (docs/production.md).
+    """
+    before = calls(site, "Allocate")
+    pods = create(site, count)
+    until(lambda: calls(site, "Allocate") > before, "the first pod's Allocate", every_seconds=0.002)
+    return pods
+
+
 def rejected(site, pods):
     wait_settled(site.node, pods)
     return [found for pod in pods if (found := site.node.rejected(pod.name))]
 
 
+def calls(site, method):
+    return site.personas[NVIDIA.name].log.read_text().count(f'"{method}"')
+
+
 def streams(site):
-    return site.personas[NVIDIA.name].log.read_text().count('"ListAndWatch"')
+    return calls(site, "ListAndWatch")
 
 
 def start_with_an_invalid_file(daemon):
@@ -88,11 +103,11 @@ def test_an_upgrade_and_an_exit_leave_no_gap(site):
         site.daemon.start()
         site.daemon.wait_ready()
         with watched(site.node) as capacity:
-            pods = create(site, 3)
+            pods = begin_burst(site, 3)
             assert old.terminate() == 0
             site.wait_attached()
             assert streams(site) == 1
-            pods += create(site, 3)
+            pods += begin_burst(site, 3)
             assert site.daemon.terminate() == 0
             assert not rejected(site, pods)
     finally:
