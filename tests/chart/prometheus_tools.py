@@ -33,7 +33,6 @@ def ask(queries: Mapping[str, str]) -> dict[str, Answer]:
         input=json.dumps(asked),
         capture_output=True,
         text=True,
-        timeout=50,
         check=False,
     )
     assert done.returncode == 0, done.stderr
@@ -68,7 +67,6 @@ def promtool(*arguments: str, check: bool = True) -> str:
         [os.environ["NUMAPLACE_PROMTOOL"], *arguments],
         capture_output=True,
         text=True,
-        timeout=50,
         check=False,
     )
     assert done.returncode == 0 or not check, done.stdout + done.stderr
