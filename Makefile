@@ -34,8 +34,10 @@ demo: $(RUNS)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/numaplace demo
 
 # Tests wait about as long as they compute, so there are more workers than cores. Each worker collects all tests, which
-# takes seconds of CPU time. A file's tests stay together.
-WORKERS ?= $(shell echo $$(($$(nproc) + 3)))
+# takes seconds of CPU time. A file's tests stay together. The full run has fewer workers, because many of its tests
+# start processes of their own.
+EXTRA_WORKERS := $(if $(NUMAPLACE_TEST_SEEDS),3,5)
+WORKERS ?= $(shell echo $$(($$(nproc) + $(EXTRA_WORKERS))))
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
 PARALLEL := -n $(WORKERS) --dist loadfile
 
