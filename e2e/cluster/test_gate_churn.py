@@ -130,7 +130,7 @@ def test_churn(gated: GatedCluster) -> None:
         assert requests["steered"]
         assert missed <= len(times) / 20
     p90, p90_alone = (1000 * sorted(times)[len(times) * 9 // 10] for times in (seconds, alone))
-    print(f"figure churn: {p90:.0f} ms (alone {p90_alone:.0f})")
+    print(f"figure churn: {p90:.1f} ms (alone {p90_alone:.1f})")
 
 
 _FOLLOWED = ("steered", "nothing-to-gain", "checked")
