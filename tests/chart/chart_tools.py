@@ -36,7 +36,9 @@ class HelmError(Exception):
 
 def helm(*arguments: str) -> str:
     """Run helm and return what it says; raises ``HelmError`` when it fails."""
-    done = subprocess.run([os.environ["NUMAPLACE_HELM"], *arguments], capture_output=True, text=True)
+    done = subprocess.run(
+        [os.environ["NUMAPLACE_HELM"], *arguments], capture_output=True, text=True, timeout=50
+    )
     if done.returncode:
         raise HelmError(done.stdout + done.stderr)
     return done.stdout

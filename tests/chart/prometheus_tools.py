@@ -33,6 +33,7 @@ def ask(queries: Mapping[str, str]) -> dict[str, Answer]:
         input=json.dumps(asked),
         capture_output=True,
         text=True,
+        timeout=50,
         check=False,
     )
     assert done.returncode == 0, done.stderr
