@@ -131,10 +131,10 @@ class RealNode:
         self.plugin.signal(signal.SIGHUP)
         until(lambda: len(self.allocatable()) == len(devices) - 2, "the failures")
 
-    def admits_pods(self):
+    def rejection_of_a_pod(self):
         self.site.node.create(pod := Pod.of(unique("gpu"), {GPU: 1}))
         wait_settled(self.site.node, [pod])
-        return not self.site.node.rejected(pod.name)
+        return self.site.node.rejected(pod.name)
 
 
 def remaining_milestones(model, *, after_kill):
@@ -181,4 +181,8 @@ def test_the_real_node_ends_as_the_model_does(tools, scratch, logs, kubelet, his
         until(lambda: found() == expected, f"{expected}", detail=lambda: (found(), site.daemon.tail()))
         if model.phase is Phase.ATTACHED:
             until(lambda: real.phases()[-1] is Phase.ATTACHED, "the daemon to be attached")
-        assert real.admits_pods() is end.admits_pods
+        if Event.REMOVAL in dict(entries):
+            # The real daemon lists a phase before its step, while the model's end comes after the last step.
+            until(lambda: not site.daemon.alive, "the daemon to exit", detail=site.daemon.tail)
+        rejection = real.rejection_of_a_pod()
+        assert (not rejection) is end.admits_pods, rejection
