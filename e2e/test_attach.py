@@ -210,6 +210,35 @@ def test_leaving_in_a_burst_fails_no_pod(site, successor):
 
 
 @long
+@pytest.mark.timeout(900)
+def test_an_idle_daemons_exit_fails_only_a_pod_of_that_instant(site, report):
+    """Each exit meets one pod, at offsets 1 ms apart. So each failed pod stands for 1 ms of risk."""
+    if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+        pytest.skip("with this kubelet, the daemon disconnects long after the signal")
+    offsets_ms, failed_at_ms = range(-30, 30), []
+    for number, offset_ms in enumerate(offsets_ms):
+        pod = Pod.of(unique("gpu"), {GPU: 1})
+        timers = [
+            threading.Timer(0.1, site.daemon.terminate),
+            threading.Timer(0.1 + offset_ms / 1000, site.node.create, [pod]),
+        ]
+        for timer in timers:
+            timer.start()
+        for timer in timers:
+            timer.join()
+        wait_settled(site.node, [pod])
+        if failed(site, [pod]):
+            failed_at_ms.append(offset_ms)
+        assert not failed(site, run(site))
+        site.node.clear()
+        site.daemon.start()
+        site.wait_attached(times=2 + number)
+    report.lines.append(
+        f"{len(failed_at_ms)} of {len(offsets_ms)} pods failed; their ms after SIGTERM: {failed_at_ms}"
+    )
+
+
+@long
 @pytest.mark.parametrize("restarted", ["plugin", "kubelet"])
 def test_restarts_cost_no_more_pods_than_without_numaplace(tools, scratch, logs, restarted, report):
     """Pods come while the plugin is known to be away, and as soon as the kubelet has its devices again."""
