@@ -244,7 +244,7 @@ def test_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, release: str, 
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
     # The checkout may report the same version, so the release's image gets another tag.
-    install(fresh, release, {}, tag=RELEASES[release].commit, goal="pack")
+    install(fresh, release, {}, tag=f"released-{release}", goal="pack")
     wait_until_the_release_is_attached()
     running = [pod for node in nodes for pod in fresh.run(node, {NVIDIA: 1})]
     until(
@@ -276,7 +276,7 @@ def test_no_pod_of_a_stream_fails_in_the_upgrade_or_the_rollback(fresh: Fresh, r
         fresh.deploy(operator)
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
-    install(fresh, release, {}, tag=RELEASES[release].commit, goal="pack")
+    install(fresh, release, {}, tag=f"released-{release}", goal="pack")
     for node in nodes:
         wait_until_attached(fresh, *operators, node=node)
     steps = (
