@@ -20,7 +20,7 @@ from cluster.gated import GatedCluster
 from cluster.services import APPS, BUDGETS, Services, template
 from harness.hardware import NVIDIA
 from harness.pods import unique
-from numaplace.cli.replicas import REMEDY
+from numaplace.cli.fleet.assess.replicas import REMEDY
 from numaplace.core.topology_manager.options import PolicyName
 
 NODES, PLANS = 9, 20

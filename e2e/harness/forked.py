@@ -13,7 +13,7 @@ from numaplace.cli.main import main
 from harness.daemon import Daemon
 
 _CONTEXT = multiprocessing.get_context("forkserver")
-_MODULES = ("cli.run", "daemon.app", "daemon.features.steering.feature", "adapters.apiserver.library")
+_MODULES = ("cli.servers.run", "daemon.app", "daemon.features.steering.feature", "adapters.apiserver.library")
 _CONTEXT.set_forkserver_preload([f"numaplace.{name}" for name in _MODULES])
 
 

@@ -29,7 +29,7 @@ from chart_tools import (
 )
 from numaplace import __version__
 from numaplace.adapters.host.numa_file import load_numa_file
-from numaplace.cli import run
+from numaplace.cli.servers import run
 from numaplace.config.load import load_config
 from numaplace.config.schema import ClusterMode
 from numaplace.core.model.names import CPU

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from chart_tools import CASES, CHART, ROOT, Rendered, helm, load, render, template
 from numaplace.adapters.apiserver.tokens import AUDIENCE
-from numaplace.cli import gate
+from numaplace.cli.servers import gate
 from numaplace.doctor.checks.steering_settings import obstacle
 from numaplace.gate.server import WEBHOOK_PATH
 from yaml_text import read_yaml

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from chart_tools import render
-from numaplace.cli import gate
+from numaplace.cli.servers import gate
 from numaplace.gate.mutate import mutations
 
 GOAL = {"image": {"repository": "example.com/numaplace"}, "goal": "pack"}

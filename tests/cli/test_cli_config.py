@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from numaplace.cli.run import config_loader, parser
+from numaplace.cli.servers.run import config_loader, parser
 from numaplace.config import load_config, settings
 from numaplace.core.model.names import Strategy
 from numaplace.util.errors import ConfigError

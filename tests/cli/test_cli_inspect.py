@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from cli_runner import Runner
-from numaplace.cli.table import human_bytes
+from numaplace.cli.output.table import human_bytes
 from numaplace.core.model.ranges import ranges
 
 CASE = Path(__file__).parent.parent / "cases" / "cli" / "two-nodes"

@@ -91,7 +91,7 @@ async def test_watching_redraws_a_terminal_only_for_changes_and_outlasts_the_kub
             raise KeyboardInterrupt
         asyncio.run_coroutine_threadsafe(steps.pop(0)(), loop).result()
 
-    monkeypatch.setattr("numaplace.cli.inspection.time", SimpleNamespace(sleep=next_step))
+    monkeypatch.setattr("numaplace.cli.node.inspection.time", SimpleNamespace(sleep=next_step))
     async with AsyncExitStack() as stack:
         kubelet = await stack.enter_async_context(KubeletEmulator(tmp_path, node))
         steps = [lambda: asyncio.sleep(0), lambda: kubelet.admit(pod, affinity=0b10), stack.aclose]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from numaplace.api.codec import decode
 from numaplace.api.nri import NriStatus
-from numaplace.cli.inspect_output import nri_section
+from numaplace.cli.node.inspect_output import nri_section
 
 PAGE = """{"mode": "exclusive", "connected": true, "runtime": "containerd v2", "new": 1, "containers": [
  {"namespace": "default", "pod": "a", "container": "c", "cpus": "0-3,8", "numaNodes": [0]},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from numaplace.api.codec import decode
 from numaplace.api.relay import RelayStatus
-from numaplace.cli.inspect_output import relay_document, relay_section
+from numaplace.cli.node.inspect_output import relay_document, relay_section
 
 PAGE = """{"directory": "/d", "listening": true, "resources": [
  {"resource": "nvidia.com/gpu", "endpoint": "nvidia-gpu.sock", "state": "serving", "devices": 8},

@@ -18,7 +18,7 @@ import pytest
 from cli_runner import Runner
 from numaplace.api.client import DaemonClient
 from numaplace.cli.console import Console
-from numaplace.cli.inspection import daemon_client
+from numaplace.cli.node.inspection import daemon_client
 from numaplace.config.schema import Config, HttpConfig
 from numaplace.util.errors import PeerError
 

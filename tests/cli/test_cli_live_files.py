@@ -6,11 +6,11 @@ import io
 import json
 
 import pytest
-from numaplace.cli import fleet
 from numaplace.cli.console import Console, result_text
+from numaplace.cli.fleet import daemons
+from numaplace.cli.fleet.report import age_text
 from numaplace.cli.main import main
-from numaplace.cli.report import age_text
-from numaplace.cli.streaming import say_streamed
+from numaplace.cli.output.streaming import say_streamed
 from numaplace.core.model.names import Unit
 from yaml import safe_dump_all, safe_load
 
@@ -103,8 +103,8 @@ def test_notes_are_in_text_and_json(run):
 
 
 def test_each_node_is_decoded_once(run, monkeypatch):
-    decoded, real = [], fleet.decode
-    monkeypatch.setattr(fleet, "decode", lambda *arguments: decoded.append(1) or real(*arguments))
+    decoded, real = [], daemons.decode
+    monkeypatch.setattr(daemons, "decode", lambda *arguments: decoded.append(1) or real(*arguments))
     bound = pod("bound")
     bound["spec"]["nodeName"] = "b"
     _, out, _ = run({"a": PLAIN, "b": PLAIN}, "explain", "-o", "json", manifests=[pod("p"), bound, pod("q")])

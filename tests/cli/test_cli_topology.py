@@ -10,8 +10,8 @@ from cli_runner import Runner
 from doubles.host import FakeHost
 from numaplace.api.codec import decode
 from numaplace.api.topology import PciTopology
-from numaplace.cli.inspect_output import pairs_section
-from numaplace.cli.matrix import as_document, as_text, matrix_of
+from numaplace.cli.node.inspect_output import pairs_section
+from numaplace.cli.node.matrix import as_document, as_text, matrix_of
 from numaplace.core.model.topology import NumaTopology
 
 PAGE = (Path(__file__).parents[2] / "docs/cli.md").read_text()

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 from numaplace import __version__
-from numaplace.cli.report import DATA_AGE
+from numaplace.cli.fleet.report import DATA_AGE
 from numaplace.doctor.cluster_objects import ClusterObjects, Listing, Policies, parse_cluster_objects
 from yaml_text import read_yaml
 

@@ -33,7 +33,9 @@ def test_each_pattern_of_installed_files_matches():
 
 def test_offline_commands_do_not_import_inotify():
     """It warns on systems other than Linux."""
-    modules = ", ".join(f"numaplace.cli.{name}" for name in ("simulate", "explain", "config"))
+    modules = ", ".join(
+        f"numaplace.cli.{name}" for name in ("simulation.simulate", "pod.explain", "configuration.config")
+    )
     subprocess.run(
         [sys.executable, "-c", f"import sys, {modules}; assert 'asyncinotify' not in sys.modules"], check=True
     )

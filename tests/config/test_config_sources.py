@@ -10,7 +10,7 @@ from effort import examples
 from hypothesis import given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
-from numaplace.cli import run
+from numaplace.cli.servers import run
 from numaplace.config import load_config, settings
 from numaplace.config.dump import as_document
 from numaplace.config.schema import Config

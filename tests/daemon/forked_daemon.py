@@ -79,7 +79,7 @@ async def forked_daemon(config: Path) -> AsyncIterator[DaemonProcess]:
 
 def _serve() -> None:
     """Fork a supervisor for each request, until the test process closes the connection."""
-    for module in ("cli.main", "cli.run", "daemon.app"):
+    for module in ("cli.main", "cli.servers.run", "daemon.app"):
         __import__(f"numaplace.{module}")
     with socket.socket(fileno=os.dup(0)) as requests:
         while (received := socket.recv_fds(requests, 1 << 20, 2))[0]:

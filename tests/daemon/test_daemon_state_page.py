@@ -16,7 +16,7 @@ from daemon_site import GPU, MACHINE, VF, Served, Site, build_site, http_anywher
 from numaplace.api.codec import decode
 from numaplace.api.state import State
 from numaplace.cli.console import Console
-from numaplace.cli.fit import parse_request
+from numaplace.cli.fleet.fit.command import parse_request
 from numaplace.cli.main import main
 from numaplace.daemon.server.http import Pages, may_read
 

@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 
 import pytest
 from in_memory import short_folder
-from numaplace.cli.demo_output import run_table
+from numaplace.cli.simulation.demo_output import run_table
 from numaplace.core.model.names import ResourceName
 from numaplace.demo.process import DaemonProcess
 from numaplace.demo.run import MAX_TMPDIR_BYTES, DemoRun, Landing, reason_of

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from numaplace.adapters.host.declared.load import load_declared
-from numaplace.cli import run
+from numaplace.cli.servers import run
 from numaplace.config.fields import fields_of
 from numaplace.config.load import Loaded, load_config
 from numaplace.config.schema import Config

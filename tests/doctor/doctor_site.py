@@ -11,7 +11,7 @@ from typing import Any
 
 from daemon.daemon_site import Site, build_site
 from doubles.host import FakeHost
-from numaplace.cli.doctor import reach_of
+from numaplace.cli.health.doctor import reach_of
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator import EmulatedNode, KubeletEmulator
 from numaplace.doctor.checks.table import CHECKS, examine

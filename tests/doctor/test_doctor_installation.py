@@ -11,7 +11,7 @@ import pytest
 from doctor_site import Report
 from numaplace.api.relay import RelayStatus, UnattachedResource, VendorPlugin
 from numaplace.cli.console import Console
-from numaplace.cli.doctor import MAX_OBJECTS_BYTES
+from numaplace.cli.health.doctor import MAX_OBJECTS_BYTES
 from numaplace.cli.main import main
 from numaplace.core.model.vendors import KNOWN_PLUGINS
 from numaplace.doctor.checks.table import examine

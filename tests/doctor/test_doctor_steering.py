@@ -12,7 +12,7 @@ import yaml
 from doctor_site import GPU_ONLY, Patient, Report
 from numaplace.api.codec import decode
 from numaplace.api.steering import Breaker, Kubelet, NotWithheld, Steering, Withheld
-from numaplace.cli.config import hints
+from numaplace.cli.configuration.config import hints
 from numaplace.config.schema import Config
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, DeviceBlock, MemoryBlock

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from numaplace.cli.diagnosis import WIDTH, as_document, as_text
+from numaplace.cli.health.doctor_output import WIDTH, as_document, as_text
 from numaplace.doctor.checks.table import CHECKS
 from numaplace.doctor.findings import Finding, Level
 

@@ -127,7 +127,10 @@ def test_a_good_image_is_described_in_a_line(tmp_path: Path, capsys: pytest.Capt
         ({"described": bill(subject="other")}, "the bill is not about numaplace"),
         ({"files": {**FILES, "etc/passwd": 0o644}}, "etc/passwd is in our layer"),
         ({"files": {**FILES, "opt/numaplace/bin/x": 0o4755}}, "opt/numaplace/bin/x has the mode 4755"),
-        ({"files": {**FILES, f"{SITE}/numaplace/cli/run.py": 0o644}}, "numaplace/cli/run.py is not compiled"),
+        (
+            {"files": {**FILES, f"{SITE}/numaplace/cli/main.py": 0o644}},
+            "numaplace/cli/main.py is not compiled",
+        ),
         ({"files": {**FILES, f"{SITE}/pip/__init__.py": 0o644}}, "pip or setuptools is left"),
         (
             {"described": bill([*COMPONENTS, "pkg:deb/debian/binutils@2"])},

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
-from numaplace.cli.progress import Progress
+from numaplace.cli.output.progress import Progress
 
 ROOT = Path(__file__).parents[2]
 EXAMPLE = str(ROOT / "docs" / "examples" / "scenario.yaml")

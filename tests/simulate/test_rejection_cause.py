@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 from effort import in_chunks
-from numaplace.cli.explanation import as_document
+from numaplace.cli.pod.explain_output import as_document
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.cause_text import summary
 from numaplace.simulate.scenario.load import parse_scenario

@@ -16,7 +16,7 @@ from typing import Protocol, cast
 
 from numaplace import __version__
 from numaplace.cli.console import Console, OutputError
-from numaplace.cli.table import tables_fit
+from numaplace.cli.output.table import tables_fit
 from numaplace.util.errors import NO_PEER_ANSWERS, ConfigError, InputError, PeerError
 
 DONE, NOT_SO, BAD_INPUT, NO_PEERS, INTERRUPTED, PIPE_CLOSED = 0, 1, 2, 3, 130, 141
@@ -38,29 +38,41 @@ class Command:
 
 BY_TASK = {
     "Try it without a cluster": {
-        "demo": Command("numaplace.cli.demo", "show the strategies on a simulated node"),
-        "simulate": Command("numaplace.cli.simulate", "run a scenario file on a simulated kubelet"),
+        "demo": Command("numaplace.cli.simulation.demo", "show the strategies on a simulated node"),
+        "simulate": Command(
+            "numaplace.cli.simulation.simulate", "run a scenario file on a simulated kubelet"
+        ),
     },
     "Set it up": {
-        "assess": Command("numaplace.cli.assess", "estimate what numaplace would gain, and print the values"),
-        "doctor": Command("numaplace.cli.doctor", "check this node for problems and suggest fixes"),
-        "config": Command("numaplace.cli.config", "check a configuration file, or convert another plugin's"),
+        "assess": Command(
+            "numaplace.cli.fleet.assess.command", "estimate what numaplace would gain, and print the values"
+        ),
+        "doctor": Command("numaplace.cli.health.doctor", "check this node for problems and suggest fixes"),
+        "config": Command(
+            "numaplace.cli.configuration.config", "check a configuration file, or convert another plugin's"
+        ),
     },
     "Place a pod": {
-        "explain": Command("numaplace.cli.explain", "show why a pod is admitted or rejected"),
-        "fit": Command("numaplace.cli.fit", "show which nodes could align a request, or the pods to evict"),
-        "affinity": Command("numaplace.cli.affinity", "print the node affinity for a manifest's pods"),
+        "explain": Command("numaplace.cli.pod.explain", "show why a pod is admitted or rejected"),
+        "fit": Command(
+            "numaplace.cli.fleet.fit.command", "show which nodes could align a request, or the pods to evict"
+        ),
+        "affinity": Command("numaplace.cli.pod.affinity", "print the node affinity for a manifest's pods"),
     },
     "See the placement": {
-        "nodes": Command("numaplace.cli.nodes", "list each node's free resources and inactive features"),
-        "report": Command("numaplace.cli.report", "show containers on more NUMA nodes than they need"),
-        "inspect": Command("numaplace.cli.inspection", "show this node's allocations by NUMA node"),
-        "topology": Command("numaplace.cli.topology", "show which GPUs and NICs share a PCIe switch"),
-        "state": Command("numaplace.cli.state", "print the node's state as one line of JSON"),
+        "nodes": Command(
+            "numaplace.cli.fleet.nodes", "list each node's free resources and inactive features"
+        ),
+        "report": Command("numaplace.cli.fleet.report", "show containers on more NUMA nodes than they need"),
+        "inspect": Command("numaplace.cli.node.inspection", "show this node's allocations by NUMA node"),
+        "topology": Command("numaplace.cli.node.topology", "show which GPUs and NICs share a PCIe switch"),
+        "state": Command("numaplace.cli.node.state", "print the node's state as one line of JSON"),
     },
     "Run a component, as the chart does": {
-        "run": Command("numaplace.cli.run", "run the daemon: the device plugin of this node"),
-        "gate": Command("numaplace.cli.gate", "run the binding gate: the admission webhook of the cluster"),
+        "run": Command("numaplace.cli.servers.run", "run the daemon: the device plugin of this node"),
+        "gate": Command(
+            "numaplace.cli.servers.gate", "run the binding gate: the admission webhook of the cluster"
+        ),
     },
     "Other commands": {
         "completion": Command(

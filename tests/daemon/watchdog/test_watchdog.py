@@ -231,7 +231,8 @@ def test_what_counts_of_a_silent_second(tmp_path, states, cpu_seconds, faults, c
 def test_a_sigterm_before_the_watchdog_runs_is_not_lost(launcher: Sequence[str]) -> None:
     script = """
 import signal, sys
-from numaplace.cli import main, run
+from numaplace.cli import main
+from numaplace.cli.servers import run
 
 def during_the_start():
     signal.raise_signal(signal.SIGTERM)

@@ -69,7 +69,7 @@ async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
     deadline = clock() + REGISTRATION_SECONDS
     while not registered() and clock() < deadline:  # noqa: ASYNC110 - once in the life of a process
         await asyncio.sleep(0.01)
-    # As in ``cli.run``: each garbage collection that searches the modules would hold up a decision.
+    # As in ``cli.servers.run``: each garbage collection that searches the modules would hold up a decision.
     with importing():
         yield
 

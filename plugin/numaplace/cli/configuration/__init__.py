@@ -1,0 +1,1 @@
+"""Commands about configuration files: ``config`` and its subcommands."""

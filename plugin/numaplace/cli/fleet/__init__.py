@@ -1,0 +1,1 @@
+"""Commands about many nodes: ``nodes``, ``fit``, ``report`` and ``assess``."""

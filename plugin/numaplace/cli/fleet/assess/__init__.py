@@ -1,0 +1,1 @@
+"""``numaplace assess``, and the advice that it prints."""

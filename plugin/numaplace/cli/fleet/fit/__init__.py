@@ -1,0 +1,1 @@
+"""``numaplace fit``, and its plan to free a node."""

@@ -1,0 +1,54 @@
+"""The NUMA state of the daemons' nodes, as ``core.scheduling.drain`` needs it."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Mapping
+
+from numaplace.cli.fleet.advice import advise
+from numaplace.cli.fleet.daemons import Fleet
+from numaplace.core.model.names import Amounts, PodKey, ResourceName
+from numaplace.core.scheduling.room import Room
+from numaplace.core.scheduling.stock import Stock
+from numaplace.core.state.claims import NO_CLAIMS
+
+
+class FleetAlignment:
+    """The planner's ``Alignment``. It keeps results, because decoded nodes are large."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        self._fleet = fleet
+        self._stocks: dict[str, Mapping[ResourceName, Stock]] = {}
+        self._slots: dict[tuple[str, frozenset[tuple[ResourceName, int]]], int] = {}
+
+    def slots(self, node: str, request: Amounts) -> int:
+        """Count by NUMA node, and let the model of the kubelet confirm the first pod."""
+        key = node, frozenset(request.items())
+        if key not in self._slots:
+            counted = self._counted_slots(node, request)
+            self._slots[key] = counted if counted and self.has_room(node, request, without=()) else 0
+        return self._slots[key]
+
+    def has_room(self, node: str, request: Amounts, *, without: Collection[PodKey]) -> bool:
+        found = self._fleet.node(node)
+        if found.state is None or found.view is None:
+            return False
+        room = advise(found.state, found.view, request=request, but=without).room
+        return bool(room.mask) and not room.leaving
+
+    def doubts(self, node: str, request: Amounts) -> tuple[str, ...]:
+        """Return the reasons why a pod may miss its room on the node."""
+        found = self._fleet.node(node)
+        return advise(found.state, found.view, request=request).doubts if found.state and found.view else ()
+
+    def _counted_slots(self, node: str, request: Amounts) -> int:
+        if node not in self._stocks:
+            view = self._fleet.node(node).view
+            self._stocks[node] = Room(view, NO_CLAIMS).stocks if view else {}
+        needs = [(stock, request[name]) for name, stock in self._stocks[node].items() if name in request]
+        if not needs:  # No requested resource has NUMA nodes, so only the scheduler's sums limit it.
+            return sys.maxsize
+        numa_nodes = needs[0][0].capacity
+        if not any(all(stock.capacity[numa] >= amount for stock, amount in needs) for numa in numa_nodes):
+            return 1  # The request spans NUMA nodes, which only the model can judge.
+        return sum(min(stock.free[numa] // amount for stock, amount in needs) for numa in numa_nodes)

@@ -1,0 +1,110 @@
+"""``numaplace doctor``: what is wrong with this node, how it was seen, and what to do."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from argparse import ArgumentParser, _ArgumentGroup
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from numaplace.adapters.kubelet.config.read import USUAL_FILE
+from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser
+from numaplace.cli.health.doctor_output import as_document, as_text
+from numaplace.config.load import Loaded, load_config
+from numaplace.doctor.checks.table import CHECKS, examine
+from numaplace.doctor.cluster_objects import ClusterObjects, parse_cluster_objects
+from numaplace.doctor.findings import is_ok
+from numaplace.util.errors import InputError
+
+# Imported on use: these modules need Linux, and ``simulate`` shares an option with this command.
+if TYPE_CHECKING:
+    from numaplace.doctor.collect import ProbeOptions
+
+MAX_OBJECTS_BYTES = 8 << 20
+"""The command shares the daemon's memory limit. 5,000 nodes take about 1 MiB."""
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "doctor",
+        "Checks this node: sockets, permissions, the kubelet's configuration, NUMA nodes, devices,\n"
+        "other plugins and the running daemon. Each finding shows its evidence and a remedy.\n"
+        "Changes nothing. Run it as root on the node, or in the daemon's pod, where it sees less.",
+        epilog=f"checks: {', '.join(CHECKS)}\n"
+        "exit codes: 0 no problem (warnings and unknowns may be shown), 1 a problem, 2 bad input\n"
+        "example: numaplace doctor --config /etc/numaplace/config.yaml",
+    )
+    add_config_option(made)
+    add_kubelet_option(made)
+    made.add_argument(
+        "--kubelet-config-dir",
+        metavar="DIR",
+        type=Path,
+        help="the kubelet's drop-in directory (default: from its command line)",
+    )
+    made.add_argument(
+        "--cluster-objects",
+        action="store_true",
+        help="also check the objects that kubectl numaplace doctor writes to standard input",
+    )
+    made.add_argument("--verbose", action="store_true", help="also show the findings that are ok")
+    add_output_option(made)
+    return made
+
+
+def add_kubelet_option(made: ArgumentParser | _ArgumentGroup) -> None:
+    made.add_argument(
+        "--kubelet-config",
+        metavar="FILE",
+        type=Path,
+        help="the kubelet's configuration file (default: kubelet.configFile, then the running kubelet's "
+        f"--config, then {USUAL_FILE})",
+    )
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    """Print the findings; return the exit code. ``InputError`` when the configuration is refused."""
+    from numaplace.doctor.collect import collect
+
+    arguments = parser().parse_args(argv)
+    loaded = load_config(console.config_file(arguments.config), env=console.env, flags={})
+    objects = _read_objects() if arguments.cluster_objects else None
+    facts = asyncio.run(
+        collect(
+            reach_of(loaded, file=arguments.kubelet_config, folder=arguments.kubelet_config_dir), console.env
+        )
+    )
+    if objects is not None:
+        facts = replace(facts, cluster_objects=objects, node_name=objects.node)
+    findings = examine(facts)
+    if arguments.output != "table":
+        console.say_result(as_document(findings), arguments.output)
+    else:
+        console.say(as_text(findings, colour=console.colour, verbose=arguments.verbose))
+    return 0 if is_ok(findings) else 1
+
+
+def _read_objects() -> ClusterObjects:
+    source = "--cluster-objects: standard input"
+    data = sys.stdin.buffer.read(MAX_OBJECTS_BYTES + 1) if sys.stdin else b""
+    if len(data) > MAX_OBJECTS_BYTES:
+        raise InputError(f"{source}: must be at most {MAX_OBJECTS_BYTES >> 20} MiB")
+    return parse_cluster_objects(data.decode(errors="replace"), source=source)
+
+
+def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> ProbeOptions:
+    """Return what to examine under a configuration; ``InputError`` if selectors are wrong."""
+    from numaplace.daemon.resources.sources import source_of
+    from numaplace.doctor.collect import ProbeOptions
+
+    config = loaded.config
+    return ProbeOptions(
+        config=config,
+        sources={one.name: source_of(one, config.host) for one in config.resources if one.relay is None},
+        config_warnings=loaded.warnings,
+        kubelet_file=file,
+        kubelet_folder=folder,
+    )

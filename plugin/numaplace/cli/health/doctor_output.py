@@ -1,0 +1,80 @@
+"""What ``numaplace doctor`` shows: findings as a JSON document and as text. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Any
+
+from numaplace.cli.output.table import BOLD, GREEN, YELLOW, filled, paint
+from numaplace.core.model.text import counted
+from numaplace.doctor.findings import Finding, Level, is_ok
+
+WIDTH = 110
+RED, CYAN = "\x1b[31m", "\x1b[36m"
+STYLES = {Level.OK: GREEN, Level.UNKNOWN: CYAN, Level.WARNING: YELLOW, Level.PROBLEM: RED}
+_MARGIN = max(map(len, Level)) + 2
+
+
+def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
+    """Return the document of ``-o json``; its keys and order are in ``docs/internals/json.md``."""
+    return {
+        "findings": [
+            {
+                "check": finding.check,
+                "level": finding.level.value,
+                "code": finding.code,
+                "summary": finding.summary,
+                "detail": finding.detail,
+                "advice": finding.advice,
+            }
+            for finding in findings
+        ],
+        "ok": is_ok(findings),
+    }
+
+
+def as_text(findings: Sequence[Finding], *, colour: bool = False, verbose: bool = False) -> str:
+    """Return the findings by check, then their counts.
+
+    Unless ``verbose``, an ``ok`` without advice is left out, and the checks that have no other are listed.
+    """
+    shown = [one for one in findings if verbose or one.level is not Level.OK or one.advice]
+    parts = [
+        "\n".join(
+            (paint(check, BOLD, colour=colour), *(line for one in of for line in _lines(one, colour=colour)))
+        )
+        for check, of in groupby(shown, key=lambda one: one.check)
+    ]
+    named = {one.check for one in shown}
+    if passed := dict.fromkeys(one.check for one in findings if one.check not in named):
+        listed = "\n".join(_wrapped(f"{', '.join(passed)} (details: --verbose)"))
+        parts.append(f"{paint('passed', GREEN, colour=colour)}: {listed}")
+    return "\n\n".join((*parts, _sum(findings)))
+
+
+def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
+    mark = paint(finding.level.value, STYLES[finding.level], colour=colour)
+    first, *more = _wrapped(finding.summary)
+    yield f"  {mark}{' ' * (_MARGIN - len(finding.level))}{first}"
+    parts = [*more]
+    if finding.level is not Level.OK and finding.detail:
+        parts += _wrapped(f"seen: {finding.detail}")
+    if finding.advice:
+        parts += _wrapped(f"do: {finding.advice}")
+    for part in parts:
+        yield f"{' ' * (_MARGIN + 2)}{part}"
+
+
+def _wrapped(text: str) -> list[str]:
+    return filled(text, WIDTH - _MARGIN - 2, indent="  ").split("\n")
+
+
+def _sum(findings: Sequence[Finding]) -> str:
+    counts = {level: sum(one.level is level for one in findings) for level in reversed(Level)}
+    shown = ", ".join(_counted(count, level) for level, count in counts.items() if count)
+    return f"{shown}: {'no problem found' if is_ok(findings) else 'action needed'}"
+
+
+def _counted(count: int, level: Level) -> str:
+    return counted(count, level) if level in (Level.PROBLEM, Level.WARNING) else f"{count} {level}"

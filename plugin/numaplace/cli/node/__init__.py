@@ -1,0 +1,1 @@
+"""Commands about one live node: ``inspect``, ``topology`` and ``state``."""

@@ -1,0 +1,199 @@
+"""``numaplace inspect``: what is allocated on which NUMA node, read live from the kubelet."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from argparse import ArgumentParser, ArgumentTypeError, Namespace, _ArgumentGroup
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from numaplace.adapters.host.host import read_topology
+from numaplace.adapters.kubelet.podresources.client import connect
+from numaplace.api.claims import ClaimsStatus
+from numaplace.api.client import DaemonClient
+from numaplace.api.nri import NriStatus
+from numaplace.api.relay import RelayStatus
+from numaplace.api.state import State
+from numaplace.api.steering import Steering
+from numaplace.api.topology import PciTopology
+from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser, result_text
+from numaplace.cli.node.inspect_output import DaemonDetails, as_document, as_tables
+from numaplace.cli.node.steering import with_withheld_topology
+from numaplace.config.load import load_config
+from numaplace.config.schema import Config
+from numaplace.core.model.podresources import Allocatable, PodUse
+from numaplace.core.state.claims import NO_CLAIMS
+from numaplace.core.state.view import NodeView
+from numaplace.util.errors import InputError, PeerError
+
+TIMEOUT_SECONDS = 10.0
+WATCH_SECONDS = 2.0
+WATCH_RANGE = (0.1, 3600)
+_SCHEMES = ("unix:", "fake:")
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "inspect",
+        "Draws the NUMA nodes with their devices, exclusive CPUs and pods. Then shows each resource's\n"
+        "amounts and score by NUMA node, the largest request that fits one, and each container's\n"
+        "allocation. Reads the kubelet's PodResources API: run it as root, or in the daemon's pod.",
+        epilog="example: numaplace inspect -o json | jq '.resources[] | {name, largestSingleNodeFit}'",
+    )
+    add_node_options(made)
+    made.add_argument(
+        "--watch",
+        metavar="SECONDS",
+        nargs="?",
+        type=_interval,
+        const=WATCH_SECONDS,
+        help="refresh every SECONDS (default: %(const)g) and print changes, until Ctrl-C",
+    )
+    add_output_option(made)
+    return made
+
+
+def add_node_options(made: ArgumentParser | _ArgumentGroup) -> None:
+    """Add the options that locate the kubelet, ``/sys`` and the daemon."""
+    default = Config()
+    add_config_option(made)
+    made.add_argument(
+        "--socket",
+        metavar="PATH",
+        help="the kubelet's PodResources socket, or fake:DIR with recorded responses (default: "
+        f"kubelet.podResourcesSocket, {default.kubelet.pod_resources_socket})",
+    )
+    made.add_argument(
+        "--sysfs",
+        metavar="DIR",
+        type=Path,
+        help=f"where the host's /sys is mounted (default: host.sysfs, {default.host.sysfs})",
+    )
+    made.add_argument(
+        "--daemon",
+        metavar="URL",
+        help="the daemon's URL, for withheld topology and pinned CPUs, or none (default: http.address on "
+        "this machine; none with --socket)",
+    )
+
+
+def _interval(text: str) -> float:
+    low, high = WATCH_RANGE
+    try:
+        seconds = float(text)
+    except ValueError:
+        seconds = 0.0
+    if not low <= seconds <= high:
+        raise ArgumentTypeError(f'invalid interval "{text}": must be between {low} and {high} seconds')
+    return seconds
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    """Print the node's state; return the exit code. ``InputError`` for an invalid configuration."""
+    arguments = parser().parse_args(argv)
+    text = asyncio.run(_render(arguments, console))
+    console.say(text)
+    while arguments.watch is not None:
+        console.flush()
+        time.sleep(arguments.watch)
+        before, text = text, _refresh(arguments, console, before=text)
+        if text != before:
+            console.clear()
+            console.say(text)
+    return 0
+
+
+def _refresh(arguments: Namespace, console: Console, *, before: str) -> str:
+    """Render the state again. While the kubelet is unavailable, warn and keep the previous output."""
+    try:
+        return asyncio.run(_render(arguments, console))
+    except (PeerError, InputError) as error:  # A restarting kubelet removes its socket.
+        console.warn(f"numaplace: {error}")
+        return before
+
+
+async def _render(arguments: Namespace, console: Console) -> str:
+    config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
+    view, client, steering = await read_node(arguments, config)
+    details, claims = DaemonDetails(), NO_CLAIMS
+    if client is not None:
+        details = DaemonDetails(
+            steering,
+            await client.read(RelayStatus),
+            await client.read(NriStatus),
+            await client.read(PciTopology),
+        )
+        if status := await client.read(ClaimsStatus):
+            claims = status.claims()
+    details = replace(details, unlocated=claims.unknown(view.pods))
+    view = view.with_claims(claims)
+    if arguments.output != "table":
+        return result_text(as_document(view.snapshot, details), arguments.output)
+    return as_tables(view.snapshot, details, colour=console.colour)
+
+
+async def read_node(
+    arguments: Namespace, config: Config
+) -> tuple[NodeView, DaemonClient | None, Steering | None]:
+    """Build the view from the kubelet, which has the device ids. ``arguments`` are the node options.
+
+    A daemon that responds adds withheld device topology and the CPUs and memory assigned through NRI. Its
+    client and its ``/steering`` response are returned as well.
+    """
+    address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
+    sysfs = arguments.sysfs or config.host.sysfs
+    if not (sysfs / "devices/system").is_dir():
+        raise InputError(f"--sysfs {sysfs}: not a mounted sysfs: devices/system is missing")
+    client = daemon_client(arguments.daemon, config, elsewhere=arguments.socket is not None)
+    steering = await client.read(Steering) if client else None
+    if steering is None:
+        if client is not None and arguments.daemon is not None:
+            raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /steering")
+        client = None
+    allocatable, pods = await _read_kubelet(address)
+    view = NodeView.of(read_topology(sysfs), with_withheld_topology(allocatable, steering), pods)
+    if client is not None and not view.manages_compute and (state := await client.read(State)):
+        with suppress(ValueError, InputError):
+            if (daemon_view := state.view()) is not None and daemon_view.manages_compute:
+                view = view.with_nri(daemon_view)
+    return view, client, steering
+
+
+def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> DaemonClient | None:
+    """Return the client for ``--daemon``. By default it is the local daemon, unless ``elsewhere``."""
+    if option is not None:
+        return None if option == "none" else DaemonClient(option)
+    listen = config.http.listen
+    return None if elsewhere or listen is None else DaemonClient.local(listen)
+
+
+def _socket_address(text: str) -> str:
+    """Return the PodResources address of ``--socket``; ``InputError`` when there is no such socket."""
+    address = text if text.startswith(_SCHEMES) else f"unix:{text}"
+    path = Path(address.partition(":")[2])
+    try:
+        there = path.exists()
+    except OSError as error:
+        raise InputError(f"--socket {text}: {error.strerror}") from error
+    if not there:
+        raise InputError(
+            f"--socket {text}: does not exist. Run this on a Kubernetes node (as root) or in the "
+            "daemon's pod, or name the kubelet's PodResources socket with --socket"
+        )
+    return address
+
+
+async def _read_kubelet(address: str) -> tuple[Allocatable, tuple[PodUse, ...]]:
+    client = connect(address, observe=lambda _method, _code: None)
+    try:
+        allocatable = await client.allocatable(timeout_seconds=TIMEOUT_SECONDS)
+        pods = await client.list(timeout_seconds=TIMEOUT_SECONDS)
+    except PeerError as error:
+        advice = "check that the kubelet is running, and run this command as root"
+        raise PeerError(f"{error} ({error.code}): {advice}", code=error.code) from error
+    finally:
+        await client.close()
+    return allocatable, pods

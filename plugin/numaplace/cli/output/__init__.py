@@ -1,0 +1,1 @@
+"""Tables, drawings and documents that several groups of commands print."""

@@ -1,0 +1,110 @@
+"""Draws NUMA nodes in ASCII: a character for each device or exclusive CPU, with the letter of its pod."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from string import ascii_lowercase, ascii_uppercase
+
+from numaplace.cli.output.table import WIDTH, YELLOW, filled, paint, render_table
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import CPU, ResourceName
+from numaplace.core.model.podresources import ids_by_resource
+from numaplace.core.state.snapshot import Snapshot
+
+MAX_SLOTS = 256
+"""More slots of one resource and NUMA node, such as time slices, are counted instead of drawn."""
+FREE, UNHEALTHY, OTHER = ".", "!", "#"
+_MEANINGS = {FREE: "free", UNHEALTHY: "unhealthy", OTHER: "other"}
+_LETTERS = ascii_uppercase + ascii_lowercase
+
+Slots = Mapping[tuple[int, ResourceName], Sequence[str]]
+"""By NUMA node and resource, each slot's pod, or ``FREE``, ``UNHEALTHY`` or ``OTHER``."""
+
+
+def slots_of(snapshot: Snapshot) -> Slots:
+    """Return a node's slots. A device of several NUMA nodes is on each, and one without topology on none."""
+    slots: dict[tuple[int, ResourceName], list[str]] = defaultdict(list)
+    holders = {}
+    for pod in sorted(snapshot.pods, key=lambda pod: pod.key):
+        name = "/".join(pod.key)
+        for container in pod.containers:
+            for resource, ids in ids_by_resource(container.devices).items():
+                holders.update({(resource, id_): name for id_ in ids})
+        for cpu in pod.cpus.union(*(container.cpus for container in pod.containers)):
+            for node in nodes_of(snapshot.cpu_masks.get(cpu, 0)):
+                slots[node, CPU].append(name)
+    for node, usage in snapshot.per_node(CPU).items():
+        slots[node, CPU] += [FREE] * usage.free
+    for resource in snapshot.device_states:
+        for id_, device in snapshot.devices(resource).items():
+            unlisted = OTHER if device.allocated else FREE if device.healthy else UNHEALTHY
+            for node in nodes_of(device.mask):
+                slots[node, resource].append(holders.get((resource, id_), unlisted))
+    return {
+        place: sorted(slots[place], key=lambda holder: (holder == FREE, holder in _MEANINGS, holder))
+        for place in sorted(slots)
+        if slots[place]
+    }
+
+
+def draw(
+    columns: Mapping[str, Slots],
+    *,
+    split: Mapping[str, Collection[str]],
+    colour: bool,
+    in_order: Sequence[str] = (),
+) -> str:
+    """Return the same NUMA nodes side by side, by title. ``split`` are each column's split pods.
+
+    The pods ``in_order`` get the letters from A on, instead of their initials.
+    """
+    places = list(next(iter(columns.values())))
+    drawn = [one for slots in columns.values() for one in slots.values() if len(one) <= MAX_SLOTS]
+    marks = _marks(dict.fromkeys(holder for one in drawn for holder in one), in_order)
+    labels = len("NUMA NODE    ") + max(len(resource) for _, resource in places) + len("    ")
+    room = max(16, (WIDTH - labels) // len(columns) // 8 * 8 - 8)
+    rows = [
+        (
+            str(node) if number == 0 or places[number - 1][0] != node else "",
+            resource,
+            *(
+                _cell(slots[node, resource], marks, split=split[title] if colour else (), room=room)
+                for title, slots in columns.items()
+            ),
+        )
+        for number, (node, resource) in enumerate(places)
+    ]
+    table = render_table(("NUMA NODE", "RESOURCE", *columns), rows, colour=colour, wrap=False)
+    return f"{table}\n\n{_legend(marks)}" if marks else table
+
+
+def _marks(holders: Iterable[str], in_order: Sequence[str]) -> dict[str, str]:
+    """Give each other pod its initial, else the next unused letter, else ``OTHER``."""
+    marks = dict(zip(in_order, _LETTERS, strict=False))
+    unused = list(_LETTERS[len(marks) :])
+    for holder in holders:
+        if holder in marks:
+            continue
+        if holder in _MEANINGS:
+            marks[holder] = holder
+        elif unused:
+            initial = holder.rpartition("/")[2][:1].upper()
+            marks[holder] = unused.pop(unused.index(initial) if initial in unused else 0)
+        else:
+            marks[holder] = OTHER
+    return marks
+
+
+def _cell(holders: Sequence[str], marks: Mapping[str, str], *, split: Collection[str], room: int) -> str:
+    if len(holders) > MAX_SLOTS:
+        return f"{holders.count(FREE)} of {len(holders)} free"
+    shown = [paint(marks[holder], YELLOW, colour=holder in split) for holder in holders]
+    return "\n".join(f"[{''.join(shown[start : start + room])}]" for start in range(0, len(shown), room))
+
+
+def _legend(marks: Mapping[str, str]) -> str:
+    names = {mark: holder for holder, mark in sorted(marks.items(), key=lambda one: one[1])}
+    pods = [f"{mark}={holder}" for mark, holder in names.items() if mark not in _MEANINGS]
+    others = [f"{mark}={meaning}" for mark, meaning in _MEANINGS.items() if mark in names]
+    return filled("  ".join((*pods, *others)))

@@ -1,0 +1,1 @@
+"""Commands about the pods of a manifest or scenario: ``explain`` and ``affinity``."""

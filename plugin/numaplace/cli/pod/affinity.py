@@ -1,0 +1,135 @@
+"""``numaplace affinity -f FILE``: the node affinity that a goal adds to a manifest's pods."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from numaplace.cli.console import Console, add_output_option, command_parser, file_text
+from numaplace.cli.pod.claimed_devices import ClaimTemplates
+from numaplace.cli.pod.manifest import manifest_text
+from numaplace.config.yamlfile.document import items_at, text_at
+from numaplace.core.scheduling.affinity import PREFERRED, for_pod_spec, preferred_terms
+from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
+from numaplace.core.scheduling.choice import (
+    CHOICE_LABEL,
+    DEFAULT_SCHEDULER,
+    INDEX_LABEL,
+    Choice,
+    default_choice,
+    may_have_siblings,
+)
+from numaplace.core.scheduling.request import Request, request_of
+from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
+
+_KINDS_WITHOUT_REPLICAS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster", "Notebook")
+"""Kinds with such an ending create no replicas. Any other kind may, and all share a pasted affinity."""
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "affinity",
+        "Prints a preferred node affinity for each workload with devices in FILE. Add it to the pod's spec,\n"
+        "and the scheduler prefers nodes that can align the pod. The chart's goal adds it by itself,\n"
+        "except for claim templates, and before Kubernetes 1.36 if the gate is off.",
+        epilog="exit codes: 0 printed, 1 no pod requests devices, 2 bad input\n"
+        "example: numaplace affinity -f job.yaml --goal spread\n"
+        "see also: docs/scheduler.md",
+    )
+    made.add_argument(
+        "-f", "--filename", metavar="FILE", type=Path, required=True, help="manifests; - is standard input"
+    )
+    made.add_argument(
+        "--goal", choices=("pack", "spread"), default="pack", help="the chart's goal (default: pack)"
+    )
+    add_output_option(made, people="text")
+    return made
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    source = str(arguments.filename)
+    manifests = parse_manifests(manifest_text(arguments.filename), source=source, for_scheduler=True)
+    templates = ClaimTemplates(manifests.claim_templates)
+    found, notes = [], list(manifests.notes)
+    for workload in manifests.workloads:
+        request, choice = _request(workload, templates), _choice(workload)
+        terms = preferred_terms(request, pack=choice is Choice.PACK and arguments.goal == "pack")
+        if terms and choice is not Choice.NONE:
+            affinity = {"nodeAffinity": {PREFERRED: for_pod_spec(terms)}}
+            found.append({"kind": workload.kind, "name": workload.pod.name, "affinity": affinity})
+        if terms or request.uncounted:
+            notes += (
+                f"{workload.kind} {workload.pod.name}: {note}" for note in _notes(workload, request, choice)
+            )
+    for note in notes:
+        console.warn(f"note: {note}")
+    if arguments.output != "text":
+        console.say_result({"workloads": found}, arguments.output)
+    elif found:
+        console.say("\n---\n".join(map(_text, found)))
+    else:
+        console.warn(f"numaplace: {arguments.filename}: no pod requests devices that get an affinity")
+    return 0 if found else 1
+
+
+def _request(workload: Workload, templates: ClaimTemplates) -> Request:
+    claimed = templates.claimed_by(workload)
+    request = request_of(workload.pod, claimed.counts)
+    return replace(request, uncounted=(*request.uncounted, *claimed.uncounted))
+
+
+def _choice(workload: Workload) -> Choice:
+    """Return the choice of the pod's label, else the default. The namespace's label is not known here."""
+    template = workload.template_section
+    if label := text_at(template, "metadata", "labels", CHOICE_LABEL):
+        if label not in tuple(Choice):
+            allowed = ", ".join(Choice)
+            raise ManifestError(
+                [f"{template.where}: label {CHOICE_LABEL}: {label!r} is not one of {allowed}"]
+            )
+        return Choice(label)
+    owners = {text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")}
+    index = text_at(template, "metadata", "labels", INDEX_LABEL)
+    return default_choice(
+        is_replica=not workload.kind.endswith(_KINDS_WITHOUT_REPLICAS)
+        or may_have_siblings(owners, index=index),
+        has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
+        has_kueue_topology=_has_kueue_topology(workload),
+        scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
+    )
+
+
+def _has_kueue_topology(workload: Workload) -> bool:
+    template = workload.template_section
+    return any(text_at(template, "metadata", "annotations", key) for key in KUEUE_TOPOLOGY_ANNOTATIONS)
+
+
+def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str]:
+    if choice is Choice.NONE:
+        yield f"it has the label {CHOICE_LABEL}: {Choice.NONE}"
+        return
+    if request.uncounted:
+        yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
+    if choice is Choice.PACK and _has_kueue_topology(workload):
+        yield f"remove its label {CHOICE_LABEL}: Kueue can rank the terms that pack above its topology"
+    if text_at(workload.template_section, "metadata", "annotations", KUEUE_PREFERRED_TOPOLOGY):
+        yield "these terms can scatter a gang with a preferred topology: require the topology, or omit them"
+    if _has_own_preference(workload):
+        yield "these terms can outvote its own preferences, or hide them from Karpenter, so a goal adds none"
+
+
+def _has_own_preference(workload: Workload) -> bool:
+    template = workload.template_section
+    constraints = items_at(template, "spec", "topologySpreadConstraints")
+    return any(text_at(one, "whenUnsatisfiable") == "ScheduleAnyway" for one in constraints) or any(
+        items_at(template, "spec", "affinity", kind, PREFERRED)
+        for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
+    )
+
+
+def _text(found: dict[str, Any]) -> str:
+    return f"# {found['kind']} {found['name']}\n{file_text({'affinity': found['affinity']}, 'yaml')}"

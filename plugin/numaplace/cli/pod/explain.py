@@ -1,0 +1,99 @@
+"""``numaplace explain``: why a pod lands where it does, or why not; in a scenario, or on live nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+
+from numaplace.api.rejections import RejectedPod, Rejections
+from numaplace.cli.console import Console, command_parser
+from numaplace.cli.fleet.daemons import add_fleet_options, local_daemon, read_fleet
+from numaplace.cli.output.progress import Progress
+from numaplace.cli.output.streaming import say_streamed
+from numaplace.cli.pod.explain_live import explain_live, live_document, live_text
+from numaplace.cli.pod.explain_output import as_document, as_text
+from numaplace.cli.pod.manifest import manifest_text
+from numaplace.simulate.scenario.load import load_scenario
+from numaplace.simulate.scenario.manifests import parse_manifests
+from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
+from numaplace.simulate.simulator.explain import explain
+from numaplace.util.errors import InputError
+
+_POD_NAME = re.compile(r"(pods?/)?[a-z0-9][-a-z0-9]*")
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "explain",
+        "Shows why a pod is admitted or rejected: the container, the resources, the blocking pods, and\n"
+        "the smallest changes that would help. With FILE, runs a scenario up to one pod and also shows\n"
+        "each resource's hints and scores. With -f, explains manifests on live nodes.",
+        epilog="exit codes: 0 success, 1 no node would admit a new pod of -f, 2 bad input\n"
+        "example: numaplace explain docs/examples/scenario.yaml --pod infer",
+    )
+    source = made.add_mutually_exclusive_group(required=True)
+    source.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
+    source.add_argument(
+        "-f",
+        "--filename",
+        metavar="MANIFEST",
+        type=Path,
+        help="pods or workloads, as for kubectl apply or from kubectl get; - is standard input, after a line "
+        "--- if --daemons reads it too",
+    )
+    made.add_argument("--pod", metavar="NAME", help="the scenario's pod (default: the last one created)")
+    made.add_argument("-n", "--namespace", metavar="NAME", help="with -f: for objects without a namespace")
+    add_fleet_options(made)
+    return made
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    if arguments.filename is not None:
+        return _live(arguments, console)
+    if arguments.daemons or arguments.config or arguments.namespace:
+        raise InputError("--daemons, --config and --namespace need -f MANIFEST instead of a scenario")
+    if _POD_NAME.fullmatch(str(arguments.file)) and not os.path.lexists(arguments.file):
+        raise InputError(
+            f"{arguments.file}: no such scenario file; for a pod of a cluster, use kubectl numaplace explain "
+            f"{arguments.file}"
+        )
+    scenario = load_scenario(arguments.file)
+    for note in scenario.notes:
+        console.warn(f"note: {note}")
+    explanation = explain(scenario, arguments.pod)
+    if arguments.output != "table":
+        console.say_result(as_document(explanation) | {"notes": scenario.notes}, arguments.output)
+    else:
+        console.say(as_text(explanation, colour=console.colour))
+    return 0
+
+
+def _live(arguments: Namespace, console: Console) -> int:
+    if arguments.pod:
+        raise InputError("--pod needs a scenario: -f explains all pods of the manifest")
+    fleet = None
+    if arguments.daemons == str(arguments.filename) == "-":
+        fleet = read_fleet(arguments, console)
+    text = manifest_text(arguments.filename)
+    namespace = arguments.namespace or DEFAULT_NAMESPACE
+    manifests = parse_manifests(text, source=str(arguments.filename), namespace=namespace)
+    for note in manifests.notes:
+        console.warn(f"numaplace: {note}")
+    nodes = read_fleet(arguments, console) if fleet is None else fleet
+    records: dict[str, RejectedPod] = {}
+    if arguments.daemons is None and (page := asyncio.run(local_daemon(arguments, console).read(Rejections))):
+        records = {record.uid: record for record in page.pods}
+    with closing(Progress(console, len(nodes))) as progress:
+        found = explain_live(manifests.workloads, nodes, records, advance=progress.advance)
+    if arguments.output != "table":
+        say_streamed(console, {"notes": manifests.notes, "pods": map(live_document, found)}, arguments.output)
+    else:
+        for number, pod in enumerate(found):
+            console.say(("\n" if number else "") + live_text(pod, colour=console.colour))
+    return 1 if any(one.unplaceable for one in found) else 0

@@ -1,0 +1,255 @@
+"""``numaplace explain -f``: pods of manifests on live nodes, whether rejected, running or not yet placed."""
+
+from __future__ import annotations
+
+import json
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from numaplace.api.rejections import RejectedPod
+from numaplace.cli.fleet.daemons import Fleet, FleetNode
+from numaplace.cli.output.cause import MOST_ADVISED_NODES, cause_document, cause_lines
+from numaplace.cli.output.table import BOLD, NOTHING, paint, render_table, sizes
+from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
+from numaplace.core.explain.cause_text import why_shared
+from numaplace.core.explain.room import upper_bounds
+from numaplace.core.managers.admission import is_manager_rejection
+from numaplace.core.model.mask import nodes_of, union_of
+from numaplace.core.model.pod import ContainerKind, Pod
+from numaplace.core.model.podresources import ContainerUse, ids_by_resource
+from numaplace.core.model.ranges import ranges
+from numaplace.core.model.text import listed
+from numaplace.core.state.view import NodeView
+from numaplace.simulate.scenario.manifests import Workload
+from numaplace.util.errors import InputError
+
+NEW, PENDING, RUNNING, REJECTED, ENDED = "new", "pending", "running", "rejected", "ended"
+MOST_NAMES = 5
+MAX_PREDICTIONS = 20_000
+"""Workloads times nodes."""
+
+
+@dataclass(frozen=True, slots=True)
+class LivePrediction:
+    """The model's verdict for the pod on a node as it is now. It is kept compressed: there may be many."""
+
+    node: str
+    admits: bool
+    packed: bytes
+
+    @classmethod
+    def of(cls, node: str, cause: Cause) -> LivePrediction:
+        found = cause.prediction
+        mask = union_of(unit.mask or 0 for unit in found.units.values()) if found and cause.admitted else 0
+        where = f" on NUMA {ranges(nodes_of(mask))}" if mask else ""
+        lines = [*[f"It would be admitted{where}."] * cause.admitted, *cause_lines(cause), *why_shared(cause)]
+        document = {"name": node, "numaNodes": list(nodes_of(mask)), "cause": cause_document(cause)}
+        return cls(node, cause.admitted, zlib.compress(json.dumps([document, lines]).encode(), level=1))
+
+    @property
+    def document(self) -> dict[str, Any]:
+        return dict(json.loads(zlib.decompress(self.packed))[0])
+
+    @property
+    def lines(self) -> tuple[str, ...]:
+        return tuple(json.loads(zlib.decompress(self.packed))[1])
+
+
+@dataclass(slots=True)
+class LivePod:
+    """A workload's pod, and the verdicts so far. ``record`` is the daemon's of a rejected pod, if it has one.
+
+    ``containers`` are a running pod's holdings, each with the mask of its NUMA nodes.
+    """
+
+    workload: Workload
+    pod: Pod
+    state: str
+    record: RejectedPod | None = None
+    verdicts: list[LivePrediction] = field(default_factory=list)
+    containers: tuple[tuple[ContainerUse, int], ...] = ()
+    rejecting: int = 0
+
+    @property
+    def unplaceable(self) -> bool:
+        return self.state == NEW and not any(verdict.admits for verdict in self.verdicts)
+
+
+def explain_live(
+    workloads: Sequence[Workload],
+    nodes: Fleet,
+    records: Mapping[str, RejectedPod],
+    *,
+    advance: Callable[[], None],
+) -> list[LivePod]:
+    """Explain each pod on its node, or on all ``nodes`` if it has none. ``records`` are by UID.
+
+    The nodes are decoded once, and ``advance`` is called after each. ``InputError`` for too much work.
+    """
+    pods = [_live_pod(workload, records) for workload in workloads]
+    by_node: dict[str, list[LivePod]] = {}
+    for found in pods:
+        if found.state != ENDED:
+            by_node.setdefault(found.workload.node, []).append(found)
+    anywhere = by_node.pop("", [])
+    if len(anywhere) * len(nodes) > MAX_PREDICTIONS:
+        raise InputError(
+            f"{len(anywhere)} workloads on {len(nodes)} nodes are too many: at most {MAX_PREDICTIONS} "
+            "combinations are explained at once; split the file, or name fewer nodes"
+        )
+    for node in nodes:
+        _judge(node, [*anywhere, *by_node.pop(node.name, ())])
+        advance()
+    for name, bound in by_node.items():
+        _judge(FleetNode(name, problem="this node's daemon was not read"), bound)
+    return pods
+
+
+def _live_pod(workload: Workload, records: Mapping[str, RejectedPod]) -> LivePod:
+    pod, phase = next(replace(workload, replicas=1).pods()), workload.status("phase")
+    if phase == "Failed" and is_manager_rejection(workload.status("reason"), workload.status("message")):
+        return LivePod(workload, pod, REJECTED, records.get(pod.uid))
+    return LivePod(workload, pod, ENDED if phase in ("Succeeded", "Failed") else PENDING if phase else NEW)
+
+
+def _judge(node: FleetNode, pods: Sequence[LivePod]) -> None:
+    """Add the node's verdict to each pod."""
+    known = _known(node)
+    for found in pods:
+        cause = Cause(found.pod, unknown=known) if isinstance(known, str) else _cause(known, found)
+        found.rejecting += cause.rejection is not None
+        if found.state == PENDING and found.workload.node:
+            cause = _if_running(found, cause, node.view)
+        found.verdicts.append(LivePrediction.of(node.name, cause))
+
+
+def _known(node: FleetNode) -> KnownNode | str:
+    """Return the node's model, or why there is none."""
+    if node.state is None or node.view is None:
+        return node.problem or "the node's kubelet has not responded yet"
+    if node.state.admission is None:
+        return f"the node's daemon (version {node.state.version}) is too old"
+    return node.state.admission.known_node(node.view)
+
+
+def _cause(known: KnownNode, found: LivePod) -> Cause:
+    """Only static managers show what is allocatable; otherwise the machine is the limit, as in ``fit``."""
+    bounds = upper_bounds(known.view, found.pod.effective_requests)
+    bounded = replace(known, allocatable={**bounds, **known.allocatable})
+    return explain_pod(bounded, found.pod, proceed=lambda: found.rejecting < MOST_ADVISED_NODES)
+
+
+def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
+    """Record an admitted pod's holdings, and keep of the cause only why it has no exclusive CPUs."""
+    pod = found.pod
+    use = next((one for one in view.pods if one.key == pod.key), None) if view else None
+    if found.workload.status("phase") != "Running" and use is None:
+        return cause
+    held = {one.name: one for one in use.containers} if use else {}
+    lasting = (one.name for one in pod.in_order if one.kind is not ContainerKind.INIT)
+    containers = [held.get(name, ContainerUse(name)) for name in lasting] if view else []
+    found.state = RUNNING
+    found.containers = tuple((one, view.snapshot.container_mask(one)) for one in containers if view)
+    other = "it is eligible for them, but the node shows none; see the pod's Events and numaplace doctor"
+    shared = {one.name: cause.shared.get(one.name, other) for one in containers if not one.cpus}
+    return Cause(pod, shared=shared, unknown="" if containers else cause.unknown)
+
+
+def live_document(found: LivePod) -> dict[str, Any]:
+    """Return the keys that ``docs/internals/json.md`` describes; the last is an iterator."""
+    workload, record = found.workload, found.record or RejectedPod("")
+    return {
+        "kind": workload.kind,
+        "namespace": workload.pod.namespace,
+        "name": workload.pod.name,
+        "state": found.state,
+        "reason": workload.status("reason"),
+        "nodeChanged": record.changed,
+        "causeAtRejection": record.cause,
+        "containers": [
+            {
+                "name": container.name,
+                "numaNodes": list(nodes_of(mask)),
+                "cpus": ranges(container.cpus),
+                "memory": {block.type: block.size_bytes for block in container.memory},
+                "devices": {name: len(ids) for name, ids in ids_by_resource(container.devices).items()},
+            }
+            for container, mask in found.containers
+        ],
+        "nodes": (verdict.document for verdict in found.verdicts),
+    }
+
+
+def live_text(found: LivePod, *, colour: bool) -> str:
+    workload = found.workload
+    title = f"{workload.kind} {'/'.join(workload.pod.key)}: {_headline(found)}"
+    lines = [paint(title, BOLD, colour=colour)]
+    if found.state in (REJECTED, ENDED) and (message := workload.status("message")):
+        lines.append(f"Status message: {message}")
+    if found.state == RUNNING:
+        lines.extend(_running(found, colour=colour))
+    elif found.state == REJECTED:
+        lines.extend(_rejected(found))
+    else:
+        lines.extend(_by_node(found.verdicts))
+    return "\n".join(lines)
+
+
+def _headline(found: LivePod) -> str:
+    workload, reason = found.workload, found.workload.status("reason")
+    if found.state == REJECTED:
+        return f"rejected by node {workload.node}, {reason}"
+    if found.state == ENDED:
+        return f"terminated{f', {reason}' if reason else ''}; no resource manager rejected it"
+    if found.state == RUNNING:
+        return f"admitted by node {workload.node}"
+    count = sum(verdict.admits for verdict in found.verdicts)
+    subject = "it" if workload.kind == "Pod" else "one more pod"
+    pending = "pending; " if found.state == PENDING else ""
+    return f"{pending}{count} of {len(found.verdicts)} nodes would admit {subject} now"
+
+
+def _running(found: LivePod, *, colour: bool) -> Iterator[str]:
+    rows = [
+        (
+            container.name,
+            ranges(nodes_of(mask)) or NOTHING,
+            ranges(container.cpus) or NOTHING,
+            sizes(container.memory),
+            ", ".join(f"{len(ids)} {name}" for name, ids in ids_by_resource(container.devices).items())
+            or NOTHING,
+        )
+        for container, mask in found.containers
+    ]
+    if rows:
+        yield render_table(("CONTAINER", "NUMA", "CPUS", "MEMORY", "DEVICES"), rows, colour=colour)
+    yield from found.verdicts[0].lines
+
+
+def _rejected(found: LivePod) -> Iterator[str]:
+    record, verdict = found.record or RejectedPod(""), found.verdicts[0]
+    cause = verdict.document["cause"]
+    if record.changed:
+        if record.cause:
+            yield f"At the rejection: {record.cause}"
+        yield "The node has changed since the rejection. Now:"
+    elif record.changed is None:
+        yield "The daemon has no record of the rejection, so the node may have changed since. Now:"
+    elif cause["admitted"] is not None and cause["reason"] != found.workload.status("reason"):
+        yield (
+            "The cause is not known: the node has not changed, and numaplace's model predicts a different "
+            "result:"
+        )
+    yield from verdict.lines
+
+
+def _by_node(verdicts: Sequence[LivePrediction]) -> Iterator[str]:
+    """Yield each distinct result once, under the names of its nodes; admitting nodes come first."""
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for verdict in sorted(verdicts, key=lambda one: not one.admits):
+        groups.setdefault(verdict.lines, []).append(verdict.node)
+    for lines, names in groups.items():
+        yield f"\n{listed(names, most=MOST_NAMES)}:"
+        yield from (f"  {line}" for line in lines)

@@ -1,0 +1,1 @@
+"""Commands that the chart runs: ``run`` for the daemon, and ``gate``."""

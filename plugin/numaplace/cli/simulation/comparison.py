@@ -1,0 +1,147 @@
+"""What ``numaplace simulate --compare`` shows: the same pods under several settings, side by side."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from numaplace.cli.output.measures import LEGEND, measures_document, measures_table
+from numaplace.cli.output.table import BOLD, NOTHING, YELLOW, amount, filled, paint, render_table
+from numaplace.cli.simulation.outcome import percent
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.names import CPU
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pod import Container
+from numaplace.core.model.ranges import ranges
+from numaplace.core.model.text import counted
+from numaplace.core.state.measures import Measures
+from numaplace.simulate.plugins.choice import baseline_text
+from numaplace.simulate.scenario.records import Create, Scenario
+from numaplace.simulate.simulator.chance import Spread
+from numaplace.simulate.simulator.comparison import Compared
+from numaplace.simulate.simulator.document import spread_document
+from numaplace.util.manual import with_installed_paths
+
+MOST_OUTCOMES = 3
+REFUSED = "rejected"
+REPLAYED = "No step creates a pod, so the running pods are replayed on the empty node. This is an estimate."
+
+
+def comparison_tables(
+    scenario: Scenario, found: Sequence[Compared], *, now: Measures | None, colour: bool
+) -> str:
+    """Return the tables. ``now`` describes the running pods if the steps replay them."""
+    shown = [one for one in found if not one.problems]
+    parts = [] if now is None else [REPLAYED]
+    if any(isinstance(step, Create) for step in scenario.steps):
+        rows = ({} if now is None else {"now": now}) | {one.setting.title: one.measures for one in shown}
+        parts += [
+            f"{paint('NUMA nodes of each pod, by setting', BOLD, colour=colour)}\n"
+            f"{_pods_table(scenario, shown, colour=colour)}",
+            _summary(shown, colour=colour),
+            f"{paint('The node after the last step', BOLD, colour=colour)}\n"
+            f"{measures_table(rows, colour=colour)}",
+            LEGEND,
+            filled(baseline_text(scenario.machine.located)),
+            *(_not_steered(one) for one in shown if one.not_steered),
+        ]
+    else:
+        parts.append("The scenario has no pods: there is nothing to compare.")
+    parts += [
+        f"{one.setting.title}: not possible here: {'; '.join(one.problems)}" for one in found if one.problems
+    ]
+    return "\n\n".join(filter(None, parts))
+
+
+def _not_steered(compared: Compared) -> str:
+    reasons = ", ".join(f"{reason} ({counted(pods, 'pod')})" for reason, pods in compared.not_steered.items())
+    return f"{compared.setting.title}: not steered: {reasons}; see {with_installed_paths('docs/steering.md')}"
+
+
+def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
+    headings = ("POD", "REQUEST", *(one.setting.title.replace(", ", ",\n") for one in found))
+    columns = [{(one.step, one.container): one for one in compared.spreads} for compared in found]
+    kinds = kinds_of(scenario.machine.located)
+    rows = []
+    for number, step in enumerate(scenario.steps):
+        if not isinstance(step, Create):
+            continue
+        # NICs follow GPUs across NUMA nodes, so only the measures can tell whether such a pod is split.
+        requested = {kinds.get(name) for one in step.pod.in_order for name in one.limits if one.limits[name]}
+        paired = requested >= {DeviceKind.GPU, DeviceKind.NIC}
+        several = len(step.pod.in_order) > 1
+        for container in step.pod.in_order:
+            name = f"{step.pod.name}/{container.name}" if several else step.pod.name
+            cells = (
+                _cell(column[number, container.name], compared.runs, paired=paired, colour=colour)
+                for column, compared in zip(columns, found, strict=True)
+            )
+            rows.append((name, _request(container), *cells))
+    return render_table(headings, rows, colour=colour)
+
+
+def _request(container: Container) -> str:
+    """Return what a container requests, devices first and without their vendors."""
+    amounts = sorted(container.requests.items(), key=lambda item: ("/" not in item[0], item[0]))
+    texts = (
+        f"{number / 1000:g} cpu"
+        if name == CPU
+        else f"{amount(name, number)} {name.partition('/')[2] or name}"
+        for name, number in amounts
+        if number
+    )
+    return " + ".join(texts) or NOTHING
+
+
+def _cell(spread: Spread, runs: int, *, paired: bool, colour: bool) -> str:
+    """Return the outcomes, the most frequent first; with shares if there are several."""
+    outcomes: dict[str, int] = {}
+    for nodes, count in spread.nodes.items():
+        outcomes[_nodes(nodes, paired=paired, colour=colour)] = count
+    if spread.admitted < runs:
+        outcomes[paint(REFUSED, YELLOW, colour=colour)] = runs - spread.admitted
+    ranked = sorted(outcomes.items(), key=lambda item: (-item[1], item[0]))
+    if len(ranked) == 1:
+        return ranked[0][0]
+    lines = [f"{text}: {percent(count, runs)}" for text, count in ranked[:MOST_OUTCOMES]]
+    if len(ranked) > MOST_OUTCOMES:
+        lines.append(f"{len(ranked) - MOST_OUTCOMES} others")
+    return "\n".join(lines)
+
+
+def _nodes(nodes: tuple[int, ...], *, paired: bool, colour: bool) -> str:
+    if len(nodes) > 1 and not paired:
+        return paint(f"{ranges(nodes)} (split)", YELLOW, colour=colour)
+    return ranges(nodes) or NOTHING
+
+
+def _summary(found: Sequence[Compared], *, colour: bool) -> str:
+    headings: tuple[str, ...] = ("SETTING", "CONTAINERS ADMITTED", "ON ONE NUMA NODE")
+    if links := any(one.poorly_linked for one in found):
+        headings += ("MISSING A GPU LINK",)
+    rows = []
+    for one in found:
+        every = len(one.spreads) * one.runs
+        admitted = sum(spread.admitted for spread in one.spreads)
+        whole = sum(spread.on_one_node for spread in one.spreads)
+        counts = [admitted, whole, *([round(one.poorly_linked * one.runs)] if links else [])]
+        rows.append((one.setting.title, *(percent(count, every) for count in counts)))
+    return render_table(headings, rows, right=headings[1:], colour=colour)
+
+
+def comparison_document(found: Sequence[Compared], *, seed: int, now: Measures | None) -> Mapping[str, Any]:
+    """Return the document; its keys are in ``docs/internals/json.md``."""
+    return {"settings": [dict(_setting(one, seed)) for one in found], "now": now and measures_document(now)}
+
+
+def _setting(one: Compared, seed: int) -> Iterator[tuple[str, Any]]:
+    yield "enforcement", str(one.setting.enforcement)
+    yield "strategy", str(one.setting.strategy)
+    yield "runs", one.runs
+    yield "seed", seed if one.setting.by_chance else None
+    yield "problems", list(one.problems)
+    yield "containers", list(map(spread_document, one.spreads))
+    yield "always", one.setting.always
+    yield "measures", None if one.problems else measures_document(one.measures)
+    yield "containersMissingLink", None if one.problems else round(one.poorly_linked, 2)
+    yield "notSteered", {str(reason): pods for reason, pods in one.not_steered.items()}

@@ -1,0 +1,65 @@
+"""``numaplace demo``: the kubelet alone and each goal, on a simulated node."""
+
+from __future__ import annotations
+
+import asyncio
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from contextlib import aclosing
+
+from numaplace.cli.console import Console, add_output_option, command_parser
+from numaplace.cli.output.table import WIDTH, tables_fit
+
+
+def parser() -> ArgumentParser:
+    made = command_parser(
+        "demo",
+        "Starts a simulated NUMA node (a kubelet emulator on real gRPC sockets in a temporary\n"
+        "directory) and the real daemon against it, admits a few pods, and draws where they land\n"
+        "with the kubelet alone, packed and spread. Needs no cluster and no root.",
+        epilog="example: numaplace demo --verbose",
+    )
+    made.add_argument(
+        "--verbose", action="store_true", help="also show the reason for each choice, and two more settings"
+    )
+    add_output_option(made)
+    return made
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    with tables_fit(min(console.width or WIDTH, WIDTH)):
+        return asyncio.run(_demo(console, arguments.output, verbose=arguments.verbose))
+
+
+async def _demo(console: Console, output: str, *, verbose: bool) -> int:
+    # Imported on use: completion loads every command's parser, and the emulator needs gRPC.
+    from numaplace.cli.simulation.demo_output import (
+        INTRODUCTION,
+        conclusion,
+        picture,
+        run_document,
+        run_table,
+    )
+    from numaplace.demo.run import run_demo
+    from numaplace.demo.story import GOALS, SETTINGS
+
+    runs = []
+    for_people = output == "table"
+    if for_people:
+        console.say(INTRODUCTION)
+        console.flush()
+    async with aclosing(run_demo(tuple(GOALS) if for_people and not verbose else SETTINGS)) as demo:
+        async for run in demo:
+            runs.append(run)
+            if for_people and verbose:
+                console.say(run_table(run, colour=console.colour))
+    if not for_people:
+        console.say_result({"runs": [run_document(run) for run in runs]}, output)
+        return 0
+    goals = {GOALS[run.setting]: run for run in runs if run.setting in GOALS}
+    console.say(picture(goals, colour=console.colour))
+    console.say(f"\n{conclusion(goals)}")
+    if not verbose:
+        console.say("\nFor the reason of each choice: numaplace demo --verbose")
+    return 0

@@ -1,0 +1,94 @@
+"""Renders the runs of ``numaplace demo`` as a drawing, tables or JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import product
+from typing import Any
+
+from numaplace.cli.output.slots import FREE, Slots, draw
+from numaplace.cli.output.table import BOLD, paint, render_table
+from numaplace.core.model.ranges import ranges
+from numaplace.demo.run import DemoRun, Landing
+from numaplace.demo.story import ARRIVING, PER_NODE, RUNNING, VF
+
+INTRODUCTION = """\
+A simulated node has two NUMA nodes, each with 4 GPUs and 8 SR-IOV VFs. Its Topology Manager policy
+is "none". The pods router (3 VFs), notebook and encoder (1 GPU each) are already running.
+Four pods arrive: infer (1 GPU), firewall (2 VFs), stream (1 GPU and 1 VF) and train (3 GPUs).
+"""
+ADVICE = """\
+The kubelet alone picks devices at random; this is one of its possible outcomes.
+pack (most-allocated) fills one NUMA node first, which keeps the other's GPUs free for a large pod.
+spread (least-allocated) balances the load on the NICs, but can leave no room for a large pod."""
+
+
+def picture(goals: Mapping[str, DemoRun], *, colour: bool) -> str:
+    split = {goal: _split(run) for goal, run in goals.items()}
+    return draw({goal: _slots(run) for goal, run in goals.items()}, split=split, colour=colour)
+
+
+def conclusion(goals: Mapping[str, DemoRun]) -> str:
+    """Return each goal's split pods and balance, and when to choose it."""
+    rows = [
+        (
+            goal,
+            ", ".join(_split(run)) or "none",
+            " and ".join(
+                str(len(held) - held.count(FREE)) for (_, name), held in _slots(run).items() if name == VF
+            ),
+        )
+        for goal, run in goals.items()
+    ]
+    return f"{render_table(('GOAL', 'SPLIT PODS', 'VFS IN USE PER NIC'), rows)}\n\n{ADVICE}"
+
+
+def _split(run: DemoRun) -> list[str]:
+    return [landing.pod.name for landing in run.landings if len(landing.nodes) > 1]
+
+
+def _slots(run: DemoRun) -> Slots:
+    slots = {}
+    for node, (resource, count) in product((0, 1), PER_NODE.items()):
+        used = [pod.name for pod in (*RUNNING, *ARRIVING) for _ in range(run.held[resource, node, pod.name])]
+        slots[node, resource] = used + [FREE] * (count - len(used))
+    return slots
+
+
+def run_table(run: DemoRun, *, colour: bool) -> str:
+    rows = []
+    for landing in run.landings:
+        first = (landing.pod.name, _request(landing), _nodes(landing))
+        for resource, reason in landing.why.items():
+            short = resource.partition("/")[2]
+            rows.append((*first, f"{short}: {reason}" if len(landing.why) > 1 else reason))
+            first = ("", "", "")
+    title = run.setting.title if run.setting.strategy is None else f"strategy: {run.setting.title}"
+    table = render_table(("POD", "REQUEST", "NUMA", "REASON"), rows, colour=colour)
+    return f"{paint(title, BOLD, colour=colour)}\n{table}\n"
+
+
+def _request(landing: Landing) -> str:
+    return " + ".join(f"{count} {name.partition('/')[2]}" for name, count in landing.pod.devices.items())
+
+
+def _nodes(landing: Landing) -> str:
+    return ranges(landing.nodes) + (" (split)" if len(landing.nodes) > 1 else "")
+
+
+def run_document(run: DemoRun) -> dict[str, Any]:
+    """Return one run; ``strategy`` is null for the kubelet alone."""
+    return {
+        "strategy": None if run.setting.strategy is None else str(run.setting.strategy),
+        "weights": run.setting.weights,
+        "pods": [
+            {
+                "name": landing.pod.name,
+                "requests": dict(landing.pod.devices),
+                "numaNodes": list(landing.nodes),
+                "devices": {name: list(ids) for name, ids in landing.devices.items()},
+                "why": dict(landing.why),
+            }
+            for landing in run.landings
+        ],
+    }

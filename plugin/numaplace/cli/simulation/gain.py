@@ -1,0 +1,151 @@
+"""The answer of ``simulate --from-topology --compare``: what a goal changes on this machine."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from math import comb
+
+from numaplace.cli.output.slots import FREE, Slots, draw
+from numaplace.core.model.located import packable_gpus
+from numaplace.core.model.names import GOALS, ResourceName, Strategy
+from numaplace.core.model.text import counted
+from numaplace.simulate.scenario.records import Create, Enforcement, Machine, Scenario
+from numaplace.simulate.simulator.comparison import Compared, Setting, with_setting
+from numaplace.simulate.simulator.results import Created
+from numaplace.simulate.simulator.run import Run, simulate
+from numaplace.util.manual import with_installed_paths
+
+NIC_CONDITION = "if pods request exclusive NICs or VFs from one pool"
+SHARED_NICS = (
+    "NICs gain nothing if each pod sees all of them, as with shared RDMA devices or the host's network."
+)
+ALL_LINKED = "NVLink or XGMI joins all these GPUs, so a split alone matters little: docs/gains.md."
+BETWEEN_NODES = (
+    "This compares one node. In a cluster, pack also prefers the nodes that can align a pod, and keeps\n"
+    "whole nodes free for large pods: docs/fragmentation.md."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """A measure of which less is better, rounded as in the table."""
+
+    name: str
+    before: float
+    after: float
+    unit: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.after:g}{self.unit} instead of {self.before:g}{self.unit}."
+
+
+def settings_of(goal: str) -> tuple[Setting, Setting, Setting]:
+    """Return the settings that the answer needs: without numaplace, with the goal, and with NRI too."""
+    strategy = GOALS[goal]
+    return (
+        Setting(Enforcement.OFF),
+        Setting(Enforcement.PREFERRED, strategy),
+        Setting(Enforcement.NRI, strategy),
+    )
+
+
+def gain_sentences(
+    found: Sequence[Compared], machine: Machine, *, without_nics: Sequence[Compared], goal: str
+) -> Iterator[str]:
+    """Yield what is better and what is worse than without numaplace, and what NRI adds.
+
+    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. They hold
+    with any network, but come second, because a near NIC gains the most.
+    """
+    alone, placed, pinned = _results(found, goal)
+    subject = f"with goal: {goal}"
+    changes = _changes(alone, placed)
+    if without_nics and (for_gpus := _changes(*without_nics)) != changes:
+        yield from _verdicts(changes, f"{subject}, {NIC_CONDITION}")
+        if changes:
+            yield SHARED_NICS
+        yield from _verdicts(for_gpus, "for GPUs alone")
+    else:
+        yield from _verdicts(changes, subject)
+    if note := split_note(machine, found):
+        yield note
+    if GOALS[goal] is Strategy.MOST_ALLOCATED and packable_gpus(machine.located):
+        yield with_installed_paths(BETWEEN_NODES)
+    more = round(placed.measures.unpinned - pinned.measures.unpinned)
+    if more and not (pinned.problems or pinned.measures.rejected):
+        yield f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive)."
+
+
+def split_note(machine: Machine, found: Sequence[Compared]) -> str:
+    """Return a caveat if containers are split, but each two GPUs have a link that bypasses the sockets."""
+    linked = [
+        len(machine.links.get(resource, ())) == comb(len(machine.devices[resource]), 2)
+        for resource in packable_gpus(machine.located)
+    ]
+    has_splits = any(one.measures.split for one in found)
+    return with_installed_paths(ALL_LINKED) if has_splits and linked and all(linked) else ""
+
+
+def _results(found: Sequence[Compared], goal: str) -> list[Compared]:
+    by_setting = {compared.setting: compared for compared in found}
+    return [by_setting[setting] for setting in settings_of(goal)]
+
+
+def _verdicts(changes: Sequence[_Change], subject: str) -> Iterator[str]:
+    if not changes:
+        yield f"No gain {subject}, on this one node."
+    if better := [str(change) for change in changes if change.after < change.before]:
+        yield "\n  ".join((f"Gain {subject}:", *better))
+    if worse := [str(change) for change in changes if change.after > change.before]:
+        yield "\n  ".join((f"Loss {subject}:", *worse))
+
+
+def _changes(alone: Compared, placed: Compared) -> list[_Change]:
+    changes = [
+        _Change(name, round(before, 1), round(after, 1))
+        for name, before, after in (
+            ("GPUs without a near NIC", alone.measures.far, placed.measures.far),
+            ("Split containers", alone.measures.split, placed.measures.split),
+            ("Containers that miss a link between their GPUs", alone.poorly_linked, placed.poorly_linked),
+        )
+    ]
+    # Packing is uneven on purpose.
+    if placed.setting.strategy is Strategy.LEAST_ALLOCATED:
+        for resource, before in alone.measures.imbalance.items():
+            after = placed.measures.imbalance.get(resource, 0)
+            changes.append(_Change(f"Imbalance of {resource}", round(before), round(after), " %"))
+    return [change for change in changes if change.before != change.after]
+
+
+def picture(scenario: Scenario, found: Sequence[Compared], *, goal: str, colour: bool) -> str:
+    """Draw a typical run without numaplace, and the goal's. Empty if no device has a NUMA node."""
+    runs = {
+        one.setting.title: simulate(with_setting(scenario, one.setting), seed=one.typical_seed)
+        for one in _results(found, goal)[:2]
+    }
+    columns = {title: _slots(scenario.machine, run) for title, run in runs.items()}
+    if not any(columns.values()):
+        return ""
+    pods = [step.pod.name for step in scenario.steps if isinstance(step, Create)]
+    return draw(columns, split=dict.fromkeys(columns, ()), colour=colour, in_order=pods)
+
+
+def _slots(machine: Machine, run: Run) -> Slots:
+    """Return the devices in the file's order, so that a GPU is usually drawn above its nearest NIC."""
+    holders = {
+        (resource, id_): step.pod
+        for step in run.steps
+        if isinstance(step, Created)
+        for container in step.containers
+        for resource, held in container.devices.items()
+        for id_ in held.ids
+    }
+    slots: dict[tuple[int, ResourceName], list[str]] = defaultdict(list)
+    for node in machine.ids:
+        for resource, devices in machine.devices.items():
+            for device in devices:
+                if node in device.nodes:
+                    slots[node, resource].append(holders.get((resource, device.id), FREE))
+    return slots

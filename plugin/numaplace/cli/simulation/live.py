@@ -1,0 +1,144 @@
+"""``numaplace simulate --from-node``: reads this node, for a scenario that begins as it is now."""
+
+from __future__ import annotations
+
+import asyncio
+from argparse import Namespace
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from numaplace import __version__
+from numaplace.adapters.apiserver.client import ApiClient
+from numaplace.adapters.apiserver.configz import fetch_kubelet_version
+from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
+from numaplace.adapters.apiserver.listing import fetch_pods
+from numaplace.adapters.host.cpu_topology import read_cpu_topology
+from numaplace.adapters.host.functions_by_id import places_by_resource
+from numaplace.adapters.host.memory import read_memory
+from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.kubelet.config.running_version import running_version
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
+from numaplace.adapters.kubelet.plugin_sockets import socket_names
+from numaplace.adapters.kubelet.podsapi.client import PodsApi
+from numaplace.api.steering import Steering
+from numaplace.cli.console import Console
+from numaplace.cli.node.inspection import TIMEOUT_SECONDS, read_node
+from numaplace.config.load import load_config
+from numaplace.config.schema import ClusterMode, Config
+from numaplace.core.model.pod import Pod
+from numaplace.doctor.collect import look_at_configuration
+from numaplace.doctor.running_config import read_configz
+from numaplace.simulate.live.facts import KubeletFacts, LiveNode
+from numaplace.simulate.live.write import scenario_of
+from numaplace.util.errors import InputError, PeerError
+
+
+def write_scenario(arguments: Namespace, console: Console) -> int:
+    """Print the scenario; ``InputError`` or ``PeerError`` if the kubelet cannot be asked."""
+    file = console.config_file(arguments.config)
+    config = load_config(file, env=console.env, flags={}).config
+    node = asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None))
+    scenario = scenario_of(node)
+    if arguments.output != "table":
+        for notes in scenario.notes.values():
+            for note in notes:
+                console.warn(f"note: {note}")
+        console.say_file(scenario.document, arguments.output)
+        return 0
+    name = console.env.get(NODE_NAME_ENV) or "This node"
+    now = datetime.now(UTC).strftime("%Y-%m-%d %H:%M")
+    console.say(scenario.text(f"{name} as it was at {now} UTC.").rstrip("\n"))
+    return 0
+
+
+class _Reader:
+    """Reads a node once. With ``--socket`` the kubelet may be remote, so local sources are not used."""
+
+    def __init__(self, config: Config, env: Mapping[str, str], arguments: Namespace) -> None:
+        self._config = config
+        self._env = env
+        self._arguments = arguments
+        self._elsewhere = arguments.socket is not None
+        self._sysfs = arguments.sysfs or config.host.sysfs
+        self._kubelet_file = arguments.kubelet_config
+
+    async def read(self, *, known: bool) -> LiveNode:
+        config, sysfs = self._config, self._sysfs
+        view, _, steering = await read_node(self._arguments, config)
+        kubelet, specs = self._kubelet(steering), await self._pods_api()
+        if not self._elsewhere and self._kubelet_file is None:
+            running = await read_configz(config, self._env)
+            if running.settings is not None:
+                kubelet = replace(kubelet, document=running.document, source=running.sources[0], problem="")
+        if not kubelet.version or not specs:
+            kubelet, specs = await self._server(kubelet, specs)
+        ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
+        sockets = socket_names((config.kubelet.device_plugin_directory, config.relay.directory))
+        roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
+        return LiveNode(
+            view=replace(view, machine_memory=read_memory(sysfs, view.topology.nodes)),
+            cpu_topology=read_cpu_topology(sysfs, procfs=config.host.procfs),
+            specs={pod.key: pod for pod in specs},
+            places=places_by_resource(roots, ids, sockets=sockets),
+            kubelet=kubelet,
+            config=config if known else None,
+        )
+
+    def _kubelet(self, steering: Steering | None) -> KubeletFacts:
+        known = KubeletFacts(
+            problem="it belongs to another node",
+            policy=(steering and steering.kubelet.policy) or "",
+            scope=(steering and steering.kubelet.scope) or "",
+            version=(steering and steering.kubelet.version) or self._own_version(),
+        )
+        if self._elsewhere and self._kubelet_file is None:
+            return known
+        found = look_at_configuration(self._config, file=self._kubelet_file, folder=None)
+        if found.settings is None:
+            return replace(known, problem=found.problem)
+        changed = f"{found.changed} was changed after the kubelet's start" if found.changed else ""
+        return replace(
+            known,
+            document=found.document,
+            source=", ".join(found.sources) or "the kubelet's defaults",
+            problem="" if self._kubelet_file is not None else changed,
+        )
+
+    def _own_version(self) -> str:
+        socket = self._config.kubelet.device_plugin_directory / KUBELET_SOCKET
+        return "" if self._elsewhere else running_version(socket, procfs=self._config.host.procfs)
+
+    async def _pods_api(self) -> tuple[Pod, ...]:
+        path = self._config.kubelet.pods_socket
+        if path is None or self._elsewhere:
+            return ()
+        api = PodsApi(path, observe=lambda _method, _code: None)
+        try:
+            return await api.list(timeout_seconds=TIMEOUT_SECONDS)
+        except PeerError:  # a normal state before Kubernetes 1.37
+            return ()
+        finally:
+            await api.close()
+
+    async def _server(
+        self, kubelet: KubeletFacts, specs: tuple[Pod, ...]
+    ) -> tuple[KubeletFacts, tuple[Pod, ...]]:
+        """Return both, completed from the API server."""
+        name = self._env.get(NODE_NAME_ENV)
+        if self._elsewhere or not name or self._config.cluster.enabled is ClusterMode.OFF:
+            return kubelet, specs
+        try:
+            client = ApiClient(find_credentials(self._env), user_agent=f"numaplace/{__version__}")
+        except InputError:
+            return kubelet, specs
+        # Each needs another right; what is not known is said in the file.
+        with closing(client):
+            if not specs:
+                with suppress(PeerError):
+                    specs = await fetch_pods(client, name)
+            if not kubelet.version:
+                with suppress(PeerError):
+                    kubelet = replace(kubelet, version=await fetch_kubelet_version(client, name))
+        return kubelet, specs

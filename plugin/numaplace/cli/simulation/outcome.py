@@ -1,0 +1,217 @@
+"""Tables of what came out of a simulated run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from numaplace.cli.output.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
+from numaplace.core.model.mask import nodes_of, union_of
+from numaplace.core.model.names import CPU, MARKER, ResourceName
+from numaplace.core.model.ranges import ranges
+from numaplace.core.model.text import counted
+from numaplace.core.placement.text import pairs_text, why
+from numaplace.core.steering.text import refusal_text
+from numaplace.core.topology_manager.compare import Rule
+from numaplace.core.topology_manager.score import utilization_score
+from numaplace.simulate.simulator.chance import Spread
+from numaplace.simulate.simulator.results import (
+    ContainerResult,
+    Created,
+    Deleted,
+    HealthChanged,
+    NodeUse,
+    Steered,
+    StepResult,
+)
+
+MOST_SETS = 4
+_HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
+
+Row = tuple[tuple[str, ...], str]
+"""The cells, and the lines below them."""
+
+
+def numa(mask: int | None) -> str:
+    """Return a mask's NUMA nodes, ``any`` without one."""
+    return "any" if mask is None else ranges(nodes_of(mask))
+
+
+def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
+    """Return a row for each step, or for each of its containers. The devices and the reason follow it."""
+    rows: list[Row] = []
+    for step in steps:
+        match step:
+            case Created():
+                rows.extend(_created(step, colour=colour))
+            case Deleted():
+                note = "deleted" if step.held else "deleted (was rejected)"
+                rows.append((_padded(str(step.step), step.pod), note))
+            case HealthChanged():
+                health = "healthy" if step.healthy else "unhealthy"
+                what = f"{step.resource}: {' '.join(step.ids)}"
+                rows.append((_padded(str(step.step)), f"{what} became {health}"))
+    return table_with_details(_HEADINGS, rows, right=("STEP",), colour=colour)
+
+
+def _padded(*cells: str) -> tuple[str, ...]:
+    return cells + ("",) * (len(_HEADINGS) - len(cells))
+
+
+def summary(steps: Iterable[StepResult]) -> str:
+    created = [step for step in steps if isinstance(step, Created)]
+    refused = [step.reason for step in created if not step.admitted]
+    text = f"{len(created) - len(refused)} of {len(created)} pods admitted"
+    reasons = ", ".join(f"{refused.count(reason)} {reason}" for reason in sorted(set(refused)))
+    return f"{text}; rejected: {reasons}" if reasons else text
+
+
+def _created(step: Created, *, colour: bool) -> Iterator[Row]:
+    first = (str(step.step), step.pod)
+    if not step.admitted:
+        failed = step.containers[-1].name if step.containers else ""
+        yield (
+            _padded(*first, failed, paint("no", YELLOW, colour=colour)),
+            f"{step.reason}: {step.message}{_refused_by_steering(step)}",
+        )
+        return
+    for container in step.containers:
+        touched = container.numa_nodes
+        cells = (
+            *first,
+            container.name,
+            "yes",
+            paint(ranges(touched), YELLOW, colour=colour and len(touched) > 1) or NOTHING,
+            ranges(container.cpus) or NOTHING,
+            sizes(container.memory),
+        )
+        details = [f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()]
+        yield cells, "\n".join((*details, *_why_of(step, container)))
+        first = ("", "")
+
+
+def _refused_by_steering(step: Created) -> str:
+    """Return a note if a kubelet that sees all topology would have admitted the container."""
+    stock = step.steering[-1].stock if step.steering else None
+    return "; without steering it would be admitted" if stock is not None and stock.admitted else ""
+
+
+def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
+    """Yield why the container is where it is, and how near its devices are to each other."""
+    for reason in _decided_by(step, container).splitlines():
+        if reason != NOTHING:
+            yield f"reason: {reason}"
+    if container.pairs:
+        yield f"pairs: {pairs_text(container.pairs)}"
+    for one in container.lacking:
+        yield f"runs without: {one}"
+
+
+def _decided_by(step: Created, container: ContainerResult) -> str:
+    """Return why the container is where it is; for a plugin that steers, whether it did."""
+    steered = {one.container: one for one in step.steering}
+    one = steered.get(container.name, steered.get(""))
+    if one is None:
+        return _why(container)
+    steers = any(resource in one.decision.withheld for resource in container.devices)
+    lines = [_steered(one, container), _by_plugin(container) if steers else _why(container)]
+    return "\n".join(line for line in lines if line not in ("", NOTHING))
+
+
+def _steered(steered: Steered, container: ContainerResult) -> str:
+    decision = steered.decision
+    ours = [resource for resource in (*container.devices, MARKER) if resource in decision.withheld]
+    if ours:
+        hidden = nodes_of(union_of(decision.withheld[resource] for resource in ours))
+        stock = steered.stock
+        if stock is not None and stock.mask != container.affinity:
+            return f"steered: NUMA {ranges(hidden)} withheld, else NUMA {numa(stock.mask)}"
+        return f"steered: NUMA {ranges(hidden)} withheld"
+    reasons = [
+        one for one in decision.refusals if not one.resources or one.resources & container.devices.keys()
+    ]
+    if not container.devices or not reasons:
+        return ""
+    return f"not steered: {refusal_text(replace(reasons[0], resources=frozenset()))}"
+
+
+def _by_plugin(container: ContainerResult) -> str:
+    """Return why the plugin chose the devices; empty where the Topology Manager left no choice."""
+    return "\n".join(
+        f"{resource}: {why(one)}" if len(container.placements) > 1 else why(one)
+        for resource, one in container.placements.items()
+        if container.affinity is None or one.choice.rule is not Rule.ONLY_CANDIDATE
+    )
+
+
+def _why(container: ContainerResult) -> str:
+    by_plugin = _by_plugin(container)
+    if by_plugin:
+        return by_plugin
+    if by_chance(container):
+        reasons = (
+            "vendor's plugin" if name in container.with_preference else "random" for name in container.devices
+        )
+        return ", ".join(dict.fromkeys(reasons))
+    if container.rule is None or not container.candidates:
+        return NOTHING
+    if len(container.candidates) == 1:
+        return "only choice"
+    chosen = next((hint for hint in container.candidates if hint.mask == container.affinity), None)
+    score = f" {chosen.score}" if chosen is not None and container.rule == "score" else ""
+    text = f"{container.rule}{score}"
+    if container.structural is not None and container.structural != container.affinity:
+        text += f", else NUMA {numa(container.structural)}"
+    return text if container.preferred else f"{text} (not preferred)"
+
+
+def by_chance(container: ContainerResult) -> bool:
+    """Return whether neither numaplace nor the Topology Manager narrowed the kubelet's random offer."""
+    return bool(container.devices) and container.affinity is None and not container.placements
+
+
+def spread_table(spreads: Sequence[Spread], runs: int, *, colour: bool = False) -> str:
+    """Return how often each container was admitted, on one NUMA node, and on which."""
+    headings = ("POD", "CONTAINER", "ADMITTED", "ON ONE NUMA NODE", "NUMA NODES")
+    rows = []
+    for one in spreads:
+        most = sorted(one.nodes.items(), key=lambda item: (-item[1], item[0]))
+        where = [f"{ranges(nodes) or NOTHING}: {percent(count, runs)}" for nodes, count in most[:MOST_SETS]]
+        if len(most) > MOST_SETS:
+            where.append(f"{len(most) - MOST_SETS} others")
+        counts = (percent(one.admitted, runs), percent(one.on_one_node, runs))
+        rows.append((one.pod, one.container, *counts, ", ".join(where) or NOTHING))
+    return render_table(headings, rows, right=headings[2:4], colour=colour)
+
+
+def percent(count: int, runs: int) -> str:
+    return f"{100 * count / runs:.0f} %"
+
+
+def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
+    """Return a row for each resource on each NUMA node that has any: some machines have many empty ones."""
+    headings = ("RESOURCE", "NUMA", "ALLOCATABLE", "ALLOCATED", "FREE", "SCORE")
+    rows = []
+    resources = sorted({resource for one in node for resource in one.allocatable})
+    if not resources:
+        return f"NUMA nodes {ranges(one.id for one in node)}; no resource manager has allocatable resources."
+    for resource in resources:
+        label: str = resource
+        for one in node:
+            allocatable, allocated = one.allocatable.get(resource, 0), one.allocated.get(resource, 0)
+            if not allocatable and not allocated:
+                continue
+            numbers = (allocatable, allocated, max(0, one.free(resource)))
+            score = utilization_score(allocatable, allocated)
+            shown = (amount(resource, number) for number in numbers)
+            rows.append((label, str(one.id), *shown, str(score) if score else NOTHING))
+            label = ""
+    return render_table(headings, rows, right=headings[1:], colour=colour)
+
+
+def request_text(needs: Iterable[tuple[ResourceName, int]]) -> str:
+    return ", ".join(
+        counted(number, "CPU") if resource == CPU else f"{amount(resource, number)} {resource}"
+        for resource, number in needs
+        if number
+    )
