@@ -22,9 +22,9 @@ class Cluster:
         webhooks = [{"clientConfig": {"service": {"name": "gate"}}, "timeoutSeconds": 3}]
         self.objects.create(CONFIGURATIONS, {"metadata": {"name": "hook"}, "webhooks": webhooks})
 
-    def replica(self, service="gate", **more):
+    def replica(self, service="gate", ahead=timedelta(0), **more):
         names = {"namespace": "ns", "secret": "tls", "service": service, "configuration": "hook"}
-        return SecretCertificate(self.client, **names, **more, now=lambda: self.now)
+        return SecretCertificate(self.client, **names, **more, now=lambda: self.now + ahead)
 
     @property
     def client_config(self):
@@ -90,6 +90,40 @@ async def test_damage_is_repaired_in_one_round(cluster, damage):
     assert (
         KeyPair(*(base64.b64decode(stored[one]) for one in ("tls.crt", "tls.key"))).pem == replica.current.pem
     )
+
+
+def is_valid(pair, now):
+    return pair.certificate.not_valid_before_utc <= now < pair.certificate.not_valid_after_utc
+
+
+async def test_a_clock_in_local_time_issues_a_valid_certificate(cluster):
+    replica = cluster.replica(ahead=timedelta(hours=14))
+    await replica.refresh()
+    assert is_valid(replica.current, cluster.now)
+
+
+async def test_a_certificate_from_the_future_is_replaced_once_the_clock_is_right(cluster):
+    replica = cluster.replica()
+    for days in (30, -30, 0):
+        cluster.now += timedelta(days=days)
+        await replica.refresh()
+        assert cluster.trusts(replica.current)
+    assert is_valid(replica.current, cluster.now)
+
+
+@pytest.mark.parametrize("days_ahead", [(2, 0), (0, 300), (3650, 0), (0, -20000), (-400, 0, 400)], ids=str)
+async def test_replicas_with_different_clocks_agree_on_a_certificate_that_is_valid_by_each(
+    cluster, days_ahead
+):
+    replicas = [cluster.replica(ahead=timedelta(days=days)) for days in days_ahead]
+    for one in replicas * 2:
+        await one.refresh()
+    stored = dict(cluster.objects.by_path)
+    for one in replicas:
+        await one.refresh()
+        assert cluster.trusts(one.current)
+        assert all(is_valid(one.current, cluster.now + timedelta(days=days)) for days in days_ahead)
+    assert cluster.objects.by_path == stored
 
 
 async def test_a_renamed_service_gets_a_new_certificate(cluster):

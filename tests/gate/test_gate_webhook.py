@@ -406,6 +406,13 @@ async def test_an_expired_certificate_is_reported_and_replaced_without_a_restart
     assert await site.page("/readyz") == (200, "ok\n")
 
 
+async def test_a_mounted_certificate_from_the_future_is_reported(site):
+    site.write_certificate(datetime.now(UTC) + timedelta(days=30))
+    await site.wait_metric("problem", {"certificate": 1})
+    site.write_certificate()
+    await site.wait_metric("problem", {})
+
+
 async def test_the_probe_reports_the_state(site):
     assert await site.bind(PROBE_POD, dryRun=True) == "numaplace gate: ok"
     assert await site.bind(PROBE_POD) == ""

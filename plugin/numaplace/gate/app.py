@@ -189,5 +189,7 @@ class Gate:
                     self._log.info("certificate loaded", expires=pair.expires.isoformat())
                 if not problem and pair.expires <= datetime.now(UTC):
                     problem = f"its certificate expired at {pair.expires.isoformat()}"
+                if not problem and datetime.now(UTC) < pair.starts:
+                    problem = f"its certificate is not valid before {pair.starts.isoformat()}"
             self._report(Problem.CERTIFICATE, problem)
             await asyncio.sleep(seconds if pair else min(seconds, 1.0))

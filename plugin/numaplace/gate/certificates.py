@@ -24,7 +24,8 @@ from numaplace.util.threads import in_thread
 
 VALIDITY = timedelta(days=365)
 RENEW_BEFORE = timedelta(days=120)
-CLOCK_SKEW = timedelta(hours=1)
+CLOCK_SKEW = timedelta(days=1)
+"""A new certificate is backdated by this much, which covers a clock that was set to any local time."""
 
 CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 _VALIDATING = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
@@ -37,6 +38,7 @@ class KeyPair:
     def __init__(self, certificate: bytes, key: bytes) -> None:
         self.pem, self.key = certificate, key
         self.certificate = x509.load_pem_x509_certificates(certificate)[0]
+        self.starts = self.certificate.not_valid_before_utc
         self.expires = self.certificate.not_valid_after_utc
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         # The API server opens hundreds of connections in a burst, and never resumes a session.
@@ -61,14 +63,14 @@ def _anonymous_file() -> BinaryIO:
     return tempfile.TemporaryFile(buffering=0)
 
 
-def self_signed(host: str, now: datetime) -> KeyPair:
+def self_signed(host: str, now: datetime, *, expires: datetime | None = None) -> KeyPair:
     """Return a certificate that is its own trust anchor, so no key exists that could sign another one."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"numaplace-gate-{secrets.token_hex(4)}")])
     certificate = (
         x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
         .not_valid_before(now - CLOCK_SKEW)
-        .not_valid_after(now + VALIDITY)
+        .not_valid_after(expires or now + VALIDITY)
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
@@ -140,15 +142,23 @@ class SecretCertificate:
             await self._client.request("PUT", path, body=configuration)
 
     async def _renewed(self, secret: dict[str, Any]) -> tuple[KeyPair, bytes]:
-        """Return the Secret's key pair and bundle, after replacing them if necessary."""
+        """Return the Secret's key pair and bundle, after replacing them if necessary.
+
+        A certificate that is not valid yet means that its issuer's clock was ahead, or that this replica's is
+        behind. The replacement keeps its expiry, and so is valid by both clocks. Otherwise a replica that is
+        a year ahead would find it expired, and the two would replace each other's certificates for ever.
+        """
         data = {name: base64.b64decode(text) for name, text in (secret.get("data") or {}).items()}
         now, previous = self._now(), b""
+        expires = now + VALIDITY
         with suppress(KeyError, ValueError):
             pair = KeyPair(data[CERTIFICATE], data[KEY])
-            if pair.serves(self._host) and pair.expires - now > RENEW_BEFORE and pair.pem in data[BUNDLE]:
+            if now < pair.starts:
+                expires = max(expires, pair.expires)
+            elif pair.serves(self._host) and pair.expires - now > RENEW_BEFORE and pair.pem in data[BUNDLE]:
                 return pair, data[BUNDLE]
             previous = pair.pem if pair.expires > now else b""
-        pair = self_signed(self._host, now)
+        pair = self_signed(self._host, now, expires=expires)
         data = {CERTIFICATE: pair.pem, KEY: pair.key, BUNDLE: pair.pem + previous}
         encoded = {name: base64.b64encode(value).decode() for name, value in data.items()}
         await self._client.request("PUT", self._secret, body={**secret, "data": encoded})
