@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import shutil
+from itertools import product
 
 import pytest
 import yaml
 from chart_tools import CASES, CHART, HelmError, Rendered, helm, render
+from numaplace.config.yamlfile.document import yaml_text
 from yaml_text import read_yaml
 
 MINIMAL = read_yaml((CASES / "values/minimal.yaml").read_text())
@@ -70,3 +73,18 @@ def test_as_a_subchart(image, expected, tmp_path):
     values = {"global": {"imageRegistry": "mirror.example"}, "numaplace": own}
     (tmp_path / "values.yaml").write_text(yaml.safe_dump(values))
     assert Rendered(helm("template", "np", str(tmp_path))).container()["image"] == expected
+
+
+def test_helm_reads_each_printed_string_as_that_string(tmp_path):
+    texts = ["".join(letters) for size in range(5) for letters in product("018eEXob_.+-", repeat=size)]
+    words = ("y", "n", "yes", "no", "on", "off", "true", "false", "null", ".inf", "-.inf", ".nan", "0x1f")
+    texts += [spell(word) for word in words for spell in (str.lower, str.title, str.upper)]
+    texts += ["~", "=", "14e4", "1.5e-3", "12:30", "0000:18:02.0", "2026-1-2", "2026-01-02T03:04:05Z"]
+    values = {"list": texts, "keys": dict.fromkeys(texts[-100:], 1)}
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates/echo.yaml").write_text("{{ toJson .Values }}")
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: echo, version: 1.0.0}")
+    (tmp_path / "values.yaml").write_text(yaml_text(values))
+    echoed = json.loads(helm("template", str(tmp_path)).strip().splitlines()[-1])
+    assert [text for text, read in zip(texts, echoed["list"], strict=True) if read != text] == []
+    assert echoed["keys"] == values["keys"]

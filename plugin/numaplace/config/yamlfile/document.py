@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import yaml
 from yaml.constructor import SafeConstructor
@@ -33,6 +33,14 @@ _INVISIBLE = re.compile(rf"\t|{INVISIBLE.pattern}")
 _JSON_START = re.compile(r"\ufeff?\s*[\[{]")
 _NEXT_OBJECT = re.compile(r"(\}[ \r\n]*\n)\{")
 _ESCAPE = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})|\\\\", re.IGNORECASE)
+_GO_BOOLEAN_OR_NUMBER = re.compile(
+    r"""
+    [yn]
+    | [-+]? ( 0x[0-9a-f]+ | 0o[-+]?[0-7]+ | 0b[-+]?[01]+ )
+    | [-+]? ( \.[0-9]+ | [0-9]+(\.[0-9]*)? ) ( e[-+]?[0-9]+ )?
+    """,
+    re.IGNORECASE | re.VERBOSE,
+)
 
 _PREFIX = "tag:yaml.org,2002:"
 _MERGE = f"{_PREFIX}merge"
@@ -219,10 +227,26 @@ def _is_empty(node: yaml.Node) -> bool:
     return isinstance(node, yaml.ScalarNode) and node.tag == f"{_PREFIX}null" and not node.value
 
 
+class _Dumper(yaml.SafeDumper):
+    """Also quotes the strings that only Go's YAML library takes for booleans or numbers.
+
+    Helm and kubectl would read ``n`` as false, and Broadcom's PCI id ``14e4`` as 140000. The rules are those
+    of ``resolve`` in go.yaml.in/yaml/v2, which ignores underscores in numbers.
+    """
+
+    def choose_scalar_style(self) -> str:
+        scalar = cast(yaml.ScalarEvent, self.event)
+        if scalar.tag == f"{_PREFIX}str" and _GO_BOOLEAN_OR_NUMBER.fullmatch(scalar.value.replace("_", "")):
+            return "'"
+        return super().choose_scalar_style()
+
+
 def yaml_text(document: object) -> str:
     """Return plain values as YAML, keys in the order given; short lists and mappings on one line."""
-    text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None, width=100, allow_unicode=True)
-    return yaml.safe_dump(document, sort_keys=False) if text.startswith("{") else text
+    text = yaml.dump(
+        document, Dumper=_Dumper, sort_keys=False, default_flow_style=None, width=100, allow_unicode=True
+    )
+    return yaml.dump(document, Dumper=_Dumper, sort_keys=False) if text.startswith("{") else text
 
 
 def yaml_comment(sentence: str) -> str:
