@@ -15,7 +15,8 @@ import pytest
 import yaml
 from numaplace.api.state import InactiveFeature, Plugins, State, UnpinnedPod, numa_nodes_of
 from numaplace.cli.console import Console
-from numaplace.cli.fleet.assess.command import NO_REPLAY, PROGRESS_SECONDS, Pace
+from numaplace.cli.fleet.assess.gains import NO_REPLAY
+from numaplace.cli.fleet.assess.replay import PROGRESS_SECONDS, Pace
 from numaplace.cli.main import main
 from numaplace.core.model.names import MARKER, Strategy, Unit
 from numaplace.core.state.view import AlignmentPolicy

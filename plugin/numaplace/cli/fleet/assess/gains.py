@@ -1,0 +1,62 @@
+"""The sentences that compare the replay of a setting with the replay without numaplace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from numaplace.cli.fleet.assess.replay import Assessed
+from numaplace.core.model.names import Strategy
+from numaplace.core.state.measures import Measures
+from numaplace.simulate.simulator.comparison import Setting
+from numaplace.util.manual import with_installed_paths
+
+NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
+ONE_NUMA_NODE = "With one NUMA node no container is split, but packing keeps linked GPUs together."
+WHOLE_NODES = "Packing also keeps whole nodes free for large pods, which this estimate does not cover."
+SPLIT_ALONE = "If NVLink or XGMI joins all GPUs of a node, a split alone matters little: docs/gains.md."
+
+
+def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
+    """Yield at least one sentence on what the advice changes, and then what the figures do not tell."""
+    group, results = assessed.group, assessed.results
+    packs_gpus = group.whole_gpus and advice.strategy is Strategy.MOST_ALLOCATED
+    alone = next((found for one, found in results.items() if one.by_chance), Measures())
+    if changes := _changes(alone, results.get(advice, alone)):
+        yield from changes
+    elif packs_gpus and group.kind.one_numa_node:
+        yield ONE_NUMA_NODE
+    elif not results:
+        yield NO_REPLAY
+    elif group.unknowns:
+        yield "The gain is unknown."
+    else:
+        yield "It would not improve the pods that run now."
+    if packs_gpus:
+        yield WHOLE_NODES
+    if group.whole_gpus and (alone.split or any(one.split for one in group.now)):
+        yield with_installed_paths(SPLIT_ALONE)
+
+
+def _changes(alone: Measures, placed: Measures) -> list[str]:
+    """Return the counts that differ, the most important first. Without any, the imbalances that fall."""
+    counts = [
+        ("Rejected pods", alone.rejected, placed.rejected),
+        ("GPUs without a near NIC", alone.far, placed.far),
+        ("Far NICs", alone.far_nics, placed.far_nics),
+        ("Split containers", alone.split, placed.split),
+        ("Unpinned containers", alone.unpinned, placed.unpinned),
+    ]
+    imbalances = [
+        (f"Imbalance of {name} in %", before, after)
+        for name, before in alone.imbalance.items()
+        if (after := placed.imbalance.get(name, 0)) < before
+    ]
+    return _differences(counts) or _differences(imbalances)
+
+
+def _differences(figures: Sequence[tuple[str, float, float]]) -> list[str]:
+    return [
+        f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
+        for measured, before, after in figures
+        if round(after, 1) != round(before, 1)
+    ]

@@ -1,0 +1,123 @@
+"""The nodes of one kind: their pods, their plugins and the settings in effect."""
+
+from __future__ import annotations
+
+import zlib
+from bisect import insort
+from collections import Counter
+from dataclasses import dataclass, field
+from itertools import combinations
+
+from numaplace.api.state import State
+from numaplace.cli.fleet.unknowns import Unknowns, gaps_of
+from numaplace.core.model.located import packable_gpus
+from numaplace.core.model.names import ResourceName, Strategy
+from numaplace.core.state.gpu_nics import gpu_nics
+from numaplace.core.state.measures import Measures, measure
+from numaplace.core.state.view import NodeView
+from numaplace.simulate.assessment import (
+    NodeKind,
+    ObservedNode,
+)
+from numaplace.simulate.scenario.records import Enforcement
+from numaplace.simulate.simulator.comparison import Setting
+
+
+@dataclass(slots=True)
+class Group:
+    """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable.
+
+    ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks,
+    and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
+    is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
+    ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
+    """
+
+    kind: NodeKind
+    names: list[str] = field(default_factory=list)
+    now: list[Measures] = field(default_factory=list)
+    containers: int = 0
+    whole_gpus: bool = False
+    ignores_sockets: bool = False
+    sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
+    active: Counter[Setting] = field(default_factory=Counter)
+    unserved: set[ResourceName] = field(default_factory=set)
+    vendors: set[str] = field(default_factory=set)
+    unknowns: Unknowns = field(default_factory=Unknowns)
+
+
+def has_choice(state: State, view: NodeView) -> bool:
+    """Return whether placement can matter. On one NUMA node only GPUs and pairs do, also unknown ones."""
+    return (
+        len(view.topology.nodes) > 1
+        or bool(gpu_nics(view.snapshot, view.located))
+        or bool(packable_gpus(view.located))
+        or any(gaps_of(state, view))
+    )
+
+
+def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
+    _add_pods(group, name, _observed(state, view), sampled=not state.claimed and bool(group.kind.policy))
+    _add_plugins(group, state)
+    _add_active(group, state)
+    group.ignores_sockets |= _ignores_sockets(group.kind, state, view)
+    group.unknowns.add(name, state=state, view=view)
+
+
+def _observed(state: State, view: NodeView) -> ObservedNode:
+    created = {(pod.namespace, pod.name): pod.created_seconds for pod in state.pods}
+    created |= {(pod.namespace, pod.name): pod.created_seconds for pod in state.unpinned}
+    unpinned = {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}
+    return ObservedNode(view, unpinned, created, state.plugins.vendors if state.plugins else {})
+
+
+def _add_pods(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
+    now = measure(node.view.snapshot, node.specs(), located=node.view.located)
+    containers = {
+        (pod.key, one.name) for pod in node.view.pods for one in pod.containers if one.devices or one.cpus
+    }
+    containers.update((key, container) for key, cpus in node.unpinned.items() for container in cpus)
+    group.names.append(name)
+    group.now.append(now)
+    group.containers += len(containers)
+    group.whole_gpus |= bool(packable_gpus(node.view.located))
+    if containers and sampled:
+        insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
+
+
+def _add_plugins(group: Group, state: State) -> None:
+    kind = group.kind
+    if not kind.aligns:
+        group.unserved.update(set(kind.resources).difference(state.served, kind.foreign))
+    group.vendors.update(kind.redirected(state).values())
+
+
+def _add_active(group: Group, state: State) -> None:
+    """Count the setting that places pods on this node, if there is one."""
+    kind = group.kind
+    served = [name for name in kind.resources if name in state.served]
+    strategies = {state.strategies.get(name, state.strategy) for name in served} or {state.strategy}
+    off = {feature.part for feature in state.off}
+    if state.nri:
+        enforcement = Enforcement.NRI
+    elif kind.goal_enforcement is Enforcement.GATE:
+        if not (state.gated and state.served) or "steering" in off:
+            return
+        enforcement = Enforcement.GATE
+        strategies.discard(Strategy.NONE)
+    elif served or (kind.claimed_gpus and state.strategy is not Strategy.NONE):
+        enforcement = Enforcement.PREFERRED
+    else:
+        return
+    group.active.update(Setting(enforcement, strategy) for strategy in Strategy if strategy in strategies)
+
+
+def _ignores_sockets(kind: NodeKind, state: State, view: NodeView) -> bool:
+    """Return whether the daemon chooses among NUMA nodes at different distances, without regard to those."""
+    has_strategy = {state.strategy, *state.strategies.values()} != {Strategy.NONE}
+    if kind.aligns or not has_strategy or state.prefers_closest is not False:
+        return False
+    nodes = {node for one in state.devices if one.resource in state.served for node in one.numa_nodes}
+    if state.nri:
+        nodes.update(node.id for node in state.numa_nodes if node.cpus)
+    return len({view.topology.distance(*pair) for pair in combinations(nodes, 2)}) > 1

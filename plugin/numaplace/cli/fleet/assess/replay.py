@@ -1,0 +1,103 @@
+"""Replays a group's sample within the time limit, and chooses the setting to advise."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from numaplace.cli.console import Console
+from numaplace.cli.fleet.assess.groups import Group
+from numaplace.cli.fleet.daemons import FleetNode
+from numaplace.core.model.names import Strategy
+from numaplace.core.state.measures import Measures, combined
+from numaplace.simulate.assessment import (
+    recommended,
+    replay,
+    totals,
+)
+from numaplace.simulate.simulator.comparison import Setting
+from numaplace.util.errors import ScenarioError
+
+PROGRESS_SECONDS = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class Redirection:
+    """The chart's ``relay`` values. They apply to the whole cluster, so all groups print the same.
+
+    The chart redirects plugins on every node with a daemon. So if the cluster is ``mixed``, which means that
+    some kubelets allow attaching, that is turned off, and the user labels the old nodes instead.
+    """
+
+    vendors: tuple[str, ...]
+    mixed: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Assessed:
+    """A group's replay; ``before`` is the real state of the ``replayed`` nodes."""
+
+    group: Group
+    replayed: tuple[str, ...]
+    before: Measures
+    results: Mapping[Setting, Measures]
+    advice: Setting | None
+    redirection: Redirection
+
+    @property
+    def settled(self) -> bool:
+        """Whether there is nothing to change: no advice, or every node follows it."""
+        return self.advice is None or (self.is_active(self.advice) and not self.group.ignores_sockets)
+
+    def is_active(self, setting: Setting) -> bool:
+        """Whether the setting places all devices of all nodes."""
+        group = self.group
+        return group.active[setting] == len(group.names) and not group.unserved
+
+
+class Pace:
+    """Limits the replays' time, and reports progress in lines: ``kubectl exec`` is no terminal."""
+
+    def __init__(self, console: Console, clock: Callable[[], float] = time.monotonic) -> None:
+        self._console = console
+        self._clock = clock
+        self._told = self._until = clock()
+
+    def allow(self, seconds: float) -> None:
+        self._until = self._clock() + seconds
+
+    def __call__(self, node: str, share: float) -> None:
+        """Raise ``TimeoutError`` if the allowed time is over before the node's replay."""
+        now = self._clock()
+        if now > self._until and share < 1:
+            raise TimeoutError
+        if now - self._told >= PROGRESS_SECONDS:
+            self._told = now
+            self._console.warn(f"Replaying {node}: {share:.0%}")
+
+
+def assess_group(
+    group: Group,
+    strategies: Sequence[Strategy],
+    skipped: list[FleetNode],
+    *,
+    pace: Pace,
+    redirection: Redirection,
+) -> Assessed:
+    replays, before = {}, []
+    for number, (_, name, node, now) in enumerate(group.sample, start=1):
+        progress = partial(pace, f"{name} (node {number} of {len(group.sample)})")
+        try:
+            progress(0)
+            replays[name] = replay(node, group.kind, progress=progress)
+            before.append(now)
+        except ScenarioError as error:
+            skipped.append(FleetNode(name, problem=f"not replayed: {'; '.join(error.problems)}"))
+        except TimeoutError:
+            skipped.append(FleetNode(name, problem="not replayed in time; --timeout allows more"))
+    results = totals(list(replays.values()))
+    active = max(group.active, key=lambda setting: group.active[setting], default=None)
+    advice = recommended(group.kind, results, strategies=strategies, active=active)
+    return Assessed(group, tuple(sorted(replays)), combined(before), results, advice, redirection)

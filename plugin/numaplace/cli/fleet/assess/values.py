@@ -1,0 +1,75 @@
+"""The chart values for a group's advice, and those for the whole release."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from numaplace.api.state import State
+from numaplace.cli.fleet.assess.replay import Assessed
+from numaplace.core.model.names import GOALS, Strategy
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.simulate.scenario.records import Enforcement
+from numaplace.simulate.simulator.comparison import Setting
+
+GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
+MUTATING_POLICIES_FROM_MINOR = 36
+"""On older API servers, the gate also gives pods their affinity. No kubelet is newer than its API server."""
+WITHOUT_GATE = {"gate": {"enabled": False}}
+
+
+def may_need_gate(state: State | None) -> bool:
+    """Return whether the gate can steer or deny a pod on this node, or that is unknown."""
+    if state is None or state.pods_wait or state.strict is not False:
+        return True
+    return not (state.nri or state.policy is PolicyName.NONE)
+
+
+def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
+    group, redirection = assessed.group, assessed.redirection
+    values: dict[str, Any] = {"goal": GOAL_OF[setting.strategy]}
+    if setting.enforcement is Enforcement.NRI:
+        values["config"] = {"nri": {"mode": "exclusive"}}
+    if group.ignores_sockets:
+        values.setdefault("config", {})["preferClosestNUMANodes"] = True
+    # In a mixed cluster, these values would end a redirection that already works.
+    if group.vendors and (group.unserved or not redirection.mixed):
+        values["relay"] = {"vendors": list(redirection.vendors)}
+        if redirection.mixed:
+            values["relay"]["redirect"] = False
+    return values
+
+
+def _release_wide(advice: Setting) -> tuple[bool, Strategy]:
+    """Return the parts of an advice in which groups can conflict: whether it needs NRI, and the strategy."""
+    return advice.enforcement is Enforcement.NRI, advice.strategy
+
+
+def advice_differs(assessed: Sequence[Assessed]) -> bool:
+    """Return whether no single set of chart values suits all groups."""
+    choices = {_release_wide(one.advice) for one in assessed if one.advice}
+    some_need_nri = any(needs_nri for needs_nri, _ in choices)
+    return len(choices) > 1 or (some_need_nri and not _all_need_nri(assessed))
+
+
+def _all_need_nri(assessed: Sequence[Assessed]) -> bool:
+    return all(one.advice and one.advice.enforcement is Enforcement.NRI for one in assessed)
+
+
+def common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
+    """Return the values of the advice that most nodes share; none if those nodes already follow it.
+
+    NRI changes the CPUs of every pod, so it is chosen only if all groups need it.
+    """
+    advised = [(one, one.advice) for one in assessed if one.advice]
+    nodes = Counter(_release_wide(advice) for one, advice in advised for _ in one.group.names)
+    with_nri = _all_need_nri(assessed)
+    allowed = [(needs_nri, strategy) for needs_nri, strategy in nodes if needs_nri == with_nri]
+    chosen = max(allowed, key=lambda choice: nodes[choice], default=None)
+    values: dict[str, Any] = {}
+    # A later group's ``config`` replaces an earlier one's, so the one with more keys comes last.
+    for one, advice in sorted(advised, key=lambda pair: pair[0].group.ignores_sockets):
+        if _release_wide(advice) == chosen and not one.settled:
+            values |= chart_values(one, advice)
+    return values

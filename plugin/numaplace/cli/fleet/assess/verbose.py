@@ -1,0 +1,68 @@
+"""The paragraphs that ``--verbose`` adds."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from numaplace.cli.fleet.assess.replay import Assessed
+from numaplace.cli.fleet.assess.verdict import (
+    prose,
+    setting_title,
+)
+from numaplace.cli.output.measures import LEGEND, gpus_text, measures_table
+from numaplace.config.yamlfile.document import yaml_text
+from numaplace.core.model.names import MARKER
+from numaplace.core.model.text import counted
+from numaplace.core.state.measures import combined
+from numaplace.simulate.scenario.records import Enforcement
+
+ESTIMATE = (
+    "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
+    "gaps that terminated pods leave. Models stand for the GPU plugins of NVIDIA, AMD and Intel, with "
+    "equal links between all GPUs. Without numaplace, other devices are random."
+)
+NRI_OPTIONAL = "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+GATE_OPTIONAL = (
+    "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
+    "it neither steers nor rejects pods. Unless other nodes need it, or pods request "
+    + MARKER
+    + " or are to "
+    "wait for alignment, this value saves a webhook call for each binding:\n{values}"
+    "The fit labels then follow a burst of pods slightly later. Pods with devices of config.resources or of "
+    "a redirected plugin are then rejected while a daemon restarts, instead of waiting."
+)
+
+
+def group_details(assessed: Assessed, *, colour: bool) -> Iterator[str]:
+    """Yield a group's paragraphs for ``--verbose``."""
+    group, kind, advice = assessed.group, assessed.group.kind, assessed.advice
+    facts = [f"Topology Manager policy {kind.policy or 'unknown'}"]
+    facts += ["static CPU manager"] if kind.static_cpus else []
+    now, containers = combined(group.now), counted(group.containers, "container")
+    lines = [
+        f"{', '.join((*facts, *kind.resources))}.",
+        f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
+    ]
+    if now.gpus:
+        lines.append(gpus_text(group.now))
+    if now.imbalance:
+        lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")
+    yield prose("\n".join(lines))
+    if assessed.results:
+        columns = {"now": assessed.before}
+        columns |= {setting_title(one): found for one, found in assessed.results.items()}
+        heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
+        yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
+    if advice and advice.enforcement is Enforcement.PREFERRED and now.unpinned and kind.allows_nri:
+        yield NRI_OPTIONAL
+
+
+def footnotes(assessed: Sequence[Assessed], optional: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the paragraphs for ``--verbose`` that concern all groups."""
+    if any(one.results for one in assessed):
+        yield LEGEND
+        yield prose(ESTIMATE)
+    if optional:
+        yield prose(GATE_OPTIONAL.format(values=textwrap.indent(yaml_text(optional), "  ")))
