@@ -118,6 +118,12 @@ def test_amds_gpus_follow_their_rails(links, rails, expected):
     assert last_gpus(scenario(XE9680, with_rails(AMD, rails), gpu=AMD, links=links)) == expected
 
 
+@pytest.mark.parametrize("gpu", [NVIDIA, AMD])
+def test_of_equally_linked_gpus_a_pod_gets_those_on_the_fewest_numa_nodes(gpu):
+    """The GPUs beside the rails have no link, and that of GPU 3 leads to the other NUMA node."""
+    assert last_gpus(scenario(XE9680, with_rails(gpu, "35"), gpu=gpu, links="07 12 34 56")) == "56"
+
+
 def test_of_nvidias_bridges_a_pod_gets_one_beside_its_rails():
     assert last_gpus(scenario(XE9680, with_rails(NVIDIA, "34"), links=PAIRS)) == "23"
 

@@ -166,6 +166,20 @@ async def test_a_port_that_manages_nvswitches_is_allocated_last_and_forms_no_pai
             assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 
 
+async def test_a_pod_without_gpus_gets_only_as_many_switch_ports_as_nics_are_missing(root, api):
+    layout = ["N N N", "N N"]
+    ports = [Device(one.path[-1], (one.numa,)) for one in servers.functions(layout)]
+    nics = {port.id for port in ports[3:]}
+    async with vendor_server(root, api, layout) as server:
+        for port in ports:
+            server.site.host.connectx(port.id, manages_switches=port.id not in nics)
+        async with server.serving(strategy="least-allocated"):
+            await attach(server, SRIOV, ports)
+            for size in (1, 2):
+                given = (await server.site.admit(f"p{size}", {VF: size})).containers["main"][VF]
+                assert len(nics.intersection(given)) == 1
+
+
 async def test_the_commands_know_the_hives_of_amds_gpus(root, api):
     amd = replace(SRIOV, name="amd", resource="amd.com/gpu", socket="amd.com_gpu")
     gpus = [Device(card.path[-1], (card.numa,)) for card in CARDS]

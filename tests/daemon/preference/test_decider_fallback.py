@@ -1,0 +1,34 @@
+"""After an error or a missed deadline, a pod gets the devices that it would get without numaplace."""
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+from daemon_site import GPU
+from numaplace.core.model.device import Device
+from personas import NVIDIA
+from relay_site import relay_site
+
+GPUS = [Device(f"GPU-{letter}", (0,)) for letter in "abcd"]
+
+
+@pytest.mark.parametrize(("failure", "reason"), [(ZeroDivisionError, "error"), (TimeoutError, "deadline")])
+async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failure, reason):
+    monkeypatch.setattr("numaplace.core.placement.decide.place", Mock(side_effect=failure))
+    offers = []
+
+    def prefer(call, _devices):
+        offers.append((len(call.available_deviceIDs), call.allocation_size))
+        return ["GPU-b", "GPU-d"]
+
+    vendor = replace(NVIDIA, prefer=prefer, start_seconds=0)
+    async with relay_site(site) as relay, relay.serving(vendor) as served:
+        await relay.vendor(vendor, devices=GPUS)
+        await relay.at_kubelet(GPU, len(GPUS))
+        first = await site.admit("first", {GPU: 2})
+        # The plugin now names GPUs that are in use.
+        second = await site.admit("second", {GPU: 1})
+        assert served.count("numaplace_fallbacks_total", resource=GPU, reason=reason) == 2
+    assert sorted(first.containers["main"][GPU]) == ["GPU-b", "GPU-d"]
+    assert list(second.containers["main"][GPU]) == ["GPU-a"]
+    assert offers == [(4, 2), (2, 1)]
