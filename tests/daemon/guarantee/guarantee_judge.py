@@ -67,11 +67,17 @@ class Judge:
             # gpudirect.md: "several shares of cards may miss their nearest NICs", by the kubelet's order
             agrees = all(real[name] == model[name] for name in GPU_COSTS)
         else:
-            agrees = real == model and all(
-                self._nodes(outcome[c]) == self._nodes(simulated[c]) for c in outcome
-            )
+            agrees = real == model and all(self._has_same_nodes(outcome[c], simulated[c]) for c in outcome)
         if not agrees:
             yield f"simulate predicted otherwise: {self.text(simulated)}"
+
+    def _has_same_nodes(self, real: Holding, simulated: Holding) -> bool:
+        nodes, predicted = self._nodes(real), self._nodes(simulated)
+        if len(nodes) > 1 and len(self._devices(real)) > 1:
+            # simulate.md: "the kubelet's order is random". The first resource's devices fix some NUMA nodes,
+            # and count in the scores by which the next resource chooses the others.
+            return len(nodes) == len(predicted) and not nodes.isdisjoint(predicted)
+        return nodes == predicted
 
     def promise(self, command: str, holding: Holding | None) -> Iterator[str]:
         """A container is aligned if ``fit`` or ``report`` said so without a caveat."""
