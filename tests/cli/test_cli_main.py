@@ -126,18 +126,19 @@ def test_the_command_page_documents_every_command():
 
 
 @pytest.mark.parametrize(
-    ("argv", "code"),
-    [(["inspect", "--socket", f"fake:{CASE}", "-o", "json"], 141), (["run", "--help"], 0)],
+    ("argv", "codes"),
+    [(["inspect", "--socket", f"fake:{CASE}", "-o", "json"], {141}), (["run", "--help"], {0, 141})],
     ids=["data", "help"],
 )
-def test_a_reader_that_goes_away_is_not_complained_about(argv, code):
+def test_a_reader_that_goes_away_is_not_complained_about(argv, codes):
+    """argparse ignores a failed write. Help that fits the buffer, as on Python 3.14, fails only later."""
     process = subprocess.Popen(
         [sys.executable, "-m", "numaplace", *argv], stdout=subprocess.PIPE, stderr=subprocess.PIPE
     )
     process.stdout.close()
     with process.stderr:
         assert process.stderr.read() == b""
-    assert process.wait() == code
+    assert process.wait() in codes
 
 
 @pytest.mark.parametrize(
