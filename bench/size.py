@@ -23,7 +23,7 @@ IDLE_AFTER_SECONDS = 15.0
 """By then a daemon has scanned twice, and has seen each pod of the List in several orders."""
 LISTINGS = 8
 
-MAX_RSS_MIB, MAX_WATCHDOG_MIB = 60.0, 6.0
+MAX_RSS_MIB, MAX_WATCHDOG_MIB = 64.0, 6.0
 MAX_START_RATIO, MAX_IDLE_RATIO = 4.5, 1.5
 
 

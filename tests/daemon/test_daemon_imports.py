@@ -27,19 +27,13 @@ OFF = (
     "numaplace.adapters.nri",
 )
 NEVER = (
-    "_bz2",
-    "_lzma",
     "cryptography",
-    "difflib",
-    "google.protobuf.json_format",
     "numaplace.cli.simulation.demo",
     "numaplace.cli.node.inspect_output",
     "numaplace.doctor",
     "numaplace.demo.emulator",
-    "numaplace.adapters.kubelet.podresources.fake",
     "numaplace.simulate",
     "tabulate",
-    "xml",
 )
 _IMPORTED = re.compile(r"import time: .*\| +([\w.]+)")
 

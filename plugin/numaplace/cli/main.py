@@ -95,7 +95,6 @@ def main(
         # The kernel drops a SIGTERM for PID 1 that has no handler. A daemon whose pod is deleted during its
         # start would then attach, and be killed after the grace period without handing its resources back.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
-    _import_shutil_without_compression()
     console = console or Console()
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
@@ -116,22 +115,6 @@ def main(
         _close_quietly(console)
         return _fail(console, error, NOT_SO)
     return code
-
-
-def _import_shutil_without_compression() -> None:
-    """Save the daemon 0.5 MiB. argparse imports shutil, which loads two optional libraries for archives.
-
-    numaplace makes no archive with shutil. Other modules can still import those libraries afterwards.
-    """
-    hidden = {"bz2", "lzma"} - sys.modules.keys()
-    # Importing a module whose entry is None raises ImportError, which shutil expects.
-    modules = cast(dict[str, object], sys.modules)
-    modules.update(dict.fromkeys(hidden))
-    try:
-        importlib.import_module("shutil")
-    finally:
-        for name in hidden:
-            del modules[name]
 
 
 def _dispatch(argv: Sequence[str], console: Console, *, commands: Mapping[str, Command]) -> int:

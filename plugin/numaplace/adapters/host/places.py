@@ -22,6 +22,7 @@ from numaplace.adapters.host.host import read_nodes
 from numaplace.adapters.host.pci import PCI_DEVICES, PciBus, read_numa_node
 from numaplace.adapters.host.roots import HostRoots
 from numaplace.adapters.host.switch_ports import SwitchPorts
+from numaplace.adapters.host.topology_file import load_topology_file
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import DeviceKind, PciPath
 from numaplace.util.errors import ConfigError
@@ -86,9 +87,6 @@ class PciPlaces:
         """Read the topology file, if it is another one than before."""
         if self._file is None:
             return
-        # Few machines have one, and reading XML takes memory.
-        from numaplace.adapters.host.topology_file import load_topology_file
-
         try:
             stamp = file_stamp(self._file)
             if stamp is None or stamp != self._stamp:

@@ -8,9 +8,13 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from numaplace.adapters.kubelet.attach_records import pending_records
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.load import Loaded, likely_plugin_directories, load_config
 from numaplace.config.settings import CONFIG_FILE_ENV, DEPRECATED_FLAGS, settings
+from numaplace.core.attaching import Plugin
+from numaplace.daemon.watchdog.link import running_watchdog
+from numaplace.daemon.watchdog.program import recover
 from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
@@ -62,10 +66,6 @@ def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None,
 
 def _recover_first(arguments: Namespace, env: Mapping[str, str]) -> None:
     """Correct the kubelet's devices after a kill of the whole container, even if this start then fails."""
-    from numaplace.adapters.kubelet.attach_records import pending_records
-    from numaplace.core.attaching import Plugin
-    from numaplace.daemon.watchdog.program import recover
-
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):
         records = pending_records(directory)
@@ -80,9 +80,6 @@ def main(argv: Sequence[str], console: Console) -> int:
     command = parser()
     _recover_first(command.parse_known_args(argv)[0], console.env)
     loader = config_loader(command.parse_args(argv), console.env)
-    # Imported after the arguments are checked: a usage error is reported at once.
-    from numaplace.daemon.watchdog.link import running_watchdog
-
     # The watchdog may need a fork, which is only safe before gRPC is loaded.
     with running_watchdog() as watchdog:
         with importing():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -19,9 +20,6 @@ IN_QUOTES = "; numbers and words such as off must be quoted"
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
     """Return `` (did you mean "x"?)`` for the known name that is nearest, else nothing."""
-    # Imported with the first mistake: a daemon whose configuration is right does not need it.
-    import difflib
-
     by_folded = {one.casefold(): one for one in known}
     near = difflib.get_close_matches(name.casefold(), by_folded, n=1, cutoff=0.6)
     return f' (did you mean "{by_folded[near[0]]}"?)' if near else ""

@@ -13,6 +13,7 @@ from typing import Protocol
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.calls import CallObserver, SocketCalls
 from numaplace.adapters.kubelet.podresources.convert import AllocatableDecoder, ListDecoder, decoding_pod
+from numaplace.adapters.kubelet.podresources.fake import FakePodResources
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.util.errors import InputError, PeerError
 
@@ -87,14 +88,7 @@ class SocketPodResources:
         await self._calls.close()
 
 
-def _recorded(path: str, observe: CallObserver) -> PodResources:
-    # Imported here: a daemon does not need it.
-    from numaplace.adapters.kubelet.podresources.fake import FakePodResources
-
-    return FakePodResources(path, observe)
-
-
 _SCHEMES: dict[str, Callable[[str, CallObserver], PodResources]] = {
     "unix": SocketPodResources,
-    "fake": _recorded,
+    "fake": FakePodResources,
 }
