@@ -29,6 +29,42 @@ def manifest(case):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": case["id"]}, "spec": spec}
 
 
+_INDEX, _RAY = "apps.kubernetes.io/pod-index", {"ray.io/node-type": "worker"}
+OWNED = {
+    "a Deployment": ("ReplicaSet", "Always", {}, "avoid"),
+    "a Deployment in a virtual cluster": ("Service", "Always", {}, "avoid"),
+    "a model server of an operator": ("Model", "Always", {}, "avoid"),
+    "a StatefulSet's pod 1": ("StatefulSet", "Always", {_INDEX: "1"}, "avoid"),
+    "a StatefulSet's pod without its ordinal": ("StatefulSet", "Always", {}, "avoid"),
+    "a notebook": ("StatefulSet", "Always", {_INDEX: "0"}, "pack"),
+    "a notebook in a virtual cluster": ("Service", "Always", {_INDEX: "0"}, "pack"),
+    "a Job": ("Job", "OnFailure", {}, "pack"),
+    "a workflow": ("Workflow", "Never", {}, "pack"),
+    "a bare pod": (None, "Always", {}, "pack"),
+    "a RayService's worker": ("RayCluster", "Always", _RAY | {"ray.io/serve": "true"}, "avoid"),
+    "an autoscaled RayService's worker": ("RayCluster", "Never", _RAY | {"ray.io/serve": "true"}, "avoid"),
+    "a RayService's head": (
+        "RayCluster",
+        "Always",
+        {"ray.io/node-type": "head", "ray.io/serve": "false"},
+        "avoid",
+    ),
+    "a RayJob": ("RayCluster", "Always", _RAY, "pack"),
+    "a RayJob in a virtual cluster": ("Service", "Always", _RAY, "pack"),
+}
+"""The owner's kind, the restart policy, the labels, and the right choice."""
+
+
+def owned(title):
+    """Return a pod of ``OWNED`` with one GPU, and its choice."""
+    kind, restart_policy, labels, choice = OWNED[title]
+    pod = manifest({"id": "p", "containers": [{"nvidia.com/gpu": 1}]})
+    owners = [{"apiVersion": "example.com/v1", "kind": kind, "name": "o", "uid": "o"}] if kind else []
+    pod["metadata"] |= {"namespace": "default", "labels": dict(labels), "ownerReferences": owners}
+    pod["spec"]["restartPolicy"] = restart_policy
+    return pod, choice
+
+
 DEVICES = [
     *(
         "nvidia.com/gpu",
@@ -67,6 +103,7 @@ def generated(seed):
         pod["metadata"]["ownerReferences"] = [
             {"apiVersion": "apps/v1", "kind": owner, "name": "o", "uid": "o"}
         ]
+        pod["spec"]["restartPolicy"] = "Never" if owner == "Job" else "Always"
     zones = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
     rare = {
         "schedulerName": "volcano",

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from affinity_cases import CASES, generated, manifest
+from affinity_cases import CASES, OWNED, generated, manifest, owned
 from cluster.api import Api, ApiError
 from cluster.fit_chart import (
     INJECT,
@@ -290,14 +290,19 @@ def test_a_namespace_or_a_replica_chooses(
         added = None if by_webhook else added
     else:
         path = labelled_namespace(packing, {CHOICE: of_namespace} if of_namespace else {})
-    pod = _gpu_pod()
+    pod, _ = owned("a Deployment")
+    del pod["metadata"]["namespace"]
     pod["metadata"]["labels"] = {CHOICE: of_pod} if of_pod else {}
-    pod["metadata"]["ownerReferences"] = [
-        {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r", "uid": "r"}
-    ]
     stored = packing.api.create(path, pod)
     assert stored["metadata"].get("labels", {}).get(ADDED) == added
     assert ("affinity" in stored["spec"]) == bool(added)
+
+
+def test_only_replicas_are_not_packed(packing: GatedCluster) -> None:
+    for title in OWNED:
+        pod, added = owned(title)
+        stored = packing.api.create("/api/v1/namespaces/default/pods?dryRun=All", pod)
+        assert stored["metadata"]["labels"][ADDED] == added, title
 
 
 def test_webhooks_come_first(packing: GatedCluster) -> None:

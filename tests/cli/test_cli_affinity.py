@@ -7,7 +7,7 @@ import json
 
 import pytest
 import yaml
-from affinity_cases import CASES, manifest
+from affinity_cases import CASES, OWNED, manifest, owned
 from cli_runner import Runner
 
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -109,6 +109,11 @@ def test_json_names_the_workloads_with_devices(affinity):
         (workload("StatefulSet"), False),
         (workload("Notebook"), True),
         (workload("Rollout"), False),
+        (workload("Pipeline", restartPolicy="Never"), True),
+        (workload("RayCluster"), True),
+        (workload("RayJob", restartPolicy="Always"), True),
+        (workload("RayService", restartPolicy="Never"), False),
+        *((pod, choice == "pack") for pod, choice in map(owned, OWNED)),
         (workload("Deployment", {"numaplace.io/affinity": "pack"}), True),
         (workload("Job", {"numaplace.io/affinity": "avoid"}), False),
         (workload("Job", schedulerName="volcano"), False),

@@ -5,7 +5,7 @@ import copy
 import json
 
 import pytest
-from affinity_cases import CASES, generated, manifest
+from affinity_cases import CASES, OWNED, generated, manifest, owned
 from cli.cli_runner import Runner
 from gate_site import gate_site
 from numaplace.core.model.names import MARKER
@@ -80,18 +80,9 @@ def test_a_replicas_label_comes_before_its_namespaces(of_namespace, of_pod, adde
     assert changed["metadata"]["labels"] == labels | ({ADDED_LABEL: added} if added else {})
 
 
-@pytest.mark.parametrize(
-    ("owner", "index", "added"),
-    [
-        ("StatefulSet", "0", "pack"),
-        ("StatefulSet", "1", "avoid"),
-        ("StatefulSet", None, "avoid"),
-        ("ReplicaSet", "0", "avoid"),
-    ],
-)
-def test_only_a_stateful_sets_first_pod_is_packed(owner, index, added):
-    labels = {"apps.kubernetes.io/pod-index": index} if index else {}
-    pod = pod_of(metadata={"labels": labels, "ownerReferences": [{"kind": owner}]})
+@pytest.mark.parametrize("title", OWNED)
+def test_only_replicas_are_not_packed(title):
+    pod, added = owned(title)
     assert mutated(pod)["metadata"]["labels"][ADDED_LABEL] == added
 
 

@@ -52,10 +52,15 @@ spec:
     - name: hasOwnPreference
       expression: >-
         {{- include "numaplace.cel.hasOwnPreference" . | nindent 8 }}
-    - name: mayHaveSiblings
+    - name: isRayNode
       expression: >-
-        variables.owners.exists(kind, kind in ["ReplicaSet", "ReplicationController"] ||
-          kind == "StatefulSet" && object.metadata.?labels[?"apps.kubernetes.io/pod-index"].orValue("") != "0")
+        "RayCluster" in variables.owners || object.metadata.?labels[?"ray.io/node-type"].orValue("") != ""
+    - name: isReplica
+      expression: >-
+        size(variables.owners) == 0 ? false :
+        variables.isRayNode ? object.metadata.?labels[?"ray.io/serve"].orValue("") != "" :
+        object.spec.?restartPolicy.orValue("Always") == "Always" &&
+          object.metadata.?labels[?"apps.kubernetes.io/pod-index"].orValue("") != "0"
     - name: hasKueueTopology
       expression: >-
         ["kueue.x-k8s.io/podset-required-topology",
@@ -66,7 +71,7 @@ spec:
         ].exists(key, object.metadata.?annotations[?key].orValue("") != "")
     - name: isDistributedByOthers
       expression: >-
-        variables.mayHaveSiblings ||
+        variables.isReplica ||
         size(variables.spreadConstraints) > 0 ||
         variables.hasKueueTopology ||
         object.spec.?schedulerName.orValue("default-scheduler") != "default-scheduler"

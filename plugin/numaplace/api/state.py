@@ -172,6 +172,7 @@ class State(Endpoint, frozen=True):
 
     ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
     ``spread_replicas`` are the ``pods`` that the API server shows as replicas, and as not packed.
+    ``packed_replicas`` are the other replicas; older daemons omit them.
     ``batch_schedulers`` have placed or admitted some of the ``pods``: ``KAI``, ``Kueue`` or ``Volcano``.
     ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
     ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
@@ -199,6 +200,7 @@ class State(Endpoint, frozen=True):
     pods: tuple[Pod, ...] = ()
     unpinned: tuple[UnpinnedPod, ...] = ()
     spread_replicas: tuple[PodKey, ...] = ()
+    packed_replicas: tuple[PodKey, ...] = ()
     batch_schedulers: tuple[str, ...] = ()
     claimed: tuple[ResourceName, ...] = ()
     scope: Scope = Scope.CONTAINER

@@ -131,14 +131,14 @@ class NodeEndpoints:
                 UnpinnedPod(*key, created[key], cpus)
                 for key, cpus in unpinned_containers(view.snapshot, running).items()
             )
-            replicas = {key for key, pod in specs.pods.items() if pod.is_spread_replica}
-            holders = (specs.pods[p.key] for p in view.pods if p.holds_resources and p.key in specs.pods)
+            holders = [specs.pods[p.key] for p in view.pods if p.holds_resources and p.key in specs.pods]
             batch_schedulers = {pod.batch_scheduler for pod in holders if pod.batch_scheduler}
             complete = msgspec.structs.replace(
                 state,
                 admission=admission,
                 unpinned=unpinned,
-                spread_replicas=tuple(p.key for p in view.pods if p.holds_resources and p.key in replicas),
+                spread_replicas=tuple(pod.key for pod in holders if pod.is_replica and not pod.is_packed),
+                packed_replicas=tuple(pod.key for pod in holders if pod.is_replica and pod.is_packed),
                 batch_schedulers=tuple(sorted(batch_schedulers)),
                 flat_bus=is_flat(roots_of(config.host), view.located),
                 plugins=_plugins(config, view, kubelet_version=kubelet_version),

@@ -16,7 +16,7 @@ from functools import partial
 
 from numaplace.core.model.names import MARKER
 from numaplace.core.scheduling.affinity import PREFERRED, Term, for_pod_spec, preferred_terms
-from numaplace.core.scheduling.choice import ADDED_LABEL, Choice, default_choice, may_have_siblings
+from numaplace.core.scheduling.choice import ADDED_LABEL, Choice, default_choice, is_replica
 from numaplace.core.scheduling.keys import is_fit_label
 from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.scheduling.request import request_of
@@ -99,7 +99,9 @@ def _choice(pod: NewPod, of_namespace: Choice | None) -> Choice:
     if (label := pod.labels.choice) is not None:
         return Choice(label) if label in tuple(Choice) else Choice.NONE
     return of_namespace or default_choice(
-        is_replica=may_have_siblings(pod.owner_kinds, index=pod.labels.index),
+        is_replica=is_replica(
+            pod.owner_kinds, restart_policy=pod.spec.restart_policy, labels=pod.labels.of_replicas
+        ),
         has_spread_constraints=bool(pod.spec.topology_spread_constraints),
         has_kueue_topology=pod.has_kueue_topology,
         scheduler=pod.spec.scheduler_name,

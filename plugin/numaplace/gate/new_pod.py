@@ -82,6 +82,7 @@ class _SpreadConstraint(_Record, frozen=True):
 
 class _Spec(_Record, frozen=True):
     node_name: str = ""
+    restart_policy: str | None = None
     scheduler_name: str = DEFAULT_SCHEDULER
     affinity: _Affinity | None = None
     topology_spread_constraints: tuple[_SpreadConstraint, ...] = ()

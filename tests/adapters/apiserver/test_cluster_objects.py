@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from affinity_cases import OWNED, owned
 from cluster_tools import pod_json
 from numaplace.adapters.apiserver.budget import SHARE_BYTES, Share
 from numaplace.adapters.apiserver.objects import POD, KnownPod
@@ -53,21 +54,27 @@ def test_amounts_and_kinds_of_containers() -> None:
     assert main.limits == {"cpu": 2000, "memory": 1 << 30, "hugepages-2Mi": 4 << 20, "a.com/x": 3}
 
 
+@pytest.mark.parametrize("title", OWNED)
+def test_replicas_are_the_pods_that_a_goal_leaves_spread(title: str) -> None:
+    pod, choice = owned(title)
+    assert specs(*POD.read_page(text(pod)).items)["p"].is_replica == (choice == "avoid")
+
+
 @pytest.mark.parametrize(
     ("owner", "labels", "expected"),
     [
-        ("ReplicaSet", None, True),
-        ("ReplicaSet", {"numaplace.io/affinity": "pack"}, False),
-        ("ReplicaSet", {"numaplace.io/affinity-added": "pack"}, False),
-        ("StatefulSet", {"apps.kubernetes.io/pod-index": "1"}, True),
-        ("StatefulSet", {"apps.kubernetes.io/pod-index": "0"}, False),
-        ("Job", None, False),
+        ("ReplicaSet", None, (True, False)),
+        ("ReplicaSet", {"numaplace.io/affinity": "pack"}, (True, True)),
+        ("ReplicaSet", {"numaplace.io/affinity-added": "pack"}, (True, True)),
+        ("DaemonSet", None, (False, False)),
+        ("Node", None, (False, False)),
     ],
 )
-def test_a_spread_replica(owner: str, labels: dict[str, str] | None, expected: bool) -> None:
+def test_packed_replicas_and_a_nodes_own_pods(owner, labels, expected) -> None:
     pod = pod_json("p", {"a.com/x": "1"})
     pod["metadata"] |= {"labels": labels, "ownerReferences": [{"kind": owner}]}
-    assert specs(*POD.read_page(text(pod)).items)["p"].is_spread_replica == expected
+    found = specs(*POD.read_page(text(pod)).items)["p"]
+    assert (found.is_replica, found.is_packed) == expected
 
 
 @pytest.mark.parametrize(

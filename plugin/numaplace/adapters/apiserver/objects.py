@@ -37,7 +37,15 @@ from numaplace.core.model.pod import (
 )
 from numaplace.core.model.pod_size import MAX_CONTAINERS, is_oversized
 from numaplace.core.scheduling.batch import KUEUE_POD_SET_LABEL, KUEUE_QUEUE_LABEL, batch_scheduler_of
-from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL, INDEX_LABEL, Choice, may_have_siblings
+from numaplace.core.scheduling.choice import (
+    ADDED_LABEL,
+    CHOICE_LABEL,
+    INDEX_LABEL,
+    RAY_NODE_LABEL,
+    RAY_SERVE_LABEL,
+    Choice,
+    is_replica,
+)
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """Limit for the JSON of a container's resources, a pod's resources or its overhead."""
@@ -72,6 +80,13 @@ class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
     choice: str | None = msgspec.field(default=None, name=CHOICE_LABEL)
     added: str | None = msgspec.field(default=None, name=ADDED_LABEL)
     index: str | None = msgspec.field(default=None, name=INDEX_LABEL)
+    ray_node: str | None = msgspec.field(default=None, name=RAY_NODE_LABEL)
+    ray_serve: str | None = msgspec.field(default=None, name=RAY_SERVE_LABEL)
+
+    @property
+    def of_replicas(self) -> dict[str, str | None]:
+        """The ``REPLICA_LABELS`` by their keys."""
+        return {INDEX_LABEL: self.index, RAY_NODE_LABEL: self.ray_node, RAY_SERVE_LABEL: self.ray_serve}
 
 
 class _Labels(ChoiceLabels, frozen=True):
@@ -140,6 +155,10 @@ class _Spec(msgspec.Struct, rename="camel"):
     resource_claims: list[_PodClaim] | None = None
     host_network: bool | None = None
     scheduler_name: str | None = None
+
+
+class _RestartPolicy(msgspec.Struct, rename="camel"):
+    restart_policy: str | None = None
 
 
 class _HostPath(msgspec.Struct):
@@ -242,7 +261,8 @@ class KnownPod:
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
-    is_spread_replica: bool = False
+    is_replica: bool = False
+    is_packed: bool = False
     has_kueue_label: bool = False
 
     @property
@@ -293,7 +313,8 @@ class KnownPod:
                 overhead=_amounts(spec.overhead),
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
-                is_spread_replica=self.is_spread_replica,
+                is_replica=self.is_replica,
+                is_packed=self.is_packed,
                 batch_scheduler=batch_scheduler_of(
                     spec.scheduler_name or "", has_kueue_label=self.has_kueue_label
                 ),
@@ -413,14 +434,23 @@ def _known(item: _Pod) -> KnownPod | None:
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
         resizing=status if status.resize_pending else None,
-        is_spread_replica=_is_spread_replica(meta),
+        is_replica=_is_replica(item),
+        is_packed=bool(meta.labels and Choice.PACK in (meta.labels.choice, meta.labels.added)),
         has_kueue_label=bool(meta.labels and (meta.labels.kueue_queue or meta.labels.kueue_pod_set)),
     )
 
 
-def _is_spread_replica(meta: _Meta) -> bool:
-    labels, kinds = meta.labels or ChoiceLabels(), (owner.kind for owner in meta.owner_references or ())
-    return Choice.PACK not in (labels.choice, labels.added) and may_have_siblings(kinds, index=labels.index)
+def _is_replica(item: _Pod) -> bool:
+    """Leave out the pods of DaemonSets and static pods, which belong to their node."""
+    kinds = {owner.kind for owner in item.metadata.owner_references or ()} - {"DaemonSet", "Node"}
+    if not kinds:
+        return False
+    try:
+        restart_policy = decode(item.spec, _RestartPolicy).restart_policy
+    except ValueError:
+        return False
+    labels = item.metadata.labels or ChoiceLabels()
+    return is_replica(kinds, restart_policy=restart_policy, labels=labels.of_replicas)
 
 
 def _as_allocated(pod: Pod, status: _Status) -> Pod:

@@ -18,15 +18,20 @@ from numaplace.core.scheduling.choice import (
     CHOICE_LABEL,
     DEFAULT_SCHEDULER,
     INDEX_LABEL,
+    RAY_SERVE_LABEL,
+    REPLICA_LABELS,
     Choice,
     default_choice,
-    may_have_siblings,
+    is_replica,
 )
 from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
-_KINDS_WITHOUT_REPLICAS = ("Pod", "Job", "JobSet", "TrainingRuntime", "RayCluster", "Notebook")
-"""Kinds with such an ending create no replicas. Any other kind may, and all share a pasted affinity."""
+_FINISHING_KINDS = ("Job", "JobSet", "TrainingRuntime")
+"""The controllers of kinds with such an ending set a ``restartPolicy`` with which their pods can finish."""
+_RAY_KINDS = ("RayCluster", "RayCronJob", "RayJob", "RayService")
+_CONTROLLERS_LABELS = {"Notebook": {INDEX_LABEL: "0"}, "RayService": {RAY_SERVE_LABEL: "true"}}
+"""By kind, the labels that all its pods get although their template lacks them."""
 
 
 def parser() -> ArgumentParser:
@@ -92,14 +97,27 @@ def _choice(workload: Workload) -> Choice:
                 [f"{template.where}: label {CHOICE_LABEL}: {label!r} is not one of {allowed}"]
             )
         return Choice(label)
-    owners = {text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")}
-    index = text_at(template, "metadata", "labels", INDEX_LABEL)
     return default_choice(
-        is_replica=not workload.kind.endswith(_KINDS_WITHOUT_REPLICAS)
-        or may_have_siblings(owners, index=index),
+        is_replica=_has_replicas(workload),
         has_spread_constraints=bool(items_at(template, "spec", "topologySpreadConstraints")),
         has_kueue_topology=_has_kueue_topology(workload),
         scheduler=text_at(template, "spec", "schedulerName") or DEFAULT_SCHEDULER,
+    )
+
+
+def _has_replicas(workload: Workload) -> bool:
+    """Judge the pods as their controller will create them. A StatefulSet's pod 0 shares a pasted affinity."""
+    kind, template = workload.kind, workload.template_section
+    if kind == "Pod":
+        owners = [text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")]
+    else:
+        owners = ["RayCluster" if kind in _RAY_KINDS else kind]
+    labels = {key: text_at(template, "metadata", "labels", key) for key in REPLICA_LABELS}
+    default_policy = "Never" if kind.endswith(_FINISHING_KINDS) else None
+    return is_replica(
+        owners,
+        restart_policy=text_at(template, "spec", "restartPolicy") or default_policy,
+        labels=labels | _CONTROLLERS_LABELS.get(kind, {}),
     )
 
 

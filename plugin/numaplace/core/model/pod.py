@@ -89,7 +89,7 @@ class Pod:
     what its runtime needs beside the containers. ``annotations`` are those of numaplace only.
     ``created_seconds`` is Unix time, 0 if not known. ``qos`` follows from the containers' CPU and memory,
     pod-level resources aside; managers look at it for each container. ``privileged`` names the privileged
-    containers. ``is_spread_replica``: the API server shows it as a replica that is not packed.
+    containers. The API server shows whether it ``is_replica`` of a service, and ``is_packed`` by a label.
     ``batch_scheduler`` is a ``BatchScheduler``, if the API server shows one.
     """
 
@@ -106,7 +106,8 @@ class Pod:
     claims: tuple[ClaimRef, ...] = ()
     host_network: bool = False
     privileged: tuple[str, ...] = ()
-    is_spread_replica: bool = field(default=False, compare=False)
+    is_replica: bool = field(default=False, compare=False)
+    is_packed: bool = field(default=False, compare=False)
     batch_scheduler: str | None = field(default=None, compare=False)
     qos: QosClass = field(init=False, compare=False, repr=False)
 

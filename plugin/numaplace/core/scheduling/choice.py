@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Mapping
 from enum import StrEnum
 
 CHOICE_LABEL = "numaplace.io/affinity"
@@ -12,6 +12,14 @@ ADDED_LABEL = "numaplace.io/affinity-added"
 DEFAULT_SCHEDULER = "default-scheduler"
 INDEX_LABEL = "apps.kubernetes.io/pod-index"
 """A StatefulSet gives each pod its ordinal in this label."""
+RAY_NODE_LABEL = "ray.io/node-type"
+"""On each head and worker of Ray. It stays if a virtual cluster replaces the pod's owner."""
+RAY_SERVE_LABEL = "ray.io/serve"
+"""KubeRay's ``BuildPod`` adds it only for a RayService. A head's value is ``false`` until it can serve."""
+REPLICA_LABELS = (INDEX_LABEL, RAY_NODE_LABEL, RAY_SERVE_LABEL)
+"""The labels that ``is_replica`` reads."""
+ALWAYS = "Always"
+"""The default ``restartPolicy``."""
 
 
 class Choice(StrEnum):
@@ -22,16 +30,24 @@ class Choice(StrEnum):
     PACK = "pack"
 
 
-def may_have_siblings(owner_kinds: Iterable[str], *, index: str | None) -> bool:
-    """Return whether the pod is a replica that must keep away from others. ``index`` is its ``INDEX_LABEL``.
+def is_replica(
+    owner_kinds: Collection[str], *, restart_policy: str | None, labels: Mapping[str, str | None]
+) -> bool:
+    """Return whether the pod belongs to a service, and must keep away from its siblings.
 
-    A pod does not show how many replicas its owner has. But a StatefulSet's pod 0 comes first, so the others
-    keep away from it, and for a notebook it is the only one.
+    Many operators create a service's pods themselves, so no list of owners is complete. But a service's pod
+    never finishes, which its ``restartPolicy`` shows. There are two exceptions:
+
+    - The pod with the ordinal 0 comes first, so the others keep away from it. A notebook has no other pod.
+    - Ray's jobs and services both have ``Always``, or ``Never`` with version 2 of its autoscaler.
+
+    The chart's ``affinity-policy.yaml`` repeats this rule.
     """
-    return any(
-        kind in ("ReplicaSet", "ReplicationController") or (kind == "StatefulSet" and index != "0")
-        for kind in owner_kinds
-    )
+    if not owner_kinds:
+        return False
+    if "RayCluster" in owner_kinds or labels.get(RAY_NODE_LABEL):
+        return bool(labels.get(RAY_SERVE_LABEL))
+    return (restart_policy or ALWAYS) == ALWAYS and labels.get(INDEX_LABEL) != "0"
 
 
 def default_choice(
