@@ -12,6 +12,7 @@ from numaplace.cli.fleet.report import age_text
 from numaplace.cli.main import main
 from numaplace.cli.output.streaming import say_streamed
 from numaplace.core.model.names import Unit
+from numaplace.gate.waiting import Wait
 from yaml import safe_dump_all, safe_load
 
 GPU, GIB = "nvidia.com/gpu", 1 << 30
@@ -260,3 +261,13 @@ def test_the_report_states_the_age_of_its_oldest_data(run):
     nodes = {"a": PLAIN | {"ageSeconds": 0.2}, "b": PLAIN | {"ageSeconds": 7.1}}
     assert "up to 8 s old" in run(nodes, "report")[1]
     assert json.loads(run({"older": PLAIN}, "report", "-o", "json")[1])["ageSeconds"] is None
+
+
+def test_explain_says_why_a_pod_that_would_be_admitted_is_pending(run):
+    denial = Wait(until_seconds=3600).denial("it would be split")
+    conditions = [{"type": "Other", "message": "other"}, {"type": "PodScheduled", "message": denial}]
+    waiting = pod() | {"status": {"phase": "Pending", "conditions": conditions}}
+    text = " ".join(run({"a": PLAIN}, "explain", manifests=[waiting])[1].split())
+    assert f"It is not scheduled: {denial} a: It would be admitted" in text
+    [explained] = json.loads(run({"a": PLAIN}, "explain", "-o", "json", manifests=[waiting])[1])["pods"]
+    assert explained["schedulingMessage"] == denial

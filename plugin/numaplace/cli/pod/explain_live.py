@@ -11,7 +11,8 @@ from typing import Any
 from numaplace.api.rejections import RejectedPod
 from numaplace.cli.fleet.daemons import Fleet, FleetNode
 from numaplace.cli.output.cause import MOST_ADVISED_NODES, cause_document, cause_lines
-from numaplace.cli.output.table import BOLD, NOTHING, paint, render_table, sizes
+from numaplace.cli.output.table import BOLD, NOTHING, filled, paint, render_table, sizes
+from numaplace.config.yamlfile.document import items_at, text_at
 from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.explain.cause_text import why_shared
 from numaplace.core.explain.room import upper_bounds
@@ -71,6 +72,15 @@ class LivePod:
     verdicts: list[LivePrediction] = field(default_factory=list)
     containers: tuple[tuple[ContainerUse, int], ...] = ()
     rejecting: int = 0
+
+    @property
+    def scheduling_message(self) -> str:
+        """Why a pending pod has no node, although one may admit it, as when it waits for alignment."""
+        if self.state != PENDING or self.workload.node:
+            return ""
+        conditions = items_at(self.workload.keys.section, "status", "conditions")
+        messages = (text_at(one, "message") for one in conditions if text_at(one, "type") == "PodScheduled")
+        return next(messages, "")
 
     @property
     def unplaceable(self) -> bool:
@@ -166,6 +176,7 @@ def live_document(found: LivePod) -> dict[str, Any]:
         "name": workload.pod.name,
         "state": found.state,
         "reason": workload.status("reason"),
+        "schedulingMessage": found.scheduling_message,
         "nodeChanged": record.changed,
         "causeAtRejection": record.cause,
         "containers": [
@@ -188,6 +199,8 @@ def live_text(found: LivePod, *, colour: bool) -> str:
     lines = [paint(title, BOLD, colour=colour)]
     if found.state in (REJECTED, ENDED) and (message := workload.status("message")):
         lines.append(f"Status message: {message}")
+    if message := found.scheduling_message:
+        lines.append(filled(f"It is not scheduled: {message}"))
     if found.state == RUNNING:
         lines.extend(_running(found, colour=colour))
     elif found.state == REJECTED:
