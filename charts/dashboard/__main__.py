@@ -11,12 +11,12 @@ import json
 import sys
 from pathlib import Path
 
-from charts.dashboard import daemons, gate, nodes, steering
+from charts.dashboard import daemons, gain, gate, nodes, steering
 from charts.dashboard.panels import SOURCE, Json, lay_out
 from charts.generated import write_or_check
 
 ROWS = (
-    nodes.GAIN,
+    gain.GAIN,
     nodes.FLEET,
     nodes.CAPACITY,
     nodes.FRAGMENTATION,

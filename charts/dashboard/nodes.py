@@ -1,4 +1,4 @@
-"""The rows about nodes: the gain, the fleet and its problems, capacity, fragmentation, and single nodes.
+"""The rows about nodes: the fleet and its problems, capacity, fragmentation, and single nodes.
 
 There may be thousands of nodes, so all rows but the last have a line per resource, reason or code. They name
 only nodes that have a problem or are among the ten worst.
@@ -6,17 +6,16 @@ only nodes that have a problem or are among the ten worst.
 
 from __future__ import annotations
 
-from charts.dashboard.panels import BLUE, GREEN, RED, YELLOW, Panel, Row
+from charts.dashboard.panels import BLUE, GREEN, RED, UNKNOWN, YELLOW, Panel, Row
 from charts.dashboard.queries import (
-    ACTING,
     FELL_BACK,
     FIT,
     FITS,
     FRAGMENTED,
-    IMBALANCE,
+    NEEDS_SEVERAL,
     NO_DEVICES,
+    NOT_ATTACHED,
     NOT_REGISTERED,
-    ONLY_SPLIT,
     OURS,
     REGISTERED,
     RESTARTED,
@@ -24,6 +23,7 @@ from charts.dashboard.queries import (
     STALE,
     STALE_SECONDS,
     UNHEALTHY,
+    UNHEALTHY_DEVICES,
     WATCH_DOWN,
     WITHOUT_STATE,
     amount,
@@ -45,47 +45,17 @@ def _stat(
 ) -> Panel:
     decimals = 0 if unit == "short" else None
     return Panel(
-        "stat", title, description, {title: query}, unit, width=3, height=4, steps=steps, decimals=decimals
+        "stat",
+        title,
+        description,
+        {title: query},
+        unit,
+        width=3,
+        height=4,
+        steps=steps,
+        decimals=decimals,
+        empty=UNKNOWN,
     )
-
-
-GAIN = Row(
-    "Gain: before and after numaplace places pods",
-    (
-        Panel(
-            "timeseries",
-            "Split containers",
-            "Share of the running containers that are on more NUMA nodes than they need. Daemons that only "
-            "observe count them too. Running pods do not move, so the share falls as pods are replaced.",
-            {"split": SPLIT_SHARE},
-            "percentunit",
-            width=10,
-            zoomed=True,
-        ),
-        Panel(
-            "timeseries",
-            "Imbalance",
-            "Used share of a node's fullest NUMA node minus that of its emptiest, as a mean over the nodes "
-            "that use the resource. Spreading lowers it; packing raises it on purpose.",
-            {"{{resource}}": f"avg by (resource) ({IMBALANCE})"},
-            "percentunit",
-            width=10,
-            zoomed=True,
-        ),
-        Panel(
-            "timeseries",
-            "Nodes by mode",
-            "A daemon places pods once it serves a resource or is connected to the container runtime.",
-            {
-                "observing": how_many(f"{by_node('numaplace_build_info')} unless ({ACTING})"),
-                "placing": how_many(ACTING),
-            },
-            width=4,
-            stacked=True,
-            decimals=0,
-        ),
-    ),
-)
 
 
 FLEET = Row(
@@ -111,8 +81,9 @@ FLEET = Row(
         ),
         _stat(
             "Unhealthy devices",
-            "Devices that are reported as unhealthy. The kubelet does not allocate them.",
-            f"sum({UNHEALTHY}) or vector(0)",
+            "Devices that are reported as unhealthy. The kubelet does not allocate them. Daemons that only "
+            "observe do not see them.",
+            f"sum({UNHEALTHY_DEVICES})",
             ODD_FROM_ONE,
         ),
         _stat(
@@ -126,7 +97,7 @@ FLEET = Row(
             "Split now",
             "Share of the running containers that are on more NUMA nodes than they need. "
             "`kubectl numaplace report` lists them.",
-            f"{SPLIT_SHARE} or vector(0)",
+            SPLIT_SHARE,
             ((None, GREEN), (0.1, YELLOW), (0.25, RED)),
             "percentunit",
         ),
@@ -150,6 +121,7 @@ FLEET = Row(
             "Nodes with a problem now or in the last hour; empty otherwise. The daemon's log has details.",
             {
                 "Resources not registered": f"count by (node) ({REGISTERED} == 0)",
+                "Plugins not attached": NOT_ATTACHED,
                 "State age (s)": STALE,
                 "State never read": WITHOUT_STATE,
                 "Unhealthy devices": UNHEALTHY,
@@ -216,10 +188,11 @@ FRAGMENTATION = Row(
             "timeseries",
             "Nodes by fit for a request of $size",
             "Nodes where that many devices fit on one NUMA node, fit only across several (a split, or a "
-            "rejection by the Topology Manager), or are not free.",
+            "rejection by the Topology Manager), are free but more than any NUMA node has, or are not free.",
             {
                 "{{resource}}: one NUMA node": f"count by (resource) ({FITS})",
-                "{{resource}}: only split": f"count by (resource) ({ONLY_SPLIT})",
+                "{{resource}}: only split": f"count by (resource) ({FRAGMENTED})",
+                "{{resource}}: needs several NUMA nodes": f"count by (resource) ({NEEDS_SEVERAL})",
                 "{{resource}}: too few": f"count by (resource) ({free('node', 'resource')} < $size)",
             },
             decimals=0,

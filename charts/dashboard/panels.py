@@ -14,6 +14,7 @@ Json = dict[str, Any]
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 WIDTH = 24
 GREEN, YELLOW, RED, BLUE = "green", "yellow", "red", "blue"
+UNKNOWN = "unknown"
 
 NODE_LINK = {
     "title": "Show this node only",
@@ -27,7 +28,7 @@ class Panel:
     """One panel. ``queries`` are legend -> PromQL; in a table the legend is the column of its value.
 
     ``steps`` are the colours from a value on, the first from the lowest; none: one colour per series. The
-    axis of a share ends at 100 %, unless it is ``zoomed``. ``empty`` stands for a table's missing values.
+    axis of a share ends at 100 %, unless it is ``zoomed``. ``empty`` stands for missing values.
     """
 
     kind: str
@@ -97,6 +98,8 @@ def _drawn(panel: Panel) -> Json:
         defaults |= {"min": 0, "max": 1}
     if panel.maximum is not None:
         defaults |= {"min": 0, "max": panel.maximum}
+    if panel.empty:
+        defaults["noValue"] = panel.empty
     if panel.steps:
         steps = [{"value": value, "color": color} for value, color in panel.steps]
         defaults["thresholds"] = {"mode": "absolute", "steps": steps}
@@ -194,8 +197,6 @@ def _table(panel: Panel, drawn: Json) -> None:
     ]
     drawn["options"] = {"showHeader": True, "cellHeight": "sm"}
     drawn["fieldConfig"]["defaults"]["custom"] = {"align": "auto", "filterable": True}
-    if panel.empty:
-        drawn["fieldConfig"]["defaults"]["noValue"] = panel.empty
     if "node" in panel.columns:
         node = {"id": "byName", "options": panel.columns["node"]}
         drawn["fieldConfig"]["overrides"] = [

@@ -5,10 +5,30 @@ Gauges are taken as ``max by (node, …)`` first: while a daemon is replaced, tw
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from numaplace.core.model.kinds import name_rules
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.vendors import KNOWN_PLUGINS
+
+
+def _gpu_matchers() -> Iterator[str]:
+    """Yield the matchers for the resources that ``usual_kind`` takes for GPUs. Metrics have only names."""
+    for plugin in KNOWN_PLUGINS:
+        if plugin.tickets:
+            yield f'resource!~"{plugin.tickets.replace("*", ".*")}"'
+    for pattern, kind in name_rules():
+        if kind is DeviceKind.GPU:
+            yield f'resource=~".*({pattern}).*"'
+            return
+        yield f'resource!~".*({pattern}).*"'
+
+
 HERE = 'job=~"$job",node=~"$node"'
 OURS = f'{HERE},resource=~"$resource"'
 DEVICES = f'{OURS},resource=~".+/.+"'
 """Without CPUs, memory and hugepages: extended resources have a domain."""
+GPUS = ",".join((HERE, *_gpu_matchers()))
 
 STALE_SECONDS = 60
 RATE = "$__rate_interval"
@@ -60,10 +80,10 @@ def duration(share: float, *labels: str, window: str = RATE) -> str:
 FIT = by_node("numaplace_largest_single_node_fit", "resource", where=DEVICES)
 ENOUGH = f"{free('node', 'resource')} >= $size"
 FITS = f"{FIT} >= $size"
-ONLY_SPLIT = f"{ENOUGH} and on (node, resource) {FIT} < $size"
 POSSIBLE = f"{by_node('numaplace_allocatable', 'resource', where=DEVICES)} >= $size"
-FRAGMENTED = f"{ONLY_SPLIT} and on (node, resource) {POSSIBLE}"
-"""Without nodes where no NUMA node is large enough for it."""
+FRAGMENTED = f"{ENOUGH} and {FIT} < $size and {POSSIBLE}"
+NEEDS_SEVERAL = f"{ENOUGH} unless {POSSIBLE}"
+"""No NUMA node is large enough, so taking several is no split."""
 
 REGISTERED = by_node("numaplace_registered", "resource", where=OURS)
 SERVED_ELSEWHERE = by_node("numaplace_served_by_other_plugin", "resource", where=OURS)
@@ -81,6 +101,12 @@ MISALIGNED, ALIGNED = by_node("numaplace_misaligned_containers"), by_node("numap
 SPLIT_SHARE = f"sum({MISALIGNED} and {ALIGNED}) / (sum({MISALIGNED} + {ALIGNED}) > 0)"
 """Without the nodes of older daemons, which do not count aligned containers."""
 
-IMBALANCE = by_node("numaplace_imbalance_ratio", "resource", where=OURS)
-ACTING = f"({by_node('numaplace_registered')} == 1) or ({by_node('numaplace_nri_connected')} == 1)"
+_UNKNOWN_PLUGIN = by_node(
+    "numaplace_vendor_attach_obstacle", "resource", where=f'{HERE},reason="socket-unknown"'
+)
+_ATTACHED = by_node("numaplace_vendor_attached", "resource")
+_GPUS_ATTACHED = by_node("numaplace_vendor_attached", "resource", where=GPUS)
+NOT_ATTACHED = f"count by (node) (({_ATTACHED} == 0 unless {_UNKNOWN_PLUGIN} == 1) or {_GPUS_ATTACHED} == 0)"
+"""A plugin that numaplace does not know, such as EFA's, counts only if it serves GPUs."""
+
 RESTARTED = last_hour("numaplace_task_restarts_total")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from chart_tools import CHART
@@ -30,17 +30,17 @@ def panels() -> Iterator[dict[str, Any]]:
             yield panel
 
 
-def filled_in(query: str) -> str:
+def filled_in(query: str, chosen: Mapping[str, str] = CHOSEN) -> str:
     """Return the query as Grafana sends it."""
-    for name, value in CHOSEN.items():
+    for name, value in chosen.items():
         query = query.replace(name, value)
     return query
 
 
-def queries() -> dict[str, str]:
+def queries(chosen: Mapping[str, str] = CHOSEN) -> dict[str, str]:
     """Return what the panels ask, by panel and legend."""
     return {
-        f"{panel['title']} / {target['legendFormat']}": filled_in(target["expr"])
+        f"{panel['title']} / {target['legendFormat']}": filled_in(target["expr"], chosen)
         for panel in panels()
         for target in panel["targets"]
     }

@@ -30,7 +30,13 @@ def test_a_check_that_finds_nothing_is_worth_nothing() -> None:
 
 
 def test_every_query_shows_something_when_there_is_something(answers: dict[str, Answer]) -> None:
-    assert [query for query, answer in answers.items() if not answer.samples] == []
+    """These series have no PCI paths and no unknowns. ``test_chart_prometheus_gain`` covers the rest."""
+    assert [query for query, answer in answers.items() if not answer.samples] == [
+        "GPUs with a near NIC / near",
+        "GPUs with a near NIC / unknown",
+        "Empty GPU nodes / unknown",
+        "Nodes by fit for a request of $size / {{resource}}: needs several NUMA nodes",
+    ]
 
 
 def test_legends_name_labels_that_the_series_have_and_tell_them_apart(answers: dict[str, Answer]) -> None:
@@ -82,7 +88,8 @@ def test_the_fleet_is_counted(answers: dict[str, Answer], query: str, value: flo
 
 def test_a_daemon_places_pods_if_it_serves_a_resource_or_pins_cpus(answers: dict[str, Answer]) -> None:
     assert values(answers, "Nodes by mode / placing") == [2]
-    assert values(answers, "Nodes by mode / observing") == [1]
+    assert values(answers, "Nodes by mode / not attached") == [1]
+    assert values(answers, "Nodes by mode / observing") == [0]
 
 
 def test_only_nodes_in_trouble_need_a_look(answers: dict[str, Answer]) -> None:

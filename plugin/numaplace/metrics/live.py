@@ -12,6 +12,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from numaplace.core.model.located import LocatedResources
+from numaplace.core.state.figures import split_containers
 from numaplace.core.state.measures import measure
 from numaplace.core.state.snapshot import Snapshot
 
@@ -66,11 +67,9 @@ class SnapshotCollector(Collector):
             for node, count in snapshot.containers_per_node().items():
                 containers.add_metric((str(node),), count)
             measures = measure(snapshot, (), located=self.located)
-            placed = sum(
-                bool(snapshot.container_mask(one)) for pod in snapshot.pods for one in pod.containers
-            )
-            misaligned.add_metric((), measures.split)
-            aligned.add_metric((), placed - measures.split)
+            split = split_containers(snapshot, self.located)
+            misaligned.add_metric((), split.count)
+            aligned.add_metric((), split.total - split.count)
             seem_near = measures.gpus - measures.far - measures.sharing
             unknown = seem_near if self.is_bus_flat() else 0
             gpus.add_metric(("near",), seem_near - unknown)

@@ -1,0 +1,116 @@
+"""The figures by which operators compare a cluster before and after: near NICs, empty nodes and splits.
+
+They follow from the allocation state alone, so a daemon that only observes has them too. ``report`` and
+``assess`` add them up over the nodes. The dashboard computes them from metrics (``charts.dashboard.gain``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from numaplace.core.model.located import NOT_LOCATED, LocatedResources, kind_of, kinds_of
+from numaplace.core.model.names import ResourceName, Unit
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.podresources import ids_by_resource
+from numaplace.core.state.gpu_nics import Team, gpu_nics, teams_of
+from numaplace.core.state.misaligned import misaligned_in
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.unlocated import without_numa_node, without_pci_path
+
+
+@dataclass(frozen=True, slots=True)
+class Figure:
+    """``count`` of ``total`` things have a property. ``unknown`` further ones could not be judged."""
+
+    count: int = 0
+    total: int = 0
+    unknown: int = 0
+
+    def __add__(self, other: Figure) -> Figure:
+        return Figure(self.count + other.count, self.total + other.total, self.unknown + other.unknown)
+
+
+@dataclass(frozen=True, slots=True)
+class GpuRoom:
+    """The GPU nodes on which no GPU is in use, and the healthy ``free`` GPUs of the other nodes.
+
+    As for the scheduler, a time slice or MIG instance is a GPU. ``free_shares`` is their part of ``free``.
+    """
+
+    empty_nodes: Figure = Figure()
+    free: int = 0
+    free_shares: int = 0
+
+    def __add__(self, other: GpuRoom) -> GpuRoom:
+        return GpuRoom(
+            self.empty_nodes + other.empty_nodes, self.free + other.free, self.free_shares + other.free_shares
+        )
+
+
+def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) -> Figure:
+    """Count the GPUs with a near NIC, among those that have NICs. A flat PCI bus hides which are near."""
+    judged = gpu_nics(snapshot, located)
+    total = sum(team.gpus for team in judged)
+    unknown = 0
+    if unlocated := without_pci_path(located):
+        left_out = (
+            team
+            for pod in snapshot.pods
+            for team in teams_of(pod, kinds_of(located))
+            if not any(one.pod is pod and one.team == team for one in judged)
+        )
+        unknown = sum(_unlocated_pairs(team, located, unlocated=unlocated) for team in left_out)
+    if flat_bus:
+        return Figure(unknown=total + unknown)
+    return Figure(total - sum(team.far for team in judged), total, unknown)
+
+
+def _unlocated_pairs(team: Team, located: LocatedResources, *, unlocated: list[ResourceName]) -> int:
+    """Return how many of the team's GPUs can have a NIC of their own, if it has ``unlocated`` resources."""
+    held = ids_by_resource(block for container in team for block in container.devices)
+    if held.keys().isdisjoint(unlocated):
+        return 0
+    kinds = kinds_of(located)
+    return min(
+        sum(len(ids) for name, ids in held.items() if kind_of(name, kinds) is kind)
+        for kind in (DeviceKind.GPU, DeviceKind.NIC)
+    )
+
+
+def gpu_room(snapshot: Snapshot, located: LocatedResources) -> GpuRoom:
+    """Return one node's room. Without a GPU that is healthy or in use, the node does not count."""
+    kinds = kinds_of(located)
+    free = {
+        name: sum(device.healthy and not device.allocated for device in snapshot.devices(name).values())
+        for name in snapshot.device_states
+        if kind_of(name, kinds) is DeviceKind.GPU
+    }
+    if not any(map(snapshot.in_use, free)):
+        return GpuRoom(Figure(1, 1)) if any(free.values()) else GpuRoom()
+    sharing = {name: located.get(name, NOT_LOCATED).sharing for name in free}
+    shares = sum(free[name] for name, one in sharing.items() if one.shared or one.unit is Unit.INSTANCE)
+    return GpuRoom(Figure(0, 1), sum(free.values()), shares)
+
+
+def split_containers(snapshot: Snapshot, located: LocatedResources) -> Figure:
+    """Count the split containers, among those with devices, exclusive CPUs or memory of a NUMA node.
+
+    A container that seems aligned is unknown if one of its GPUs or NICs has no NUMA node.
+    """
+    return sum(_judge_containers(snapshot, located), Figure())
+
+
+def _judge_containers(snapshot: Snapshot, located: LocatedResources) -> Iterator[Figure]:
+    kinds, unlocated = kinds_of(located), without_numa_node(located, snapshot.topology)
+    for pod in snapshot.pods:
+        split = {found.container.name for found in misaligned_in(pod, snapshot, kinds=kinds)}
+        for container in pod.containers:
+            if container.name in split:
+                yield Figure(1, 1)
+            elif unlocated and any(
+                name in unlocated and not mask for name, mask, _ in snapshot.held(container)
+            ):
+                yield Figure(unknown=1)
+            elif snapshot.container_mask(container):
+                yield Figure(0, 1)
