@@ -112,9 +112,10 @@ def test_the_readmes_quickstart_shows_a_gain(fresh: Fresh) -> None:
     follow("Pack")
     assert "[LLLL]" in follow("Run the pods")
     assert len(fresh.numa_nodes("large-example")) == 1
-    for pod in ("small-example-2", "large-example"):
-        until(lambda pod=pod: fresh.site.node.event(pod, "NUMAPlaced"), "the Event")
+    until(lambda: fresh.site.node.event("large-example", "NUMAPlaced"), "the daemon to list the pod")
     follow("See the difference")
+    assessment = fresh.shell("kubectl numaplace assess").out
+    assert "its gain, from a replay of 1 node:\nSplit containers: about 0 with it" in assessment
     follow("Clean up")
     remove(fresh)
 
@@ -277,7 +278,8 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
     prepare(fresh)
     Section(fresh, QUICKSTART, "Observe").run()
 
-    assessment = Section(fresh, QUICKSTART, "Estimate the gain").run()
+    assessment = fresh.shell("kubectl numaplace assess").out
+    assert 'use "pack"' in assessment
     assert sorted(node.sockets()) == sockets
     figures = fresh.shell("kubectl numaplace assess --verbose").out
     assert "Topology Manager policy none" in figures

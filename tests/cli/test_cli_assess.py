@@ -302,7 +302,7 @@ def test_no_command_turns_nri_on_for_a_node_with_another_cpu_manager(assess, man
 def test_one_node_gets_the_gain_and_the_command_on_one_screen(assess):
     states = {"n": state(SCATTERED, minor=37, strict=False)}
     brief, verbose = assess(states), assess(states, "--verbose")
-    assert len(brief.splitlines()) <= 20 < len(verbose.splitlines())
+    assert len(brief.splitlines()) <= 24 < len(verbose.splitlines())
     assert last_command(brief) == last_command(verbose)
 
 
@@ -375,6 +375,21 @@ def test_a_strategy_that_cannot_act_is_not_active(assess, node):
     text = assess({"gpu-1": state(SCATTERED[:2], **node)})
     assert "already active" not in text
     assert "chart values" in text
+
+
+@pytest.mark.parametrize(
+    ("running", "gain"),
+    [
+        (
+            SCATTERED,
+            "estimate of its gain, from a replay of 1 node:\nSplit containers: about 0 with it, 0.6 ",
+        ),
+        (SCATTERED[:1], "estimate of its gain, from a replay of 1 node: none for the pods that run now."),
+        ([], "its gain is unknown."),
+    ],
+)
+def test_an_active_goal_has_its_estimated_gain(assess, running, gain):
+    assert gain in assess({"n": state(running, **PACKING)})
 
 
 def test_nodes_without_the_active_setting_still_get_values(assess):
@@ -542,18 +557,18 @@ def objects_of(node, room_millis, *, request="250m", limits="limits", release="n
 
 def test_the_text_ends_with_one_command_for_all_groups(assess):
     states = {"new": state([], minor=37), "old": state([], minor=30), "down": "! pod Pending"}
-    assert shlex.join(last_command(assess(states, objects=objects_of("new", 1000)))) == (
+    assert shlex.join(last_command(assess(states, objects=objects_of("new", 1000, request="20m")))) == (
         "helm upgrade np charts/numaplace --namespace infra --reuse-values --wait --set goal=pack "
-        "--set 'relay.vendors={nvidia}' --set relay.redirect=false --set resources.requests.cpu=500m"
+        "--set 'relay.vendors={nvidia}' --set relay.redirect=false --set resources.requests.cpu=250m"
     )
 
 
 @pytest.mark.parametrize(
     ("room_millis", "daemon", "chosen", "warned"),
     [
-        (1000, {}, "500m", False),
-        (999, {}, None, False),
-        (999, {"request": "20m"}, "250m", False),
+        (1000, {}, None, False),
+        (500, {"request": "20m"}, "250m", False),
+        (499, {"request": "20m"}, "100m", False),
         (350, {}, "100m", False),
         (349, {}, None, True),  # 100m fit twice, but not beside the present daemon.
         (199, {"request": "20m"}, None, False),

@@ -97,7 +97,10 @@ def test_assess_replays_with_the_positions(tmp_path, server):
     }
     line = f"Without a near NIC: {now['gpusWithoutNearNic']:g}. Sharing a port: {now['gpusSharingPort']:g}."
     assert line in on_node(tmp_path, state, "assess", "--verbose")
-    assert "GPUs without a near NIC" in on_node(tmp_path, state, "assess").splitlines()[0]
+    assert (
+        f"GPUs with a near NIC: about {now['gpusWithNics']:g} with it"
+        in on_node(tmp_path, state, "assess").splitlines()[0]
+    )
     assert line in on_node(tmp_path, state, "report")
 
 
@@ -119,10 +122,17 @@ def test_an_older_daemon_has_no_positions(tmp_path):
     assert new["containers"]
     assert new.pop("unknown") == []
     assert [one["code"] for one in old.pop("unknown")] == ["pci-path-unknown"]
+    assert (
+        new.pop("figures")["gpusWithNearNic"]["total"]
+        == old.pop("figures")["gpusWithNearNic"]["unknown"]
+        == 8
+    )
     assert old == new | {"gpus": []}
     text = on_node(tmp_path, older(state), "assess", "--verbose")
     assert "Estimate" in text
-    assert "near nic" not in text.lower()
+    assert [line for line in text.splitlines() if "near nic" in line.lower()] == [
+        "  GPUs with a near NIC: unknown."
+    ]
 
 
 def test_an_invalid_position_is_a_problem_of_its_node(tmp_path):

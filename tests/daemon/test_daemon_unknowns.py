@@ -72,6 +72,22 @@ async def test_the_metric_counts_no_nic_of_a_flat_bus_as_near(root, api, flat, e
     assert [total(page, "numaplace_gpus_with_nics", link=one) for one in ("near", "unknown")] == expected
 
 
+@pytest.mark.parametrize(("has_procfs", "near"), [(True, "4 of 4 (100 %)"), (False, "unknown")])
+async def test_an_observing_daemon_has_the_figures_that_its_mounts_allow(root, api, has_procfs, near):
+    async with vendor_server(root, api, SWITCHES) as server:
+        if not has_procfs:
+            shutil.rmtree(server.site.host.roots.procfs / "driver")
+        await server.vendor(NVIDIA, server.gpus)
+        await server.vendor(SRIOV, server.nics)
+        await server.site.admit("all", {NVIDIA.resource: 4, SRIOV.resource: len(server.nics)})
+        async with server.serving(**OBSERVE) as served:
+            await server.sees(resources=2, pods=1)
+            text, page = await server.text("report"), await served.scrape()
+    assert f"GPUs with a near NIC: {near}.\nEmpty GPU nodes: 0 of 1 " in text
+    assert "Split containers: 0 of 1 " in text
+    assert total(page, "numaplace_gpus_with_nics") == (4 if has_procfs else 0)
+
+
 async def unknown_to_report(server, codes):
     return [one["code"] for one in (await server.document("report"))["unknown"]] == codes
 

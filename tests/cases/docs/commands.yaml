@@ -81,7 +81,6 @@
 - {command: kubectl apply -f docs/examples/quickstart-pods.yaml -l size=large, test: e2e/cluster/test_guide.py}
 - {command: kubectl wait --for=condition=Ready pod -l app=numaplace-example --timeout=5m, test: e2e/cluster/test_guide.py}
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml --wait, test: e2e/cluster/test_guide.py}
-- {command: kubectl describe pod small-example-2, test: e2e/cluster/test_guide.py}
 - {command: kubectl delete -f docs/examples/quickstart-pods.yaml, test: e2e/cluster/test_guide.py}
 - {command: helm get values numaplace --namespace numaplace --output yaml >values.yaml, test: e2e/cluster/test_guide.py}
 - {command: helm upgrade --install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: e2e/cluster/test_guide.py}

@@ -15,6 +15,7 @@ from numaplace.api.turn import WAIT_LABEL
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.advice import Advice, advise, claim_doubts
 from numaplace.cli.fleet.daemons import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.fleet.figures import FleetFigures
 from numaplace.cli.fleet.fit.command import caveat_lines, pods_text
 from numaplace.cli.fleet.unknowns import Unknowns
 from numaplace.cli.output.cause import pods_document
@@ -35,7 +36,10 @@ from numaplace.core.topology_manager.options import PolicyName
 
 DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
 """The last line. The kubectl plugin leaves it out with ``--watch``."""
-WAIT_REMEDY = f"label its namespace {WAIT_LABEL}=10m, and then delete the pod"
+WAIT_REMEDY = (
+    f"label its namespace {WAIT_LABEL}=10m, and then delete the pod. Remove the label once the new pod runs, "
+    "or the namespace's other pods wait too"
+)
 """Not ``kubectl rollout restart``, which can keep the old pod until the new one is ready."""
 REPLICA_DOUBT = (
     f"a replica's replacement can be scheduled before the old pod's devices are free; {WAIT_REMEDY}"
@@ -73,7 +77,8 @@ def parser() -> ArgumentParser:
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
         "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
-        "Also shows the containers with far NICs, and those whose GPUs share a port.",
+        "Also shows the containers with far NICs, and those whose GPUs share a port. Ends with\n"
+        "the totals: GPUs with a near NIC, empty nodes, and split containers.",
         epilog="example: numaplace report",
     )
     add_fleet_options(made)
@@ -85,10 +90,11 @@ def main(argv: Sequence[str], console: Console) -> int:
     cases: list[Case] = []
     teams: list[tuple[str, GpuNics]] = []
     failed, responded = [], 0
-    unknowns = Unknowns()
+    unknowns, figures = Unknowns(), FleetFigures()
     ages: list[float] = []
     for node in read_fleet(arguments, console):
         cases += _cases(node)
+        figures.add(node)
         if node.state is not None and node.view is not None:
             unknowns.add(node.name, state=node.state, view=node.view)
             teams += [(node.name, one) for one in gpu_nics(node.view.snapshot, node.view.located)]
@@ -104,6 +110,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         document = {
             "containers": list(map(_document, cases)),
             "gpus": gpus,
+            "figures": figures.document(),
             "unknown": unknowns.document(),
             "problems": problems,
             "ageSeconds": max(ages, default=None),
@@ -113,14 +120,14 @@ def main(argv: Sequence[str], console: Console) -> int:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
         containers, nodes = counted(len(cases), "container"), counted(responded, "node")
         summary = f"{containers} on more NUMA nodes than needed, on {nodes}."
-        parts = [text, summary, _gpu_table(faulty, colour=console.colour) if faulty else ""]
-        if teams:
-            parts.append(gpus_text([one for _, one in teams]))
+        parts = [text, summary] if figures.is_known(figures.split) else []
+        if faulty:
+            parts += [_gpu_table(faulty, colour=console.colour), gpus_text([one for _, one in teams])]
         caveats = caveat_lines((case.node, caveat) for case in cases for caveat in case.caveats)
         if any(case.needs_own_room and not case.advice.doubts for case in cases):
             caveats.append(START_LATER)
         parts += map(filled, (*caveats, *unknowns.lines()))
-        parts.append(problems_text(failed))
+        parts += [problems_text(failed), figures.text()]
         if ages:
             parts.append(DATA_AGE.format(seconds=math.ceil(max(ages))))
         console.say("\n\n".join(filter(None, parts)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import textwrap
 from argparse import ArgumentParser
 from collections.abc import Sequence
 
@@ -26,6 +27,7 @@ from numaplace.cli.fleet.assess.verdict import (
     verdict_text,
 )
 from numaplace.cli.fleet.daemons import FleetNode, add_fleet_options, problems_text, read_fleet
+from numaplace.cli.fleet.figures import FleetFigures
 from numaplace.core.model.names import GOALS, Strategy
 from numaplace.doctor.rollout import parse_rollouts
 from numaplace.simulate.assessment import (
@@ -88,6 +90,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     groups: dict[NodeKind, Group] = {}
     skipped: list[FleetNode] = []
     replicas = ReplicaNodes()
+    figures = FleetFigures()
     batch_schedulers: set[str] = set()
     mixed = gated = needs_gate = has_policies = False
     for node in read_fleet(arguments, console):
@@ -96,6 +99,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         has_policies |= node.state is not None and node.state.kubelet_minor >= MUTATING_POLICIES_FROM_MINOR
         needs_gate |= may_need_gate(node.state)
         replicas.add(node)
+        figures.add(node)
         batch_schedulers.update(node.state.batch_schedulers if node.state else ())
         if node.state is None or node.view is None:
             skipped.append(
@@ -128,6 +132,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         problems = [{"node": node.name, "problem": node.problem} for node in skipped]
         document = {
             "groups": list(map(group_document, assessed)),
+            "figures": figures.document(),
             "problems": problems,
             "replicaNodes": replicas.names,
             "batchSchedulers": sorted(batch_schedulers),
@@ -139,6 +144,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             parts.append(verdict_text(one, colour=console.colour))
             if arguments.verbose:
                 parts += group_details(one, colour=console.colour)
+        parts.append("Measured now:\n" + textwrap.indent(figures.text(), "  "))
         if advice_differs(assessed):
             parts.append(prose(with_installed_paths(DIFFERENT_ADVICE)))
         if replicas.names and Strategy.MOST_ALLOCATED in strategies:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from numaplace.cli.fleet.assess.replay import Assessed
 from numaplace.core.model.names import Strategy
+from numaplace.core.model.text import counted
 from numaplace.core.state.measures import Measures
 from numaplace.simulate.simulator.comparison import Setting
 from numaplace.util.manual import with_installed_paths
@@ -20,8 +21,7 @@ def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
     """Yield at least one sentence on what the advice changes, and then what the figures do not tell."""
     group, results = assessed.group, assessed.results
     packs_gpus = group.whole_gpus and advice.strategy is Strategy.MOST_ALLOCATED
-    alone = next((found for one, found in results.items() if one.by_chance), Measures())
-    if changes := _changes(alone, results.get(advice, alone)):
+    if changes := _changes(assessed, advice):
         yield from changes
     elif packs_gpus and group.kind.one_numa_node:
         yield ONE_NUMA_NODE
@@ -33,15 +33,38 @@ def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
         yield "It would not improve the pods that run now."
     if packs_gpus:
         yield WHOLE_NODES
-    if group.whole_gpus and (alone.split or any(one.split for one in group.now)):
+    if group.whole_gpus and (_alone(assessed).split or any(one.split for one in group.now)):
         yield with_installed_paths(SPLIT_ALONE)
 
 
-def _changes(alone: Measures, placed: Measures) -> list[str]:
+def active_gain_lines(assessed: Assessed, active: Setting) -> Iterator[str]:
+    """Yield the gain of a setting in effect. Only the replay can show the same pods without numaplace."""
+    group = assessed.group
+    if active not in assessed.results:
+        yield "No pod was replayed with it, so its gain is unknown."
+        return
+    heading = f"An estimate of its gain, from a replay of {counted(len(assessed.replayed), 'node')}:"
+    if changes := _changes(assessed, active):
+        yield heading
+        yield from changes
+    else:
+        yield f"{heading} {'unknown' if group.unknowns else 'none for the pods that run now'}."
+    if group.whole_gpus and active.strategy is Strategy.MOST_ALLOCATED:
+        yield WHOLE_NODES
+
+
+def _alone(assessed: Assessed) -> Measures:
+    return next((found for one, found in assessed.results.items() if one.by_chance), Measures())
+
+
+def _changes(assessed: Assessed, setting: Setting) -> list[str]:
     """Return the counts that differ, the most important first. Without any, the imbalances that fall."""
+    alone = _alone(assessed)
+    placed = assessed.results.get(setting, alone)
+    near = "a NIC of the nearest NUMA node" if assessed.group.flat_bus else "a near NIC"
     counts = [
         ("Rejected pods", alone.rejected, placed.rejected),
-        ("GPUs without a near NIC", alone.far, placed.far),
+        (f"GPUs with {near}", alone.gpus - alone.far, placed.gpus - placed.far),
         ("Far NICs", alone.far_nics, placed.far_nics),
         ("Split containers", alone.split, placed.split),
         ("Unpinned containers", alone.unpinned, placed.unpinned),

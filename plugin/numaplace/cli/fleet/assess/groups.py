@@ -31,6 +31,7 @@ class Group:
     and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
     is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
     ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
+    ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU.
     """
 
     kind: NodeKind
@@ -39,6 +40,7 @@ class Group:
     containers: int = 0
     whole_gpus: bool = False
     ignores_sockets: bool = False
+    flat_bus: bool = False
     sample: list[tuple[int, str, ObservedNode, Measures]] = field(default_factory=list)
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
@@ -61,6 +63,7 @@ def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
     _add_plugins(group, state)
     _add_active(group, state)
     group.ignores_sockets |= _ignores_sockets(group.kind, state, view)
+    group.flat_bus |= state.flat_bus
     group.unknowns.add(name, state=state, view=view)
 
 

@@ -12,8 +12,8 @@ from numaplace.core.model.names import CPU
 from numaplace.core.model.text import listed
 from numaplace.doctor.rollout import Rollout
 
-CPU_REQUESTS_MILLIS = (500, 250, 100)
-"""Where jobs use every core, a larger request starts pods sooner (docs/internals/benchmarks.md)."""
+CPU_REQUESTS_MILLIS = (250, 100)
+"""The recommended request (docs/examples/values.yaml), and a smaller one for nodes that lack the room."""
 DOCUMENTED_NAME = "numaplace"
 ROOM_UNKNOWN = (
     "The daemon's CPU request stays as it is. To choose one, kubectl numaplace assess needs permission to "

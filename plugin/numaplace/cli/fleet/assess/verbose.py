@@ -45,7 +45,7 @@ def group_details(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         f"{', '.join((*facts, *kind.resources))}.",
         f"Split over NUMA nodes: {now.split:.0f} of {containers} with devices or whole CPUs.",
     ]
-    if now.gpus:
+    if now.gpus and not group.flat_bus:
         lines.append(gpus_text(group.now))
     if now.imbalance:
         lines.append(f"Imbalance: {', '.join(f'{name} {gap:.0f} %' for name, gap in now.imbalance.items())}.")

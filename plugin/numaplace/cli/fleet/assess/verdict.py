@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
-from numaplace.cli.fleet.assess.gains import SPLIT_ALONE, gain_lines
+from numaplace.cli.fleet.assess.gains import SPLIT_ALONE, active_gain_lines, gain_lines
 from numaplace.cli.fleet.assess.groups import Group
 from numaplace.cli.fleet.assess.replay import Assessed
 from numaplace.cli.fleet.assess.values import (
@@ -94,6 +94,8 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
         but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved and not where else ""
         yield f'"{setting_title(setting)}" is already active{where}{but}.'
+        if assessed.is_active(setting):
+            yield from active_gain_lines(assessed, setting)
     if not settled:
         switches = not group.unserved and any(
             one.enforcement is advice.enforcement and nodes == len(group.names)
