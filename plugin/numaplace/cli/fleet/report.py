@@ -176,8 +176,14 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
     ):
         # A sibling may take the last GPU beside a NIC. The next GPU follows another NIC, but no CPU does.
         return False
-    room = find_room(view, sum(each, Counter[ResourceName]()), but={found.pod.key, *leaving})
-    return not room.leaving and width(room.mask) == found.needed
+    whole_pod, gone = sum(each, Counter[ResourceName]()), {found.pod.key, *leaving}
+    room = find_room(view, whole_pod, but=gone)
+    if room.leaving or width(room.mask) != found.needed:
+        return False
+    # The mask may be an intersection of hints, which can be narrower than the pod's devices or CPUs.
+    after = view.without(gone)
+    usages = {name: after.usage(name, room.mask) for name in whole_pod}
+    return all(usage.free >= whole_pod[name] for name, usage in usages.items() if usage.allocatable)
 
 
 def _remedy(case: Case) -> str:

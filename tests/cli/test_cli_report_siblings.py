@@ -1,0 +1,45 @@
+"""``report`` promises no alignment if a pod's other container can take the room."""
+
+import io
+import json
+
+import pytest
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
+
+GPU, VF, STORAGE = "nvidia.com/gpu", "example.com/vf", "example.com/storage_vf"
+
+
+def blocks(key, gpus, vfs, storage):
+    """The tuples count the devices of each NUMA node."""
+    return [
+        {"resource": resource, "numaNodes": [numa], key: count}
+        for resource, counts in ((GPU, gpus), (VF, vfs), (STORAGE, storage))
+        for numa, count in enumerate(counts)
+        if count
+    ]
+
+
+@pytest.mark.parametrize(
+    ("gpus", "caveats"), [((2, 1, 1, 2), ["a pod's other containers may take the room"]), ((3, 3, 3, 3), [])]
+)
+def test_the_numa_nodes_must_hold_the_gpus_of_both_containers(tmp_path, gpus, caveats):
+    """``best-effort`` confines the whole pod to the two NUMA nodes with storage, even if GPUs are missing."""
+    containers = [
+        {"name": "sidecar", "devices": blocks("count", (1,), (1,), (1,))},
+        {"name": "main", "devices": blocks("count", (1, 1, 0, 2), (2, 0, 0, 2), (0, 0, 0, 1))},
+    ]
+    state = {
+        "version": "0.7.0",
+        "numaNodes": [{"id": numa, "cpus": str(numa)} for numa in range(4)],
+        "cpus": {"allocatable": ""},
+        "policy": "best-effort",
+        "devices": blocks("healthy", gpus, (6, 3, 3, 6), (3, 0, 0, 3)),
+        "served": [GPU, VF, STORAGE],
+        "pods": [{"namespace": "n", "name": "p", "containers": containers}],
+    }
+    (tmp_path / "nodes").write_text(f"a {json.dumps(state)}\n")
+    console = Console(out=io.StringIO(), err=io.StringIO(), env={})
+    assert main(["report", "-o", "json", "--daemons", str(tmp_path / "nodes")], console) == 0
+    [row] = json.loads(console.out.getvalue())["containers"]
+    assert (len(row["couldBeOn"]), row["caveats"]) == (2, caveats)
