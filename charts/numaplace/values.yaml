@@ -62,8 +62,7 @@ declaredFiles: {}
 #     cards.yaml: {"card-0": 0, "card-1": 1}
 numaFiles: {}
 
-# The label, key=value, that a node must have to run a daemon. Only one plugin can serve a resource, so a daemon on
-# every node would conflict with the plugins that run there now.
+# The label, key=value, that a node must have to run a daemon. It lets you start with a few nodes.
 #
 #   kubectl label node worker-1 numaplace.io/enabled=true
 #
@@ -138,7 +137,7 @@ gate:
 image:
   # If set, it is prepended to the repository, with a slash.
   registry: ""
-  # Required: there is no published image yet. docs/install.md shows how to build one.
+  # Required: there is no published image yet. The project's README.md shows how to build one.
   repository: ""
   # The chart's appVersion if empty.
   tag: ""
@@ -192,7 +191,7 @@ extraArgs: []
 # Additional environment variables of the daemon's container.
 extraEnv: []
 
-# While no daemon runs on a node, pods that request its resources fail there, so it should not be evicted.
+# Protects the daemon from eviction. Without a daemon, a node's new pods do not follow the goal.
 priorityClassName: system-node-critical
 # Labels that every node with a daemon must have, besides nodeLabel.
 nodeSelector:
@@ -204,7 +203,8 @@ tolerations:
 affinity: {}
 
 # Without maxSurge and maxUnavailable, one node at a time starts a new daemon, which takes over from the old one
-# (maxSurge: 1). Set maxUnavailable to stop the old daemon first; the kubelet then rejects pods for a few seconds.
+# (maxSurge: 1). Set maxUnavailable to stop the old daemon first; attached plugins then serve alone for a few seconds.
+# Before kubelet 1.37, and in other setups, first read docs/upgrade.md#the-handover.
 updateStrategy:
   type: RollingUpdate
   rollingUpdate: {}
@@ -224,8 +224,9 @@ readinessProbe: {periodSeconds: 5, timeoutSeconds: 3}
 podSecurityContext: {}
 
 # The daemon's resources (measured in docs/internals/benchmarks.md). No CPU limit: throttling while the kubelet waits for a
-# response delays every pod of the node. Where jobs use every core, a CPU request of 500m starts pods sooner, but an upgrade
-# preempts a pod on each node without that much room (docs/troubleshooting.md#the-daemon-is-starved).
+# response delays every pod of the node. The default CPU request is enough to observe. Otherwise request 250m, so that
+# pods start promptly where jobs use every core. An upgrade preempts a pod on each node without that much room
+# (docs/troubleshooting.md#the-daemon-is-starved).
 resources:
   requests:
     cpu: 20m
