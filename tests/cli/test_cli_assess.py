@@ -358,6 +358,7 @@ GATED = {
 def test_an_active_setting_is_not_advised_again(assess, running, node, title):
     text = assess({"gpu-1": state(running, **node)})
     assert text.startswith(f'Node gpu-1: change nothing.\n"{title}" is already active.')
+    assert (MARKER in text) == (node is GATED)
     assert "chart values" not in text
 
 

@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from numaplace.cli.fleet.assess.replay import Assessed
-from numaplace.core.model.names import Strategy
+from numaplace.core.model.names import MARKER, Strategy
 from numaplace.core.model.text import counted
 from numaplace.core.state.measures import Measures
+from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
 from numaplace.util.manual import with_installed_paths
 
 NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
 ONE_NUMA_NODE = "With one NUMA node no container is split, but packing keeps linked GPUs together."
 WHOLE_NODES = "Packing also keeps whole nodes free for large pods, which this estimate does not cover."
+ASSUMES_MARKER = f"The estimate assumes that the pods request {MARKER}: docs/gate.md."
 SPLIT_ALONE = "If NVLink or XGMI joins all GPUs of a node, a split alone matters little: docs/gains.md."
 
 
@@ -49,6 +51,8 @@ def active_gain_lines(assessed: Assessed, active: Setting) -> Iterator[str]:
         yield from changes
     else:
         yield f"{heading} {'unknown' if group.unknowns else 'none for the pods that run now'}."
+    if active.enforcement is Enforcement.GATE:
+        yield with_installed_paths(ASSUMES_MARKER)
     if group.whole_gpus and active.strategy is Strategy.MOST_ALLOCATED:
         yield WHOLE_NODES
 
