@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
-from itertools import count
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2, podresources_pb2
 from numaplace.adapters.kubelet.constants import HEALTHY
@@ -40,14 +39,15 @@ class Node:
         self.managers = ResourceManagers(machine)
         self._order = api_order
         self._pods: dict[PodKey, PodRecord] = {}
-        self._uids = count(1)
+        self._pods_added = 0
         self._without_nodes: dict[ResourceName, frozenset[DeviceId]] = {}
 
     def add(self, spec: PodSpec) -> PodRecord:
         """Make a pod known, active from now on; ``ValueError`` if an active one has its name."""
         if spec.key in self.active_keys:
             raise ValueError(f"pod {spec.namespace}/{spec.name} is already there")
-        record = PodRecord(uid=PodUid(f"uid-{next(self._uids)}"), spec=spec)
+        self._pods_added += 1
+        record = PodRecord(uid=PodUid(f"uid-{self._pods_added}"), spec=spec)
         self._pods[spec.key] = record
         return record
 
