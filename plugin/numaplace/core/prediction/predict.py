@@ -8,20 +8,21 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from functools import lru_cache
 
 from numaplace.core.managers.admission import Merge, Outcome, admit, merge_of
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.device_manager import DeviceManager
 from numaplace.core.managers.kubelet import Kubelet, StatefulProvider, TopologyManager
 from numaplace.core.managers.memory.static import MemoryState
-from numaplace.core.model.device import Device
+from numaplace.core.model.device import Device, DeviceTable
 from numaplace.core.model.mask import is_subset, mask_of, nodes_of
 from numaplace.core.model.names import CPU, DeviceId, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.harm import Prediction
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.request import Request
-from numaplace.core.prediction.state import DeviceGroups, ManagersState
+from numaplace.core.prediction.state import DeviceGroup, DeviceGroups, ManagersState
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 
 Withheld = Mapping[ResourceName, int]
@@ -76,21 +77,31 @@ def _merge_of(node: KubeletModel, options: PolicyOptions) -> Merge | None:
 
 
 def _load(manager: DeviceManager, resource: ResourceName, groups: DeviceGroups, *, withheld: int) -> None:
-    published: list[Device] = []
-    held: dict[DeviceId, tuple[int, ...]] = {}
-    for group in groups:
-        nodes = nodes_of(group.mask)
-        for number in range(group.total):
-            id_ = DeviceId(f"{group.mask:x}-{number}")
-            in_use, healthy = number < group.allocated, number < group.healthy
-            without_topology = healthy and not in_use and group.mask & withheld
-            device = Device(id_, () if without_topology else nodes, healthy=healthy)
-            published.append(device)
-            if in_use:
-                held[id_] = device.nodes
-    manager.publish(resource, published)
-    if held:
+    table = _hardware(tuple(group._replace(allocated=0) for group in groups))
+    without_topology = {
+        id_: Device(id_)
+        for group in groups
+        if group.mask & withheld
+        for id_ in _ids(group, range(group.allocated, group.healthy))
+    }
+    manager.publish(resource, table | without_topology if without_topology else table)
+    if held := {id_: table[id_].nodes for group in groups for id_ in _ids(group, range(group.allocated))}:
         manager.adopt(HOLDER, "holder", resource=resource, nodes=held)
+
+
+@lru_cache(maxsize=16)
+def _hardware(groups: DeviceGroups) -> DeviceTable:
+    """Return devices with true topology. They seldom change, and each binding loads several kubelets."""
+    return DeviceTable.of(
+        Device(id_, nodes_of(group.mask), healthy=number < group.healthy)
+        for group in groups
+        for number, id_ in enumerate(_ids(group, range(group.total)))
+    )
+
+
+def _ids(group: DeviceGroup, numbers: range) -> list[DeviceId]:
+    """Name a group's devices. The allocated ones have the lowest numbers, and unhealthy ones the highest."""
+    return [DeviceId(f"{group.mask:x}-{number}") for number in numbers]
 
 
 def predict(
