@@ -11,6 +11,7 @@ from enum import Enum, auto
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.scheduling.choice import Choice
 from numaplace.core.scheduling.drain.cluster import Cluster, ClusterNode, ClusterPod, Owner, Requests
+from numaplace.core.scheduling.drain.demand import Demand
 from numaplace.core.scheduling.drain.plan import Plan, Planner
 
 from study.cluster import SECOND, Setup, SimulatedCluster
@@ -111,7 +112,8 @@ class ServiceCluster(SimulatedCluster):
         nodes = (ClusterNode(str(node), {}, _WHOLE_NODE) for node in range(len(self._nodes)))
         cluster = Cluster(nodes, map(self._listed, self._running))
         in_the_way = {node: [pod.key for pod in pods] for node, pods in cluster.pods_on.items()}
-        plan = Planner(cluster, _Alignment(self._nodes, in_the_way), request=_WHOLE_NODE).plan(in_the_way)
+        alignment = _Alignment(self._nodes, in_the_way)
+        plan = Planner(cluster, alignment, demand=Demand(cluster, _WHOLE_NODE)).plan(in_the_way)
         if not isinstance(plan, Plan):
             return
         self._cordoned.add(int(plan.node))

@@ -61,6 +61,9 @@ class ListedCluster:
             pod = {"namespace": fields["namespace"], "name": name}
             self.states[node]["pods"].append(pod | {"containers": [{"name": "main", "devices": held}]})
 
+    def pending(self, name="large", gpus=8, **fields):
+        self.pod(name, "", (gpus, 0), kind="Job", phase="Pending", ready="", **fields)
+
     def service(self, app, node, *replicas, **fields):
         """Add replicas to a node, and a further one to a new, full node."""
         for number, gpus in enumerate(replicas):

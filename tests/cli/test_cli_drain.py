@@ -81,6 +81,8 @@ def test_two_replicas_are_preferred_to_one_job(run, fit):
     [
         ({"kind": "Job"}, "is not a replica"),
         ({"kind": "DaemonSet"}, "is not a replica"),
+        ({"kind": "StatefulSet"}, "is not a replica that can move"),
+        ({"kind": "CloneSet"}, "is not a replica that can move"),
         ({"kind": None}, "has no controller"),
         ({"ready": "False"}, "has no ready replica on another node"),
         ({"deleted": "2026-01-01T00:00:00Z"}, "is still terminating"),
@@ -101,11 +103,10 @@ def test_a_services_only_replica_is_spared(fit):
     assert problem(fit(cluster)) == "other/chat-9 is its service's only replica"
 
 
-def test_a_stateful_set_with_an_unready_pod_is_spared(fit):
-    cluster = chat_cluster(kind="StatefulSet")
-    assert not problem(fit(cluster))
-    cluster.pod("chat-9", "b", (1, 0), kind="StatefulSet", ready="False")
-    assert "until all pods of its StatefulSet are ready" in problem(fit(cluster))
+def test_a_plan_says_how_much_of_a_service_it_evicts(run):
+    cluster = chat_cluster((1, 0), (1, 0))
+    cluster.pod("chat-9", "b", (1, 0), ready="False")
+    assert "2 of 4 replicas of ReplicaSet ml/chat, and leaves 1 ready." in run(cluster, "gpu=8").out
 
 
 @pytest.mark.parametrize(
@@ -180,15 +181,17 @@ def test_room_must_be_aligned(fit, free, has_room):
     assert bool(fit(chat_cluster((2, 0), (1, 1), b={"free": free}))["plan"]) == has_room
 
 
-@pytest.mark.parametrize("kind", ["ReplicaSet", "StatefulSet"])
-def test_a_small_replica_must_not_take_the_room_of_a_large_one(fit, kind):
+def test_a_small_replica_must_not_take_the_room_of_a_large_one(fit):
     cluster = chat_cluster(b={"free": (1, 0)})
     cluster.node("c", free=(4, 0))
-    cluster.service("large", "a", (0, 4), kind=kind)
-    if kind == "ReplicaSet":
-        assert evicted(fit(cluster)) == ["large-0", "chat-0"]
-    else:
-        assert "ml/large-0 could lose its room" in problem(fit(cluster))
+    cluster.service("large", "a", (0, 4))
+    assert evicted(fit(cluster)) == ["large-0", "chat-0"]
+
+
+def test_two_services_cannot_count_on_the_same_room(fit):
+    cluster = chat_cluster(b={"free": (1, 0)})
+    cluster.service("web", "a", (0, 1))
+    assert "ml/web-0 could lose its room" in problem(fit(cluster))
 
 
 def test_half_a_node_needs_only_the_replicas_of_one_numa_node(fit):
@@ -283,6 +286,123 @@ def test_missing_and_malformed_objects(run, lines, code, message):
     result = run(cluster, "gpu=8")
     assert result.code == code
     assert message in result.out + result.err
+
+
+VF, SMALL = "example.com/vf", {GPU: "8", "cpu": "16", "memory": "64Gi", "pods": "110"}
+H100, L40S = {"model": "H100"}, {"model": "L40S"}
+
+
+def near(app, key, **more):
+    return {"pod_affinity": away_from(app, key, **more)["anti_affinity"]}
+
+
+def two_pools(*, first_is_empty=False, **first):
+    """The node ``a`` is the cheapest to free, and has the fields ``first``. ``c`` takes two evictions."""
+    cluster = ListedCluster()
+    cluster.node("a", **{"labels": L40S | {"zone": "1"}} | first)
+    cluster.node("b", free=(3, 0), labels={"zone": "2"})
+    cluster.node("c", labels=H100 | {"zone": "2"}, allocatable=SMALL | {"cpu": "64", VF: "8"})
+    cluster.pod("agent-0", "a")
+    cluster.service("web", "c", (1, 0), (1, 0))
+    if not first_is_empty:
+        cluster.service("chat", "a", (1, 0))
+    return cluster
+
+
+@pytest.mark.parametrize("first_is_empty", [False, True])
+@pytest.mark.parametrize(
+    ("pod", "first", "suits"),
+    [
+        ({}, {}, True),
+        ({"node_selector": H100}, {}, False),
+        ({"node_terms": [node_term("model", "NotIn", "L40S")]}, {}, False),
+        ({}, {"taints": [TAINT]}, False),
+        ({"tolerations": [TAINT]}, {"taints": [TAINT]}, True),
+        ({"requests": {"cpu": "16"}}, {"allocatable": SMALL}, True),
+        ({"requests": {"cpu": "16"}, "overhead": {"cpu": "1m"}}, {"allocatable": SMALL}, False),
+        ({"resources": {"limits": {GPU: "8", VF: "8"}}}, {}, False),
+        (away_from("agent", HOST), {}, False),
+        (away_from("agent", "zone"), {}, False),
+        (away_from("chat", HOST), {}, True),
+        (near("train", "zone"), {}, False),
+        (near("large", "zone"), {}, True),
+        (spread("zone", 9), {"labels": {}}, False),
+        ({"node_selector": H100, "deleted": "2026-01-01T00:00:00Z"}, {}, True),
+        ({"node_selector": H100, "gpus": 4}, {}, True),
+    ],
+    ids=compact,
+)
+def test_a_node_that_does_not_suit_the_pod_is_not_drained_and_hides_no_plan(
+    run, pod, first, suits, first_is_empty
+):
+    cluster = two_pools(first_is_empty=first_is_empty, **first)
+    cluster.pending(**pod)
+    done = run(cluster, "gpu=8", "-o", "json")
+    result = json.loads(done.out)
+    assert (done.code, result["noPlan"]) == (0 if first_is_empty else 1, None)
+    if suits and first_is_empty:
+        assert result["plan"] is None
+    else:
+        assert result["plan"]["node"] == ("a" if suits else "c")
+
+
+def test_the_plan_names_the_pod_and_its_unchecked_constraints(run):
+    cluster = two_pools(first_is_empty=True)
+    cluster.pending(
+        node_selector=H100, persistent_volumes="data", claims="nic", **near("x", HOST, namespaceSelector={})
+    )
+    out = run(cluster, "gpu=8").out
+    assert "To free c for ml/large, evict 2 replicas" in out
+    assert "do not suit ml/large: a." in out
+    assert "Not checked for ml/large: persistent volume data, required pod affinity, ResourceClaims" in out
+
+
+@pytest.mark.parametrize(
+    ("pod", "reason"),
+    [
+        ({"node_selector": H100}, "does not match the node selector or affinity of ml/large"),
+        ({"requests": {"memory": "65Gi"}}, "has too little memory"),
+        (near("chat", HOST), "is ruled out by a pod affinity"),
+        (away_from("chat", "zone"), "is ruled out by a pod affinity"),
+    ],
+)
+def test_no_node_is_drained_for_a_pod_that_would_stay_pending(fit, pod, reason):
+    cluster = chat_cluster()
+    cluster.pending(**pod)
+    result = fit(cluster)
+    assert reason in problem(result)
+    assert result["noPlan"]["pendingPod"] == {"namespace": "ml", "name": "large"}
+
+
+def test_other_pending_pods_hide_no_plan(fit):
+    cluster = two_pools(first_is_empty=True)
+    for number in range(6):
+        cluster.pending(f"elsewhere-{number}", node_selector={"model": str(number)})
+        cluster.pending(f"huge-{number}", requests={"cpu": "100"})
+    cluster.pending("has-room", node_selector=L40S)
+    cluster.pending("large", node_selector=H100)
+    plan = fit(cluster)["plan"]
+    assert (plan["node"], plan["pendingPod"]["name"]) == ("c", "large")
+
+
+def test_the_requests_cpus_choose_among_pending_pods(fit):
+    cluster = two_pools()
+    cluster.pending("first", node_selector=L40S, requests={"cpu": "8"})
+    cluster.pending("second", node_selector=H100, requests={"cpu": "16"})
+    assert "other Pending pods with this request: ml/second." in " ".join(fit(cluster)["plan"]["notes"])
+    assert fit(cluster, "gpu=8,cpu=16")["plan"]["node"] == "c"
+
+
+def test_free_gpus_without_the_requested_cpus_hide_no_plan(fit):
+    cluster = two_pools(first_is_empty=True, allocatable=SMALL)
+    assert fit(cluster, "gpu=8,cpu=16")["plan"] is None
+    assert fit(cluster, "gpu=8,cpu=17")["plan"]["node"] == "c"
+
+
+def test_replicas_may_move_to_an_empty_node_that_does_not_suit_the_pod(fit):
+    cluster = chat_cluster(b={"free": (4, 4), "labels": {}})
+    cluster.pending(node_selector={"zone": "near"})
+    assert fit(cluster)["plan"]["pods"][0]["roomOn"] == ["b"]
 
 
 def always_scheduled(replicas, nodes):

@@ -16,7 +16,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, NamedTuple
 
@@ -151,7 +151,7 @@ def _budget(line: BudgetLine) -> Budget:
 def _pod(line: PodLine) -> ClusterPod:
     # Only spread constraints depend on the labels, which differ between the pods of a Job or StatefulSet.
     spec = line._replace(name="", node="", deleted="", owner="", labels=line.labels if line.spread else "")
-    requests, constraints, unchecked = _spec(spec)
+    requests, constraints, unchecked = _spec(spec, is_scheduled=bool(line.node))
     return ClusterPod(
         namespace=sys.intern(line.namespace),
         name=line.name,
@@ -171,8 +171,15 @@ def _pod(line: PodLine) -> ClusterPod:
 
 
 @lru_cache(maxsize=_CACHED_VALUES)
-def _spec(line: PodLine) -> tuple[Requests, Constraints, tuple[str, ...]]:
-    return _requests(line), _constraints(line), tuple(_unchecked(line))
+def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, tuple[str, ...]]:
+    constraints, unchecked = _constraints(line), tuple(_unchecked(line))
+    if affinity := tuple(_pod_term(term, line.namespace) for term in _objects(line.pod_affinity)):
+        # A replica's partners may be evicted with it, and the listing lacks the labels of namespaces.
+        if is_scheduled or any(term.namespaces is None for term in affinity):
+            unchecked += ("required pod affinity",)
+        else:
+            constraints = replace(constraints, affinity=affinity)
+    return _requests(line), constraints, unchecked
 
 
 @lru_cache(maxsize=_CACHED_VALUES)
@@ -224,7 +231,7 @@ def _constraints(line: PodLine) -> Constraints:
         spread=tuple(
             _spread(one, line) for one in _objects(line.spread) if one["whenUnsatisfiable"] == "DoNotSchedule"
         ),
-        anti_affinity=tuple(_anti_affinity(term, line.namespace) for term in _objects(line.anti_affinity)),
+        anti_affinity=tuple(_pod_term(term, line.namespace) for term in _objects(line.anti_affinity)),
     )
 
 
@@ -242,8 +249,8 @@ def _spread(constraint: _Json, line: PodLine) -> Spread:
     )
 
 
-def _anti_affinity(term: _Json, namespace: str) -> PodTerm:
-    """Take a ``namespaceSelector`` to match all namespaces, which can only hide room."""
+def _pod_term(term: _Json, namespace: str) -> PodTerm:
+    """Take a ``namespaceSelector`` to match all namespaces. In an anti-affinity, that can only hide room."""
     namespaces = None if "namespaceSelector" in term else tuple(term.get("namespaces") or [namespace])
     return PodTerm(term["topologyKey"], _selector(term.get("labelSelector")), namespaces)
 
@@ -251,8 +258,6 @@ def _anti_affinity(term: _Json, namespace: str) -> PodTerm:
 def _unchecked(line: PodLine) -> Iterator[str]:
     if line.scheduler != "default":
         yield "the rules of its scheduler"
-    if line.pod_affinity:
-        yield "required pod affinity"
     for title, names in (
         ("host port", line.host_ports),
         ("persistent volume", line.persistent_volumes),

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 
 from numaplace.cli.fleet.advice import advise
 from numaplace.cli.fleet.daemons import Fleet
-from numaplace.core.model.names import Amounts, PodKey, ResourceName
+from numaplace.core.model.names import Amounts, PodKey, ResourceName, is_extended_resource
 from numaplace.core.scheduling.room import Room
 from numaplace.core.scheduling.stock import Stock
 from numaplace.core.state.claims import NO_CLAIMS
@@ -33,7 +33,12 @@ class FleetAlignment:
         found = self._fleet.node(node)
         if found.state is None or found.view is None:
             return False
-        room = advise(found.state, found.view, request=request, but=without).room
+        # An extended resource without a device plugin has no NUMA node. The scheduler's sums cover it.
+        devices = found.view.snapshot.resources
+        managed = {
+            name: n for name, n in request.items() if name in devices or not is_extended_resource(name)
+        }
+        room = advise(found.state, found.view, request=managed or request, but=without).room
         return bool(room.mask) and not room.leaving
 
     def doubts(self, node: str, request: Amounts) -> tuple[str, ...]:

@@ -64,7 +64,8 @@ def parser() -> ArgumentParser:
         "Shows which nodes could align a container with this request now, taking all its resources\n"
         "from as few NUMA nodes as the hardware allows. For the other nodes, shows the fewest pods to\n"
         "evict. Nothing is changed. The scheduler has further criteria, such as taints and the sum of\n"
-        "all requests. If no node has room, kubectl numaplace fit also prints the commands that free one.",
+        "all requests. If no node has room, kubectl numaplace fit also prints the commands that free one.\n"
+        "Create your pod first: the plan then follows its selectors, tolerations and whole request.",
         epilog="exit codes: 0 a node could align it now, 1 none could, 2 bad input\n"
         "example: numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi",
     )
@@ -169,18 +170,14 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
 def _drain(
     nodes: Fleet, answers: Sequence[Answer], *, request: Amounts, appendix: Iterable[str] | None
 ) -> Drain | NoDrain | None:
-    """Return how to free a node; ``None`` if a node has room, and is not known to be out of service."""
-    with_room = [answer.name for answer in answers if answer.aligns == NOW]
-    if with_room and appendix is None:
+    """Return how to free a node; ``None`` if a node has room, as far as the cluster's objects show."""
+    if appendix is None and any(answer.aligns == NOW for answer in answers):
         return None
     # ``report`` imports this module too, and should not wait for these.
     from numaplace.cli.cluster_listing import read_listing
     from numaplace.cli.fleet.fit.drain import plan_drain
 
     listing = read_listing(appendix or ())
-    known = listing.cluster.nodes
-    if any(name not in known or known[name].is_in_service for name in with_room):
-        return None
     in_the_way = {answer.name: answer.room.leaving for answer in answers if answer.aligns in (NOW, AFTER)}
     return plan_drain(nodes, listing, request=request, in_the_way=in_the_way)
 

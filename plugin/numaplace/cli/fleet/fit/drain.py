@@ -6,6 +6,7 @@ import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any
 
 from numaplace.cli.cluster_listing import BUDGETS, Listing
@@ -14,11 +15,14 @@ from numaplace.cli.fleet.fit.alignment import FleetAlignment
 from numaplace.cli.output.table import render_table
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.model.text import counted, listed
-from numaplace.core.scheduling.drain.cluster import ClusterPod
+from numaplace.core.scheduling.drain.cluster import Cluster, ClusterPod
+from numaplace.core.scheduling.drain.demand import Demand, distinct_pods, matching_pods
 from numaplace.core.scheduling.drain.plan import Obstacle, Plan, Planner, Step
 
 DRAIN_TIMEOUT = "15m"
 """Without one, a disruption budget could keep the node cordoned for ever."""
+MAX_PLANNED_PODS = 5
+"""Each different Pending pod needs a search of its own."""
 _SHOWN_NAMES = 3
 
 
@@ -27,6 +31,7 @@ class Drain:
     """A plan. ``notes`` are sentences, and ``kubectl`` is the beginning of each command."""
 
     plan: Plan
+    pending: ClusterPod | None
     notes: Sequence[str]
     kubectl: Sequence[str]
 
@@ -42,6 +47,7 @@ class Drain:
     def document(self) -> dict[str, Any]:
         plan = {
             "node": self.plan.node,
+            "pendingPod": _pending_document(self.pending),
             "pods": [_pod_document(pod, step) for pod, step in self._pods()],
             "commands": list(self.commands()),
             "notes": list(self.notes),
@@ -59,10 +65,11 @@ class Drain:
         ]
         commands = "\n".join(f"  {command}" for command in self.commands())
         paragraphs = (
-            f"To free {self.plan.node}, evict {counted(len(rows), 'replica')}:",
+            f"To free {self.plan.node}{_for(self.pending)}, evict {counted(len(rows), 'replica')}:",
             render_table(("POD", "DEVICES", "HAS ROOM ON"), rows, colour=False),
             "\n".join(self.notes),
-            f"While your pod is Pending, run these commands. Run the last even if a drain fails.\n{commands}",
+            f"While {self.pending or 'your pod'} is Pending, run these commands.\n"
+            f"If a drain fails, stop: uncordon the node, and run fit again.\n{commands}",
         )
         return "\n\n".join(paragraphs)
 
@@ -76,16 +83,18 @@ class NoDrain:
 
     problem: str
     obstacles: Sequence[Obstacle] = ()
+    pending: ClusterPod | None = None
 
     def document(self) -> dict[str, Any]:
         nodes = [{"name": one.node, "problem": _obstacle_text(one)} for one in self.obstacles]
-        return {"noPlan": {"problem": self.problem, "nodes": nodes}}
+        pending = _pending_document(self.pending)
+        return {"noPlan": {"problem": self.problem, "pendingPod": pending, "nodes": nodes}}
 
     def text(self) -> str:
         by_reason = defaultdict(list)
         for obstacle in self.obstacles:
             by_reason[obstacle.reason].append(obstacle)
-        lines = [f"No plan to free a node: {self.problem}."]
+        lines = [f"No plan to free a node{_for(self.pending)}: {self.problem}."]
         for first, *others in by_reason.values():
             likewise = listed((other.node for other in others), most=_SHOWN_NAMES)
             lines.append(
@@ -96,27 +105,55 @@ class NoDrain:
 
 def plan_drain(
     fleet: Fleet, listing: Listing, *, request: Amounts, in_the_way: Mapping[str, Collection[PodKey]]
-) -> Drain | NoDrain:
-    """Plan for the nodes of ``in_the_way``, which could align the request after these pods have left."""
+) -> Drain | NoDrain | None:
+    """Plan for the nodes of ``in_the_way``, which could align the request after these pods have left.
+
+    The plan is for the first matching Pending pod that needs and has one. Return ``None`` if none needs one.
+    """
     if not in_the_way:
         return NoDrain("no eviction is known to help")
+    cluster, alignment = listing.cluster, FleetAlignment(fleet)
+    aligning = [node for node, pods in in_the_way.items() if not pods]
+    without_room = (
+        demand
+        for demand in _demands(cluster, request, nodes=in_the_way)
+        if not any(demand.has_room_on(node, alignment) for node in aligning)
+    )
+    if not (demands := list(islice(without_room, MAX_PLANNED_PODS))):
+        return None
     if unread := [kind for kind in listing.unread if kind != BUDGETS]:
         kinds = " and ".join(unread)
         return NoDrain(f"the cluster's {kinds} could not be listed; required permission: list on {kinds}")
-    if not listing.cluster.nodes:
+    if not cluster.nodes:
         return NoDrain("it needs the cluster's pods, which kubectl numaplace fit lists unless it has --watch")
-    alignment = FleetAlignment(fleet)
-    found = Planner(listing.cluster, alignment, request=request).plan(in_the_way)
-    if not isinstance(found, Plan):
-        return NoDrain("only replicas with room on other nodes are evicted", found)
-    notes = [note for step in found.steps for note in _step_notes(step, alignment)]
-    if with_room := [node for node, pods in in_the_way.items() if not pods]:
-        notes.append(f"The nodes with room are cordoned, not ready or under pressure: {listed(with_room)}.")
-    notes += _cluster_notes(found, listing, request=request)
-    return Drain(found, notes, ("kubectl", *listing.kubectl_options))
+    failures = []
+    for demand in demands:
+        found = Planner(cluster, alignment, demand=demand).plan(in_the_way)
+        if isinstance(found, Plan):
+            notes = [note for step in found.steps for note in _step_notes(step, cluster, alignment)]
+            notes += _unsuitable_notes(cluster, demand, aligning=aligning)
+            notes += _cluster_notes(found, listing, demand=demand)
+            return Drain(found, demand.pod, notes, ("kubectl", *listing.kubectl_options))
+        failures.append(NoDrain("only replicas with room on other nodes are evicted", found, demand.pod))
+    return failures[0]
 
 
-def _step_notes(step: Step, alignment: FleetAlignment) -> Iterator[str]:
+def _demands(cluster: Cluster, request: Amounts, *, nodes: Collection[str]) -> Iterator[Demand]:
+    """Yield a demand for each different matching pod. Those for other nodes are the last resort."""
+    pods = list(distinct_pods(matching_pods(cluster, request)))
+    if not pods:
+        yield Demand(cluster, request)
+    known = [cluster.nodes[name] for name in nodes if name in cluster.nodes]
+    for_these_nodes = [pod for pod in pods if any(map(pod.constraints.allows, known))]
+    for pod in for_these_nodes or pods:
+        yield Demand(cluster, request, pod)
+
+
+def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iterator[str]:
+    group, replicas = step.group, cluster.replicas[step.group.owner]
+    ready = sum(pod.is_ready and pod.node != group.replica.node for pod in replicas)
+    share = f"{len(group.pods)} of {len(replicas)} replicas"
+    yield f"This evicts {share} of {group.owner}, and leaves {ready} ready."
     for pod in step.group.pods:
         volumes = [f"emptyDir {name}" for name in pod.empty_dirs]
         volumes += [f"ephemeral volume {name}" for name in pod.ephemeral_volumes]
@@ -129,23 +166,56 @@ def _step_notes(step: Step, alignment: FleetAlignment) -> Iterator[str]:
         yield f"For {step.group.owner}, {doubt}."
 
 
-def _cluster_notes(plan: Plan, listing: Listing, *, request: Amounts) -> Iterator[str]:
+def _unsuitable_notes(cluster: Cluster, demand: Demand, *, aligning: Sequence[str]) -> Iterator[str]:
+    """Explain why a plan follows a table in which these nodes can align the request now."""
+    out_of_service = [node for node in aligning if not cluster.nodes[node].is_in_service]
+    if out_of_service:
+        yield f"Nodes with room are cordoned, not ready or under pressure: {listed(out_of_service)}."
+    if others := [node for node in aligning if cluster.nodes[node].is_in_service]:
+        reason = (
+            f"do not suit {demand.pod}" if demand.pod else "have too little left beside their pods' requests"
+        )
+        yield f"Nodes that can align the request now {reason}: {listed(others)}."
+
+
+def _cluster_notes(plan: Plan, listing: Listing, *, demand: Demand) -> Iterator[str]:
+    cluster, node = listing.cluster, listing.cluster.nodes[plan.node]
     if plan.empty_nodes:
         yield f"The scheduler may prefer an empty node for the replicas: {listed(plan.empty_nodes)}."
-    node = listing.cluster.nodes[plan.node]
-    smaller = [
+    rivals = [
         str(pod)
-        for pod in listing.cluster.pending
-        if any(count < request.get(name, 0) for name, count in pod.requests.devices.items())
-        if pod.constraints.allows(node)
+        for pod in cluster.pending
+        if pod is not demand.pod and pod.constraints.allows(node)
+        if any(count <= demand.request.get(name, 0) for name, count in pod.requests.devices.items())
     ]
-    if smaller:
-        yield f"Smaller Pending pods may take the node first: {listed(smaller, most=_SHOWN_NAMES)}."
-    if node.taints:
-        yield f"Your pod must tolerate the node's taints: {', '.join(taint.key for taint in node.taints)}."
+    if rivals:
+        yield f"Other Pending pods may take the node first: {listed(rivals, most=_SHOWN_NAMES)}."
+    if others := [
+        str(pod) for pod in matching_pods(cluster, demand.request) if not pod.constraints.allows(node)
+    ]:
+        yield (
+            f"The node does not suit other Pending pods with this request: "
+            f"{listed(others, most=_SHOWN_NAMES)}. To plan for one of them, name its nodes."
+        )
     if BUDGETS in listing.unread:
         yield "Not checked: disruption budgets, which could not be listed. kubectl drain still honours them."
-    yield "Not checked: resource quotas, and your own pod's constraints."
+    if pod := demand.pod:
+        unchecked = (*pod.unchecked, "ResourceClaims") if pod.has_claims else pod.unchecked
+        if unchecked:
+            yield f"Not checked for {pod}: {', '.join(unchecked)}."
+        yield "Not checked: resource quotas and scheduling gates."
+        return
+    if node.taints:
+        yield f"Your pod must tolerate the node's taints: {', '.join(taint.key for taint in node.taints)}."
+    yield "Not checked: resource quotas, and your own pod's constraints. No Pending pod has this request."
+
+
+def _for(pending: ClusterPod | None) -> str:
+    return f" for {pending}" if pending else ""
+
+
+def _pending_document(pending: ClusterPod | None) -> dict[str, str] | None:
+    return {"namespace": pending.namespace, "name": pending.name} if pending else None
 
 
 def _pod_document(pod: ClusterPod, step: Step) -> dict[str, Any]:

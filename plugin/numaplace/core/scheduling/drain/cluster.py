@@ -103,13 +103,17 @@ class Spread:
 
 @dataclass(frozen=True, slots=True)
 class Constraints:
-    """A pod's required conditions on its node. One of the ``node_terms`` must match, if there are any."""
+    """A pod's required conditions on its node. One of the ``node_terms`` must match, if there are any.
+
+    Only a pod that waits for a node has its pod ``affinity`` here.
+    """
 
     node_selector: Selector = ()
     node_terms: tuple[NodeTerm, ...] = ()
     tolerations: tuple[Toleration, ...] = ()
     spread: tuple[Spread, ...] = ()
     anti_affinity: tuple[PodTerm, ...] = ()
+    affinity: tuple[PodTerm, ...] = ()
 
     def selects(self, node: ClusterNode) -> bool:
         if self.node_terms and not any(term.selects(node) for term in self.node_terms):

@@ -1,10 +1,10 @@
-"""How many replacements each node or zone may get under spread constraints and pod anti-affinity."""
+"""How many new pods each node or zone may get under spread constraints, pod affinity and anti-affinity."""
 
 from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from numaplace.core.scheduling.drain.cluster import Cluster, ClusterNode, ClusterPod, PodTerm, Spread
@@ -15,7 +15,7 @@ _UNLIMITED = sys.maxsize
 
 @dataclass(slots=True)
 class DomainLimit:
-    """The replacements that each value of a Node label may still get. ``None`` is a missing label."""
+    """The new pods that each value of a Node label may still get. ``None`` is a missing label."""
 
     topology_key: str
     left: dict[str | None, int]
@@ -28,19 +28,36 @@ class DomainLimit:
         self.left[node.labels.get(self.topology_key)] = self.on(node) - replicas
 
 
-def domain_limits(cluster: Cluster, group: Group) -> Iterator[DomainLimit]:
-    """Yield the limits after the group's eviction. An anti-affinity binds the pods on both of its sides."""
-    replica = group.replica
-    for spread in replica.constraints.spread:
-        yield _spread_limit(cluster, group, spread=spread)
-    for term in replica.constraints.anti_affinity:
-        limit = _away_from(cluster, _staying(cluster.selected_by(term), group), term=term)
-        if term.selects(replica):
+def domain_limits(
+    cluster: Cluster, pod: ClusterPod, *, evicted: Collection[ClusterPod]
+) -> Iterator[DomainLimit]:
+    """Yield the limits for new pods like this one. An anti-affinity binds the pods on both of its sides."""
+    for spread in pod.constraints.spread:
+        yield _spread_limit(cluster, pod, spread=spread, evicted=evicted)
+    for term in pod.constraints.anti_affinity:
+        limit = _away_from(cluster, _staying(cluster.selected_by(term), evicted), term=term)
+        if term.selects(pod):
             limit.elsewhere = 1
         yield limit
     for term, pods in cluster.with_anti_affinity.items():
-        if term.selects(replica):
-            yield _away_from(cluster, _staying(pods, group), term=term)
+        if term.selects(pod):
+            yield _away_from(cluster, _staying(pods, evicted), term=term)
+
+
+def affinity_limits(
+    cluster: Cluster, pod: ClusterPod, *, evicted: Collection[ClusterPod]
+) -> Iterator[DomainLimit]:
+    """Follow ``satisfyPodAffinity``, for one new pod: each of its domains needs a pod that matches all terms.
+
+    The first of several pods that select each other may take any node with the terms' labels.
+    """
+    if not (terms := pod.constraints.affinity):
+        return
+    partners = [one for one in cluster.selected_by(terms[0]) if all(term.selects(one) for term in terms)]
+    is_first = not partners and all(term.selects(pod) for term in terms)
+    for key in (term.topology_key for term in terms):
+        near = {cluster.nodes[one.node].labels.get(key): 1 for one in _staying(partners, evicted)}
+        yield DomainLimit(key, {**near, None: 0}, elsewhere=1 if is_first else 0)
 
 
 def constrains(group: Group, other: Group) -> bool:
@@ -50,9 +67,9 @@ def constrains(group: Group, other: Group) -> bool:
     return any(term.selects(other.replica) for term in terms)
 
 
-def _staying(pods: Iterable[ClusterPod], group: Group) -> Iterator[ClusterPod]:
-    evicted = {pod.key for pod in group.pods}
-    return (pod for pod in pods if pod.key not in evicted)
+def _staying(pods: Iterable[ClusterPod], evicted: Collection[ClusterPod]) -> Iterator[ClusterPod]:
+    keys = {pod.key for pod in evicted}
+    return (pod for pod in pods if pod.key not in keys)
 
 
 def _away_from(cluster: Cluster, pods: Iterable[ClusterPod], *, term: PodTerm) -> DomainLimit:
@@ -60,26 +77,28 @@ def _away_from(cluster: Cluster, pods: Iterable[ClusterPod], *, term: PodTerm) -
     return DomainLimit(term.topology_key, {**occupied, None: _UNLIMITED}, elsewhere=_UNLIMITED)
 
 
-def _spread_limit(cluster: Cluster, group: Group, *, spread: Spread) -> DomainLimit:
+def _spread_limit(
+    cluster: Cluster, new: ClusterPod, *, spread: Spread, evicted: Collection[ClusterPod]
+) -> DomainLimit:
     """Follow ``PodTopologySpread.Filter``: a domain may have ``maxSkew`` more pods than the emptiest one.
 
     Replacements can raise that minimum. This is ignored, so the limits hold in any order.
     """
-    constraints, key = group.replica.constraints, spread.term.topology_key
+    constraints, key = new.constraints, spread.term.topology_key
     domain_of = {
         name: node.labels[key]
         for name, node in cluster.nodes.items()
         if all(one.term.topology_key in node.labels for one in constraints.spread)
         if not spread.honours_affinity or constraints.selects(node)
         # The drained node has the cordon's taint.
-        if not spread.honours_taints or (name != group.replica.node and constraints.tolerates(node.taints))
+        if not spread.honours_taints or (name != new.node and constraints.tolerates(node.taints))
     }
     counts = Counter(dict.fromkeys(domain_of.values(), 0))
-    for pod in _staying(cluster.selected_by(spread.term), group):
+    for pod in _staying(cluster.selected_by(spread.term), evicted):
         if pod.is_active and pod.node in domain_of:
             counts[domain_of[pod.node]] += 1
     fewest = min(counts.values(), default=0) if len(counts) >= spread.min_domains else 0
     most = fewest + spread.max_skew
-    if spread.term.selects(group.replica):
+    if spread.term.selects(new):
         return DomainLimit(key, {domain: max(0, most - n) for domain, n in counts.items()}, elsewhere=0)
     return DomainLimit(key, {domain: _UNLIMITED for domain, n in counts.items() if n <= most}, elsewhere=0)

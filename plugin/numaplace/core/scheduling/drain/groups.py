@@ -10,8 +10,8 @@ from numaplace.core.scheduling.batch import is_in_gang
 from numaplace.core.scheduling.drain.cluster import CORDON, Cluster, ClusterPod, Owner
 from numaplace.core.scheduling.drain.selectors import exact_selector, matches
 
-STATEFUL_SET = "StatefulSet"
-_REPLICATING_KINDS = ("ReplicaSet", "ReplicationController", STATEFUL_SET)
+_MOVABLE_KINDS = ("ReplicaSet", "ReplicationController")
+"""Their pods are interchangeable. A StatefulSet's pod may have a local volume, or be one rank of a gang."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +74,8 @@ def _selected_group(
 
 def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterPod]) -> Iterator[str]:
     first, replicas = pods[0], cluster.replicas[owner]
-    if owner.kind not in _REPLICATING_KINDS:
-        yield f"is not a replica: its controller has the kind {owner.kind}"
+    if owner.kind not in _MOVABLE_KINDS:
+        yield f"is not a replica that can move: its controller has the kind {owner.kind}"
     if is_in_gang(first.labels, has_subdomain=False):
         yield "belongs to a gang, whose pods work only together"
     if len(replicas) == 1:
@@ -83,8 +83,6 @@ def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterP
     # This also covers a template with nodeName, whose pods would ignore the cordon.
     if not any(pod.is_ready and pod.node != first.node for pod in replicas):
         yield "has no ready replica on another node"
-    if owner.kind == STATEFUL_SET and not all(pod.is_ready for pod in replicas):
-        yield "may not be replaced until all pods of its StatefulSet are ready"
     if first.constraints.tolerates([CORDON]):
         yield "tolerates a cordon, so its replacement could return"
     if first.has_claims:

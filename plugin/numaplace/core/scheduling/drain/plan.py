@@ -1,8 +1,8 @@
 """Chooses the node to free for a request, the replicas to evict from it, and their order.
 
 The scheduler spreads replicas, so a few of them can keep a large pod off every node. A plan cordons one node
-and evicts replicas that have room elsewhere. ``groups`` decides which pods may be evicted, and ``slots``
-whether their replacements are certain to find room.
+and evicts replicas that have room elsewhere. ``demand`` decides which nodes suit the large pod, ``groups``
+which pods may be evicted, and ``slots`` whether their replacements are certain to find room.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName, is_extended_resource
+from numaplace.core.model.names import PodKey, is_extended_resource
 from numaplace.core.scheduling.drain.cluster import Cluster, ClusterPod
+from numaplace.core.scheduling.drain.demand import NEIGHBOURS, Demand
 from numaplace.core.scheduling.drain.domains import constrains
-from numaplace.core.scheduling.drain.groups import STATEFUL_SET, Group, Spared, groups_on
+from numaplace.core.scheduling.drain.groups import Group, Spared, groups_on
 from numaplace.core.scheduling.drain.slots import Alignment, Destinations, slots_by_sums
 
 MAX_SEARCHED_NODES = 100
@@ -34,7 +35,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The steps in their order. ``empty_nodes`` are not needed, but the scheduler may use them."""
+    """The steps in their order. ``empty_nodes`` could take a replica, and the scheduler may prefer them."""
 
     node: str
     steps: tuple[Step, ...]
@@ -68,15 +69,17 @@ class _Candidate:
 
 
 class Planner:
-    """Plans for one request, which has whole CPUs, bytes and devices."""
+    """Plans for one demand."""
 
-    def __init__(self, cluster: Cluster, alignment: Alignment, *, request: Amounts) -> None:
-        self._cluster, self._alignment, self._request = cluster, alignment, request
-        devices = list(filter(is_extended_resource, request))
+    def __init__(self, cluster: Cluster, alignment: Alignment, *, demand: Demand) -> None:
+        self._cluster, self._alignment, self._demand = cluster, alignment, demand
+        devices = list(filter(is_extended_resource, demand.request))
         nodes = [node for node in cluster.nodes.values() if node.is_in_service]
         self._empty = {node.name: node for node in nodes if cluster.is_empty(node.name, devices)}
         in_use = [node for node in nodes if node.name not in self._empty]
-        self._destinations = Destinations(cluster, alignment, nodes=in_use)
+        # To fill one empty node for another gains nothing, unless the pod cannot run on the first.
+        unsuitable = [node for node in self._empty.values() if demand.mismatch(node)]
+        self._destinations = Destinations(cluster, alignment, nodes=in_use + unsuitable)
 
     def plan(self, in_the_way: Mapping[str, Collection[PodKey]]) -> Plan | list[Obstacle]:
         """Return the cheapest plan, or an obstacle for each node.
@@ -103,14 +106,14 @@ class Planner:
         """Apply the checks that need no other node."""
         if node not in self._cluster.nodes:
             return Obstacle(node, "has no Node object")
-        if not self._cluster.nodes[node].is_in_service:
-            return Obstacle(node, "is cordoned, not ready or under pressure")
-        for name in self._request:
+        if reason := self._demand.mismatch(self._cluster.nodes[node]):
+            return Obstacle(node, reason)
+        for name in self._demand.request:
             if not self._cluster.nodes[node].allocatable.get(name):
                 return Obstacle(node, f"has no allocatable {name}; devices of DRA drivers are not supported")
         groups, spared = groups_on(self._cluster, node)
         candidate = _Candidate(node, in_the_way, groups, spared)
-        if not groups or self._lacking(node, groups):
+        if not groups or self._demand.lacking(node, _pods_of(groups)):
             return self._obstacle(candidate, groups, spared=spared)
         return candidate
 
@@ -141,14 +144,12 @@ class Planner:
         """Evict the largest replicas first.
 
         A ReplicaSet replaces a pod while ``kubectl drain`` waits for its end, so later steps are no rivals.
-        A StatefulSet replaces a pod only after its end, so all other steps are.
         """
         groups = sorted(groups, key=lambda group: -sum(group.replica.requests.devices.values()))
         steps = []
         for position, group in enumerate(groups):
             others = [other for other in groups if other is not group]
-            earlier = others if group.owner.kind == STATEFUL_SET else groups[:position]
-            room_on = self._destinations.room_for(group, _pods_of(earlier))
+            room_on = self._destinations.room_for(group, _pods_of(groups[:position]))
             if not room_on:
                 return Obstacle(node, _CONTESTED_ROOM, group.replica)
             coupled = (f"distance from {other.owner}" for other in others if constrains(group, other))
@@ -161,16 +162,13 @@ class Planner:
         return Plan(node, tuple(steps), tuple(empty_nodes))
 
     def _is_freed(self, node: str, groups: Sequence[Group]) -> bool:
-        if not groups or self._lacking(node, groups):
-            return False
-        return self._alignment.has_room(node, self._request, without={pod.key for pod in _pods_of(groups)})
-
-    def _lacking(self, node: str, groups: Sequence[Group]) -> list[ResourceName]:
-        """Return the requested resources that the scheduler would still miss after these evictions."""
-        free = self._cluster.free[node].copy()
-        for pod in _pods_of(groups):
-            free.update(pod.requests.total)
-        return [name for name, n in self._request.items() if free[name] < n * (1000 if name == CPU else 1)]
+        demand, evicted = self._demand, _pods_of(groups)
+        return (
+            bool(evicted)
+            and not demand.lacking(node, evicted)
+            and demand.accepts_neighbours(self._cluster.nodes[node], evicted)
+            and self._alignment.has_room(node, demand.aligned, without={pod.key for pod in evicted})
+        )
 
     def _obstacle(
         self, candidate: _Candidate, groups: Sequence[Group], *, spared: Sequence[Spared]
@@ -179,8 +177,10 @@ class Planner:
         for one in spared:
             if one.pod.key in candidate.in_the_way:
                 return Obstacle(candidate.node, one.reason, one.pod)
-        if lacking := self._lacking(candidate.node, groups):
+        if lacking := self._demand.lacking(candidate.node, _pods_of(groups)):
             return Obstacle(candidate.node, f"has too little {lacking[0]} beside the pods that must stay")
+        if not self._demand.accepts_neighbours(self._cluster.nodes[candidate.node], _pods_of(groups)):
+            return Obstacle(candidate.node, NEIGHBOURS)
         return Obstacle(candidate.node, "cannot align the request beside the pods that must stay")
 
 

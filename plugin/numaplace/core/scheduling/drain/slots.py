@@ -51,7 +51,8 @@ class Destinations:
         return ()
 
     def _slots(self, group: Group) -> Iterator[tuple[ClusterNode, int]]:
-        replica, limits = group.replica, list(domain_limits(self._cluster, group))
+        replica = group.replica
+        limits = list(domain_limits(self._cluster, replica, evicted=group.pods))
         for node in self._nodes:
             slots = slots_by_sums(self._cluster, replica, node=node)
             if slots:

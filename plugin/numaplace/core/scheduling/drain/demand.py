@@ -1,0 +1,97 @@
+"""The conditions that a node must meet for a request, and for the Pending pod that has this request.
+
+A request such as ``gpu=8`` does not show that its pod selects one GPU model and needs 96 CPUs. Without those
+conditions, a plan could free a node of another model, or an empty node of that model could hide all plans.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+
+from numaplace.core.model.names import CPU, Amounts, ResourceName, is_extended_resource
+from numaplace.core.scheduling.drain.cluster import Cluster, ClusterNode, ClusterPod
+from numaplace.core.scheduling.drain.domains import DomainLimit, affinity_limits, domain_limits
+from numaplace.core.scheduling.drain.slots import Alignment
+
+NEIGHBOURS = "is ruled out by a pod affinity, anti-affinity or spread constraint"
+_HOSTNAME = "kubernetes.io/hostname"
+
+
+def matching_pods(cluster: Cluster, request: Amounts) -> list[ClusterPod]:
+    """Return the Pending pods that request exactly these amounts, or else exactly these devices."""
+    sums = _as_sums(request)
+    devices = {name: amount for name, amount in request.items() if is_extended_resource(name)}
+    for amounts in filter(None, (sums, devices)):
+        if pods := [pod for pod in cluster.pending if amounts.items() <= pod.requests.total.items()]:
+            return pods
+    return []
+
+
+def distinct_pods(pods: Sequence[ClusterPod]) -> Iterator[ClusterPod]:
+    """Yield one pod for all that need the same of a node, such as the pods of a Job."""
+    seen = set()
+    for pod in pods:
+        key = pod.constraints, frozenset(pod.requests.total.items())
+        if key not in seen:
+            seen.add(key)
+            yield pod
+
+
+class Demand:
+    """``request`` and ``aligned`` have whole CPUs. If the pod requests more, its amount counts."""
+
+    def __init__(self, cluster: Cluster, request: Amounts, pod: ClusterPod | None = None) -> None:
+        self._cluster, self.request, self.pod = cluster, request, pod
+        self.aligned = Counter(request) | Counter(pod.requests.aligned if pod else {})
+        self._sums = Counter(_as_sums(request)) | Counter(pod.requests.total if pod else {})
+        self._limits = self._limits_without(())
+
+    def has_room_on(self, name: str, alignment: Alignment) -> bool:
+        """Return whether a node that can align the request could take its pod now."""
+        node = self._cluster.nodes.get(name)
+        if node is None:  # Nothing contradicts its daemon.
+            return True
+        if self.mismatch(node) or not self.accepts_neighbours(node):
+            return False
+        # The daemon has found the request's resources. Those that the Node lacks belong to DRA drivers.
+        if any(one in node.allocatable or one not in self.request for one in self.lacking(name)):
+            return False
+        return self.aligned == self.request or alignment.has_room(name, self.aligned, without=())
+
+    def mismatch(self, node: ClusterNode) -> str:
+        """Return why no eviction makes the node suitable, as the end of a sentence about it; or nothing."""
+        if not node.is_in_service:
+            return "is cordoned, not ready or under pressure"
+        if self.pod and not self.pod.constraints.selects(node):
+            return f"does not match the node selector or affinity of {self.pod}"
+        if self.pod and not self.pod.constraints.tolerates(node.taints):
+            return f"has a taint that {self.pod} does not tolerate"
+        # An eviction lifts only a limit of the node itself, because the replacement may stay in the zone.
+        if not all(limit.on(node) for limit in self._limits if limit.topology_key != _HOSTNAME):
+            return NEIGHBOURS
+        return ""
+
+    def lacking(self, node: str, evicted: Collection[ClusterPod] = ()) -> list[ResourceName]:
+        """Return the resources that the scheduler would still miss after these evictions."""
+        free = self._cluster.free[node].copy()
+        for pod in evicted:
+            free.update(pod.requests.total)
+        return [name for name, amount in self._sums.items() if free[name] < amount]
+
+    def accepts_neighbours(self, node: ClusterNode, evicted: Collection[ClusterPod] = ()) -> bool:
+        """Return whether pod affinities, anti-affinities and spread constraints allow the node."""
+        limits = self._limits_without(evicted) if evicted else self._limits
+        return all(limit.on(node) for limit in limits)
+
+    def _limits_without(self, evicted: Collection[ClusterPod]) -> list[DomainLimit]:
+        if self.pod is None:
+            return []
+        return [
+            *domain_limits(self._cluster, self.pod, evicted=evicted),
+            *affinity_limits(self._cluster, self.pod, evicted=evicted),
+        ]
+
+
+def _as_sums(request: Amounts) -> Amounts:
+    return {name: amount * (1000 if name == CPU else 1) for name, amount in request.items()}
