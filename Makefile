@@ -151,6 +151,7 @@ check: $(STAMP)
 	proto/generate.sh --check
 	$(BIN)/python -m charts.version --check
 	$(BIN)/python -m charts.vendors --check
+	$(BIN)/python -m charts.kubectl_plugin --check
 	$(BIN)/python -m charts.schema --check
 	$(BIN)/python -m charts.readme --check
 	$(BIN)/python -m charts.dashboard --check
@@ -171,10 +172,12 @@ study: $(STAMP)
 proto: $(STAMP)
 	proto/generate.sh
 
-# The copies of the version and of the table of vendors, and the chart's schema, README and dashboard.
+# The copies of the version and of the table of vendors, the kubectl plugin's executable, and the chart's schema,
+# README and dashboard.
 schema: $(STAMP)
 	$(BIN)/python -m charts.version
 	$(BIN)/python -m charts.vendors
+	$(BIN)/python -m charts.kubectl_plugin
 	$(BIN)/python -m charts.schema
 	$(BIN)/python -m charts.readme
 	$(BIN)/python -m charts.dashboard

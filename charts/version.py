@@ -15,7 +15,7 @@ _IMAGE = r"registry\.example\.com/numaplace:"
 _PREFIXES = {
     "plugin/numaplace/__init__.py": r'^__version__ = "',
     "charts/numaplace/Chart.yaml": r"^(?:version|appVersion): ",
-    "kubectl-plugin/kubectl-numaplace": r"^VERSION=",
+    "kubectl-plugin/kubectl_numaplace/__init__.py": r'^__version__ = "',
     "Dockerfile": rf"^ARG VERSION=|{_IMAGE}",
     "README.md": _IMAGE,
     "docs/examples/daemonset.yaml": _IMAGE,

@@ -29,7 +29,8 @@ spec:
 
 $("$here/kubectl-numaplace" --help | sed -n '/^Usage/,/^Examples/{/^Usage/d; /^Examples/!p}' | sed '/^$/d; s/^/    /')
   caveats: |
-    This plugin needs the numaplace DaemonSet, and permission to exec in its pods:
+    This plugin needs Python 3.9 or newer as python3, the numaplace DaemonSet,
+    and permission to exec in its pods:
     $source/blob/v$version/docs/install.md
   platforms:
     - selector:

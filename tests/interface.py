@@ -76,10 +76,13 @@ def _values(node, schema, path):
 
 
 def _kubectl_plugin(script):
-    """Yield the commands of the usage, and the options of the script's ``case`` patterns."""
+    """Yield the commands of the usage, and the options that the plugin's parser names."""
     usage = subprocess.run([script, "--help"], capture_output=True, text=True, check=True).stdout
     commands = re.findall(r"^  ([a-z]+)(?: \w+)?  ", usage, re.MULTILINE)
-    patterns = re.findall(r"^ +(-[-\w |]+?)(?:\)|\\$)", script.read_text(), re.MULTILINE)
+    if (parser := script.with_name("kubectl_numaplace") / "arguments.py").exists():
+        patterns = re.findall(r'"(-[-\w]+)"', parser.read_text())
+    else:  # Up to 0.7.0, the plugin is a shell script.
+        patterns = re.findall(r"^ +(-[-\w |]+?)(?:\)|\\$)", script.read_text(), re.MULTILINE)
     options = re.findall(r"--?[a-zA-Z][\w-]*", " ".join(patterns))
     return (f"kubectl numaplace {word}" for word in (*commands, *options))
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 from chart_tools import CASES, CHART, ROOT, VALUES, Rendered, helm, load, render, template
+from kubectl_numaplace.vendors import POD_LABELS
 from numaplace.config.values import VENDORS
 from numaplace.core.model.vendors import KNOWN_PLUGINS
 
@@ -103,12 +103,9 @@ def test_a_goal_attaches_and_redirects_nothing(values, attach, tmp_path):
 
 
 def test_restart_plugins_selects_the_pods_that_the_chart_redirects(tmp_path):
-    script = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
-    function = script[script.index("selectors_of() {") :].partition("\n}\n")[0]
     for vendor in ALL_VENDORS["relay"]["vendors"]:
-        printed = subprocess.check_output(["sh", "-c", f"{function}\n}}\nselectors_of {vendor}"], text=True)
         selectors = {
-            (key, value or "Exists") for key, _, value in (one.partition("=") for one in printed.split())
+            (key, value or "Exists") for key, _, value in (one.partition("=") for one in POD_LABELS[vendor])
         }
         assert selectors == selected_pods(render(IMAGE | {"relay": {"vendors": [vendor]}}, tmp_path))
 

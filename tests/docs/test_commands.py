@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 from doc_commands import LANGUAGES, blocks, commands, excerpts, shows
+from kubectl_numaplace import usage
 from numaplace.cli.console import Console
 from numaplace.cli.main import COMMANDS, main
 from yaml_text import read_yaml
@@ -49,9 +50,8 @@ def test_the_table_has_each_command_once_and_none_that_nobody_shows() -> None:
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 def test_words_of_the_text_that_are_commands_exist(document: Path) -> None:
     text = document.read_text()
-    plugin = (ROOT / "kubectl-plugin/kubectl-numaplace").read_text()
     for before, word in re.findall(r"`(kubectl )?numaplace ([a-z][a-z-]*)", text):
-        assert re.search(rf"^  {word}\b", plugin, re.MULTILINE) if before else word in COMMANDS, word
+        assert word in (usage.COMMANDS if before else COMMANDS), word
 
 
 def by_test(value: str) -> None:

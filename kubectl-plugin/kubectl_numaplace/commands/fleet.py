@@ -1,0 +1,122 @@
+"""The commands about all nodes: ``nodes``, ``fit``, ``report`` and ``assess``.
+
+One daemon gets the addresses of the others, reads their state, and computes the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from kubectl_numaplace.arguments import seconds_of
+from kubectl_numaplace.commands.node import ask_each, attempt, query_of
+from kubectl_numaplace.console import Result
+from kubectl_numaplace.decisions.daemons import candidates
+from kubectl_numaplace.lines import drain, peers, room
+from kubectl_numaplace.records.daemons import Daemon
+from kubectl_numaplace.records.fields import value_of
+from kubectl_numaplace.session import Session
+
+_NO_PEERS = 3
+"""numaplace's exit code if it cannot read the other daemons, as behind a NetworkPolicy."""
+_SECONDS_PER_NODE = 1
+_SECONDS_PER_MEGABYTE = 10
+_DEFAULT_REPLAY_SECONDS = 60
+_REJECTS_LISTING = "allowed is a node's name"
+"""The message of daemons before 0.2.0, which accept nothing after the addresses."""
+
+
+def nodes(session: Session) -> int:
+    daemons = daemons_to_read(session)
+    result = attempt(lambda: ask_fleet(session, daemons, ["nodes"]))
+    session.console.show(result)
+    if result.code and session.arguments.passed in ([], ["-o", "table"]):
+        _print_pods(session)
+        return 0
+    return result.code
+
+
+def report(session: Session) -> int:
+    return session.console.show(ask_fleet(session, daemons_to_read(session), ["report"]))
+
+
+def fit(session: Session) -> int:
+    daemons, words = daemons_to_read(session), ["fit", session.arguments.operand]
+    # A watch would list all pods every few seconds.
+    listing = _drain_listing(session) if session.arguments.watch_seconds is None else []
+    result = ask_fleet(session, daemons, words, appendix=listing)
+    if _REJECTS_LISTING in result.err:
+        result = ask_fleet(session, daemons, words)
+    return session.console.show(result)
+
+
+def assess(session: Session) -> int:
+    daemons, cluster = daemons_to_read(session), session.cluster
+    # Chart values apply to all daemons, so those of unnamed nodes are listed too, with unknown room.
+    by_node = room.lines_by_node(
+        cluster.daemons(), session.optional(cluster.nodes) or (), session.optional(cluster.survey)
+    )
+    listing = [line for lines in by_node.values() for line in lines]
+    session.report_unread()
+    seconds = seconds_of(value_of("--timeout", session.arguments.passed)) or _DEFAULT_REPLAY_SECONDS
+    return session.console.show(
+        ask_fleet(session, daemons, ["assess"], appendix=listing, replay_seconds=seconds)
+    )
+
+
+def daemons_to_read(session: Session) -> list[Daemon]:
+    return [session.daemon_on(node) for node in session.arguments.nodes or session.daemons]
+
+
+def ask_fleet(
+    session: Session,
+    daemons: Sequence[Daemon],
+    words: Sequence[str],
+    *,
+    appendix: Sequence[str] = (),
+    replay_seconds: float = 0,
+) -> Result:
+    """Run a command about these daemons in one pod. The messages of a replay are shown as they arrive."""
+    command = [*words, *session.arguments.passed, "--daemons", "-"]
+    rest = [peers.SEPARATOR, *appendix] if appendix else []
+    megabytes = sum(map(len, rest)) / 1e6
+    seconds = replay_seconds + _SECONDS_PER_NODE * len(daemons) + _SECONDS_PER_MEGABYTE * megabytes
+    run = partial(session.remote.run_on_any, extra_seconds=seconds, live=replay_seconds > 0)
+
+    # The other daemons have had the most time to recognise the oldest one as their peer.
+    ready = sorted(
+        (one for one in session.daemons.values() if one.container_is_ready), key=lambda one: one.created
+    )
+    addresses = map(peers.address_line, daemons)
+    asked, result = run(candidates(ready, session.arguments.nodes), *command, stdin=[*addresses, *rest])
+    if result.code != _NO_PEERS:
+        return result
+
+    if replay_seconds:
+        session.console.warn("reading each daemon through kubectl exec instead")
+    results = ask_each(session, [daemon.node for daemon in daemons], query_of(session, "state"))
+    states = [peers.state_line(node, state) for node, state in results]
+    _, result = run([asked], *command, stdin=[*states, *rest])
+    return result
+
+
+def _drain_listing(session: Session) -> list[str]:
+    listing = [drain.option_line(one) for one in session.arguments.connection.without_credentials()]
+    kinds = {"nodes": drain.node_line, "poddisruptionbudgets": drain.budget_line, "pods": drain.pod_line}
+    for plural, line_of in kinds.items():
+        lines = session.optional(partial(session.cluster.listed, plural, line_of))
+        listing += [drain.unread_line(plural)] if lines is None else lines
+    session.report_unread()
+    return listing
+
+
+def _print_pods(session: Session) -> None:
+    """List the daemons' pods, which needs neither a ready daemon nor the permission to exec."""
+    session.console.warn("the daemons could not be read; these are their pods")
+    row = "{:32} {:32} {:12} {}".format
+    session.console.say(row("NODE", "POD", "PHASE", "READY"))
+    named = session.arguments.nodes
+    for pod in sorted(session.cluster.daemons(), key=lambda one: (one.node, one.name)):
+        if not named or pod.node in named:
+            phase = f"deleting/{pod.phase}" if pod.is_terminating else pod.phase
+            session.console.say(row(pod.node or "-", pod.name, phase, "true" if pod.is_ready else "false"))

@@ -1,0 +1,121 @@
+"""Runs ``numaplace doctor`` in daemons' pods, with the lines of ``numaplace.doctor.cluster_objects``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from kubectl_numaplace.console import Result, message
+from kubectl_numaplace.decisions import plugins
+from kubectl_numaplace.decisions.leftovers import Use
+from kubectl_numaplace.errors import ReadError
+from kubectl_numaplace.lines import room
+from kubectl_numaplace.records.daemons import Daemon
+from kubectl_numaplace.remote import config_option
+from kubectl_numaplace.session import Session
+
+_PROBE_POD = "numaplace-gate-probe"
+_MAX_WAITING = 5
+_OLDER_DAEMON = (
+    "the daemon of node {node} is older than this plugin, so the binding gate, the admission policies and "
+    "this node's fit labels were not checked. Upgrade the daemon, or use the plugin of its version."
+)
+
+
+class Examination:
+    """Lists the cluster's objects once, for any number of nodes."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        cluster, optional = session.cluster, session.optional
+        self.objects = [*_plugins_and_labels(session), *_policies(session), *_webhooks(session)]
+        self._has_gate = any(one.has_gate for one in optional(cluster.validating_webhooks) or ())
+        self._strategies = room.strategy_lines(optional(cluster.daemon_sets) or ())
+        self._room = room.lines_by_node(
+            cluster.daemons(), optional(cluster.nodes) or (), optional(cluster.survey)
+        )
+        self.is_judged = False
+        """Whether any daemon has reported on the objects."""
+
+    def of(self, daemon: Daemon, *options: str) -> Result:
+        lines = [f"node {daemon.node}", *self.objects, *self._strategies, *self._room.get(daemon.node, ())]
+        if self._has_gate:
+            lines.append(f"probe {self._probe_gate(daemon.node)}")
+        words = ["doctor", *config_option(daemon), *options]
+        result = self._session.remote.run(daemon, *words, "--cluster-objects", stdin=lines)
+        if "unrecognized arguments: --cluster-objects" in result.err:
+            result = self._session.remote.run(daemon, *words)
+            return replace(result, err=message(_OLDER_DAEMON.format(node=daemon.node)) + result.err)
+        if result.out:
+            self.is_judged = True
+        return result
+
+    def _probe_gate(self, node: str) -> str:
+        """Return the response to a dry-run binding to the node, which the gate denies with its state."""
+        binding = {
+            "apiVersion": "v1",
+            "kind": "Binding",
+            "metadata": {"name": _PROBE_POD},
+            "target": {"name": node},
+        }
+        path = f"/api/v1/namespaces/default/pods/{_PROBE_POD}/binding?dryRun=All"
+        result = self._session.kubectl.post(path, binding)
+        return (result.err or result.out).strip().rpartition("\n")[2]
+
+
+def _plugins_and_labels(session: Session) -> Iterator[str]:
+    survey, nodes = session.optional(session.cluster.survey), session.optional(session.cluster.nodes)
+    if survey is None:
+        yield "unread pods"
+    else:
+        yield from (f"stranded {plugin}" for plugin in plugins.stranded(survey))
+        yield from (f"lost {plugin}" for plugin in plugins.not_handed_back(survey, nodes or ()).certain)
+        yield from (f"daemon {node}" for node in sorted(survey.nodes_with_daemon()))
+    if nodes is None:
+        yield "unread nodes"
+    else:
+        yield from (f"labelled {node.name}" for node in nodes if node.fit_labels)
+
+
+def _policies(session: Session) -> Iterator[str]:
+    cluster = session.cluster
+    for kind, read in (("mutating", cluster.mutating_policies), ("validating", cluster.validating_policies)):
+        try:
+            policies = read()
+        except ReadError as error:
+            session.note_unread(error)
+            yield f"unread {kind}"
+            continue
+        if policies is None:
+            yield f"unserved {kind}"
+        else:
+            yield from (f"policy {one.kind}.admissionregistration.k8s.io/{one.name}" for one in policies)
+    redirections = session.optional(cluster.redirections)
+    if redirections is None:
+        yield "unread configmaps"  # Released daemons know the listing by this name.
+    else:
+        yield from (f"unused {name}" for name, use in redirections.items() if use is Use.UNUSED)
+
+
+def _webhooks(session: Session) -> Iterator[str]:
+    validating = session.optional(session.cluster.validating_webhooks)
+    if validating is None:
+        yield "unread webhooks"
+    elif gates := [one.name for one in validating if one.has_gate]:
+        yield from (f"webhook {name}" for name in gates)
+    else:
+        yield from (f"waits {name}" for name in _labelled_to_wait(session)[:_MAX_WAITING])
+    mutating = session.optional(session.cluster.mutating_webhooks)
+    if mutating is None:
+        yield "unread mutating-webhooks"
+    else:
+        yield from (f"affinity-webhook {one.name}" for one in mutating if one.adds_affinity)
+
+
+def _labelled_to_wait(session: Session) -> list[str]:
+    names = [
+        f"namespace/{name}" for name in session.optional(session.cluster.namespaces_labelled_to_wait) or ()
+    ]
+    if survey := session.optional(session.cluster.survey):
+        names += [f"pod/{name}" for name in survey.labelled_to_wait]
+    return names

@@ -1,0 +1,53 @@
+"""Whether nodes that are down have stalled the rollout of a DaemonSet.
+
+Without ``maxSurge``, the DaemonSet controller (``rollingUpdate``) stops a ready pod only while fewer than
+``maxUnavailable`` nodes lack one. A dead node always lacks one. With the default of 1, a single dead node
+therefore keeps every old daemon running. A rollout with ``maxSurge`` passes such a node.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from kubectl_numaplace.records.daemons import Daemon, DaemonSet
+
+
+class Stall(NamedTuple):
+    """``outdated_nodes`` are up, and keep a daemon of an earlier template."""
+
+    daemon_set: DaemonSet
+    down_nodes: list[str]
+    outdated_nodes: list[str]
+    has_unready_update: bool
+    """A new pod is not Ready on a node that is up, so the new template may be broken."""
+
+
+def can_stall(daemon_set: DaemonSet) -> bool:
+    surges = _pod_count(daemon_set.max_surge, daemon_set) > 0
+    return daemon_set.is_rolling_out and daemon_set.strategy == "RollingUpdate" and not surges
+
+
+def find_stall(daemon_set: DaemonSet, daemons: Iterable[Daemon], down_nodes: Collection[str]) -> Stall | None:
+    """Judge a DaemonSet that ``can_stall``."""
+    pods = [
+        one for one in daemons if (one.namespace, one.daemon_set) == (daemon_set.namespace, daemon_set.name)
+    ]
+    down = {pod.intended_node for pod in pods if pod.intended_node in down_nodes}
+    if len(down) < max(1, _pod_count(daemon_set.max_unavailable, daemon_set)):
+        return None
+    new = [pod for pod in pods if pod.generation == daemon_set.generation]
+    old = {pod.node for pod in pods if pod.is_running and pod.generation != daemon_set.generation} - down
+    # After a rollback, pods of an earlier generation can have the current template. Only the status shows it.
+    current_again = max(0, daemon_set.updated_pods - len(new))
+    if len(old) <= current_again:
+        return None
+    has_unready_update = any(not pod.is_ready and pod.intended_node not in down for pod in new)
+    return Stall(daemon_set, sorted(down), sorted(old), has_unready_update)
+
+
+def _pod_count(limit: str, daemon_set: DaemonSet) -> int:
+    if limit.endswith("%"):
+        return math.ceil(int(limit[:-1]) * daemon_set.desired_pods / 100)
+    return int(limit)

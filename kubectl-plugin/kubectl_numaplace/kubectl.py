@@ -1,0 +1,220 @@
+"""Runs kubectl, which keeps all authentication. No other module starts a process."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from functools import cached_property
+from typing import IO, TypeVar
+from urllib.parse import urlencode, urlsplit
+
+from kubectl_numaplace.arguments import Connection
+from kubectl_numaplace.console import Console, Result
+from kubectl_numaplace.errors import CommandError
+from kubectl_numaplace.records.fields import Json, field
+
+PAGE_SIZE = 500
+PROCESSES_AT_ONCE = 8
+_POLL_SECONDS = 0.5
+_FINAL_MESSAGE = re.compile(
+    rb"^(error: |Error from server|Unable to connect|The connection to|command terminated)", re.MULTILINE
+)
+
+_Item = TypeVar("_Item")
+_Value = TypeVar("_Value")
+
+
+class RequestError(Exception):
+    """kubectl has failed. The text is its message."""
+
+
+class Kubectl:
+    """The program of the variable ``KUBECTL``, with the user's connection options. Threads can share it."""
+
+    def __init__(self, connection: Connection, env: Mapping[str, str], console: Console) -> None:
+        self._connection = connection
+        self._command = [env.get("KUBECTL") or "kubectl", *connection.options]
+        self._env = {**env, "KUBECONFIG": connection.kubeconfig} if connection.kubeconfig else env
+        self._console = console
+        self._lock = threading.Lock()
+        self._children: set[subprocess.Popen[bytes]] = set()
+        self._is_closed = False
+
+    def items(self, path: str, *, labels: str = "", fields: str = "") -> Iterator[Json]:
+        """Yield the objects of a collection such as ``/api/v1/pods``. Any page can raise ``RequestError``.
+
+        ``kubectl get pods`` decodes and holds the whole list, which takes 1 GiB for 5,000 pods. With
+        ``--raw``, it only copies one page.
+        """
+        query = {"labelSelector": labels, "fieldSelector": fields, "limit": str(PAGE_SIZE)}
+        while True:
+            given = {key: value for key, value in query.items() if value}
+            page = self.get("--raw", f"{self._path_prefix}{path}?{urlencode(given)}")
+            yield from page.pop("items") or ()
+            query["continue"] = field(page, "metadata.continue", "")
+            if not query["continue"]:
+                return
+
+    def get(self, *arguments: str) -> Json:
+        """Return the JSON that ``kubectl get`` prints, or raise ``RequestError``."""
+        result = self.run("get", *arguments, live=True)
+        if result.code:
+            raise RequestError(result.err.strip() or f"kubectl exited with code {result.code}")
+        document: Json = json.loads(result.out)
+        return document
+
+    def post(self, path: str, body: Json) -> Result:
+        return self.run(
+            "create", "--raw", self._path_prefix + path, "--filename", "-", stdin=[json.dumps(body)]
+        )
+
+    def may(self, verb: str, subresource: str, *, namespace: str) -> bool:
+        """Return whether the user may use a subresource of pods; also true if the API server does not say."""
+        request = (verb, "pods", "--subresource", subresource, "--namespace", namespace)
+        return self.run("auth", "can-i", *request).out.split()[:1] != ["no"]
+
+    @cached_property
+    def _path_prefix(self) -> str:
+        """The path in the server's URL, by which proxies such as Rancher select the cluster.
+
+        ``--raw`` replaces that path (client-go's ``Request.RequestURI``), and would reach another cluster.
+        """
+        server = self._connection.value_of("--server")
+        if not server:
+            if cluster := self._connection.value_of("--cluster"):
+                view = [f"--output=jsonpath={{.clusters[?(@.name=={json.dumps(cluster)})].cluster.server}}"]
+            else:
+                view = ["--minify", "--output=jsonpath={.clusters[0].cluster.server}"]
+            server = self.run("config", "view", *view).out.strip()
+        return urlsplit(server).path.rstrip("/") if "://" in server else ""
+
+    def run(
+        self,
+        *arguments: str,
+        stdin: Sequence[str] | None = None,
+        limit_seconds: float | None = None,
+        live: bool = False,
+    ) -> Result:
+        """Run kubectl with the lines ``stdin``. Raise ``TimeoutError`` after the limit.
+
+        With ``live``, messages such as a login prompt are shown at once, and the result has only kubectl's
+        final error.
+        """
+        command = [*self._command, *arguments]
+        with self._started(command, stdin=stdin, detached=limit_seconds is not None) as child:
+            return self._result_of(child, limit_seconds=limit_seconds, live=live)
+
+    def stream(self, *arguments: str) -> int:
+        """Run kubectl with this process's output, for as long as it takes."""
+        with self._started([*self._command, *arguments], output=None) as child:
+            return child.wait()
+
+    def run_locally(self, program: str, *arguments: str, stdin: Sequence[str]) -> Result | None:
+        """Run another program than kubectl; ``None`` if it is not installed."""
+        if not shutil.which(program, path=self._env.get("PATH")):
+            return None
+        with self._started([program, *arguments], stdin=stdin) as child:
+            return self._result_of(child, limit_seconds=None, live=False)
+
+    def close(self) -> None:
+        """Kill the processes of all threads, and start no more."""
+        with self._lock:
+            self._is_closed = True
+            for child in self._children:
+                _kill(child)
+
+    @contextmanager
+    def _started(
+        self,
+        command: Sequence[str],
+        *,
+        stdin: Sequence[str] | None = None,
+        output: int | None = subprocess.PIPE,
+        detached: bool = False,
+    ) -> Iterator[subprocess.Popen[bytes]]:
+        """Start a process that does not outlive the block.
+
+        A ``detached`` process leads a process group, so the children of a wrapper script are killed with it.
+        The other processes keep the terminal, on which kubectl may ask for a password.
+        """
+        with ExitStack() as stack:
+            source: IO[bytes] | int | None = subprocess.DEVNULL if detached else None
+            if stdin is not None:
+                # Unlike a pipe, a file does not block if the process never reads it.
+                source = stack.enter_context(tempfile.TemporaryFile())
+                source.writelines(f"{line}\n".encode(errors="surrogateescape") for line in stdin)
+                source.seek(0)
+            with self._lock:
+                if self._is_closed:
+                    raise CommandError("interrupted")
+                try:
+                    child = subprocess.Popen(  # noqa: S603 - the user's own kubectl, without a shell
+                        command,
+                        stdin=source,
+                        stdout=output,
+                        stderr=output,
+                        env=self._env,
+                        start_new_session=detached,
+                    )
+                except FileNotFoundError:
+                    raise CommandError(f"{command[0]} not found in PATH") from None
+                self._children.add(stack.enter_context(child))
+            try:
+                yield child
+            finally:
+                with self._lock:
+                    _kill(child)
+                    self._children.remove(child)
+
+    def _result_of(
+        self, child: subprocess.Popen[bytes], *, limit_seconds: float | None, live: bool
+    ) -> Result:
+        started, shown_bytes = time.monotonic(), 0
+        while not self._is_closed:
+            try:
+                out, err = child.communicate(timeout=_POLL_SECONDS)
+            except subprocess.TimeoutExpired as running:
+                out, err = None, running.stderr or b""
+            if live:
+                messages = _FINAL_MESSAGE.split(err)[0][shown_bytes:]
+                self._console.pass_on(_text(messages))
+                shown_bytes += len(messages)
+            if out is not None:
+                # Shells report a signal in this way.
+                code = child.returncode if child.returncode >= 0 else 128 - child.returncode
+                return Result(code, _text(out), _text(err[shown_bytes:]))
+            if limit_seconds is not None and time.monotonic() - started > limit_seconds:
+                raise TimeoutError
+        raise CommandError("interrupted")
+
+
+def in_parallel(function: Callable[[_Item], _Value], items: Iterable[_Item]) -> Iterator[_Value]:
+    """Yield the results of a function that runs kubectl, in order. A slow item occupies only one thread."""
+    pool = ThreadPoolExecutor(PROCESSES_AT_ONCE)
+    try:
+        yield from pool.map(function, items)
+    finally:
+        # After Ctrl-C, ``Kubectl.close`` ends the calls that have started.
+        pool.shutdown(wait=False, cancel_futures=True)
+
+
+def _kill(child: subprocess.Popen[bytes]) -> None:
+    if child.returncode is None:
+        with suppress(OSError):  # Only a detached process has a group of its own.
+            os.killpg(child.pid, signal.SIGKILL)
+        child.kill()
+        child.wait()
+
+
+def _text(data: bytes) -> str:
+    return data.decode(errors="replace")

@@ -1,0 +1,24 @@
+"""The lines of ``--daemons -``: a node, and its daemon's URL, its state, or ``!`` and a problem."""
+
+from kubectl_numaplace.console import Result
+from kubectl_numaplace.records.daemons import Daemon
+
+SEPARATOR = "---"
+"""Ends the daemons. A manifest or a listing follows."""
+
+
+def address_line(daemon: Daemon) -> str:
+    if not daemon.is_running:
+        return f"{daemon.node} ! {daemon.state}"
+    if not daemon.port:
+        return f"{daemon.node} ! its daemon has no HTTP port (http.address)"
+    host = f"[{daemon.address}]" if ":" in daemon.address else daemon.address
+    return f"{daemon.node} http://{host}:{daemon.port}"
+
+
+def state_line(node: str, state: Result) -> str:
+    """Take the result of ``numaplace state``."""
+    if state.out.startswith("{"):
+        return f"{node} {state.out.strip()}"
+    problem = state.err.partition("\n")[0].removeprefix("kubectl numaplace: ")
+    return f"{node} ! {problem or 'its daemon has printed no state'}"

@@ -1,0 +1,164 @@
+"""kubectl and its cluster, for the kubectl plugin in this process. The messages are those of kubectl 1.34."""
+
+import io
+import json
+import re
+from collections import defaultdict
+from typing import NamedTuple
+from unittest.mock import patch
+from urllib.parse import parse_qsl, urlsplit
+
+from kubectl_numaplace import main
+from kubectl_numaplace.commands import maintenance
+from kubectl_numaplace.console import Console, Result
+from kubectl_numaplace.kubectl import Kubectl
+
+FORBIDDEN = 'Error from server (Forbidden): User "asker" cannot use this resource'
+EXPIRED = "Error from server (Expired): The provided continue parameter is too old"
+NO_SUCH_KIND = 'error: the server doesn\'t have a resource type "mutatingadmissionpolicies"'
+NO_ROUTE = "error: Internal error occurred: error sending request: dial tcp: connect: no route to host"
+PAGE_SIZE = 3
+"""An API server may return fewer objects than the limit."""
+
+
+class Exec(NamedTuple):
+    node: str
+    pod: str
+    words: list
+    stdin: list
+
+    @property
+    def appendix(self):
+        return self.stdin[self.stdin.index("---") + 1 :]
+
+
+def matches(item, *, labels="", fields=""):
+    """Evaluate selectors with the operators ``=`` and ``!=``, and bare keys."""
+
+    def field(path):
+        section, key = path.split(".")
+        return item.get(section, {}).get(key, "")
+
+    for selector, value_of in ((labels, item["metadata"].get("labels", {}).get), (fields, field)):
+        for term in filter(None, selector.split(",")):
+            key, operator, wanted = re.fullmatch(r"([^!=]+)(!=|=|)(.*)", term).groups()
+            value = value_of(key)
+            if not {"=": value == wanted, "!=": value != wanted, "": value is not None}[operator]:
+                return False
+    return True
+
+
+class FakeCluster:
+    def __init__(self, *objects):
+        self.objects = defaultdict(list)
+        self.add(*objects)
+        self.errors = {}
+        """kubectl's message by request, such as "list pods", "list all pods", "continue pods" or "exec"."""
+        self.unreachable, self.hanging = set(), set()
+        self.respond = lambda call: Result(0, "fine\n")
+        self.recreates_pods = False
+        self.execs, self.logs, self.bindings, self.deleted, self.downloaded = [], [], [], [], []
+        self.waited_seconds = 0
+
+    def add(self, *objects):
+        for item in objects:
+            self.objects[re.sub("ys$", "ies", item["kind"].lower() + "s")].append(item)
+
+    def forbid(self, *requests):
+        self.errors |= dict.fromkeys(requests, FORBIDDEN)
+
+    def plugin(self, command, *more, env=None, terminal=False):
+        """Run ``kubectl numaplace``."""
+        console = self.console = Console(io.StringIO(), io.StringIO())
+        console.err.isatty = lambda: terminal
+        with patch.object(Kubectl, "run", self._run), patch.object(maintenance, "POLICY_DELAY_SECONDS", 0):
+            code = main.run([*command.split(), *more], env or {}, console)
+        return Result(code, console.out.getvalue(), console.err.getvalue())
+
+    def _run(self, *words, stdin=None, limit_seconds=None, live=False):
+        match words:
+            case ("config", "view", *_):
+                return Result(0, "https://cluster.example:6443")
+            case ("version",):
+                return Result(0, "Server Version: v1.34.3\n")
+            case ("auth", "can-i", _, "pods", "--subresource", subresource, *_):
+                return Result(1, "no\n") if subresource in self.errors else Result(0, "yes\n")
+            case ("get", "--raw", url):
+                return self._page(urlsplit(url))
+            case ("get", "pod", *_, "--", name) | ("get", "node", name, *_):
+                plural = f"{words[1]}s"
+                return self._error(f"get {plural}") or Result(0, json.dumps(self.named(plural, name)))
+            case ("get", plurals, *options, "--output", "json"):
+                kinds, labels = plurals.split(","), "".join(options[1:])
+                items = [one for kind in kinds for one in self.objects[kind] if matches(one, labels=labels)]
+                return self._error(f"list {kinds[0]}") or Result(0, json.dumps({"items": items}))
+            case ("get", *_, columns) if columns.startswith("--output=custom-columns="):
+                return Result(0, "NAME\n")
+            case ("create", "--raw", path, *_) if path.endswith("/binding?dryRun=All"):
+                self.bindings.append(json.loads(stdin[0]))
+                return Result(1, err="Warning: old\nError from server: denied: numaplace gate: ok\n")
+            case ("exec", "--namespace", namespace, name, *_):
+                pod = self.named("pods", name)
+                assert (pod["metadata"]["namespace"], "--stdin" in words) == (namespace, stdin is not None)
+                call = Exec(pod["spec"]["nodeName"], name, list(words[words.index("--") + 2 :]), stdin)
+                return self._error("exec") or self._exec(call, limit_seconds)
+            case ("logs", *options):
+                self.logs.append(options)
+                return self._error("log") or Result(0, "{}\n")
+            case ("delete", kind, *_):
+                return self._error(f"delete {kind}") or self._delete(kind, words[words.index("--") + 1 :])
+            case ("label", "nodes", *rest):
+                return self._error("patch nodes") or self._unlabel(rest)
+        raise AssertionError(f"unexpected: kubectl {words}")
+
+    def named(self, plural, name):
+        (found,) = (one for one in self.objects[plural] if one["metadata"]["name"] == name)
+        return found
+
+    def _error(self, *requests):
+        return next((Result(1, err=f"{self.errors[one]}\n") for one in requests if one in self.errors), None)
+
+    def _page(self, url):
+        namespace, plural = re.search(r"/v1(?:/namespaces/([^/]+))?/(\w+)$", url.path).groups()
+        query = dict(parse_qsl(url.query))
+        start = int(query.get("continue", 0))
+        if error := self._error(
+            f"list {plural}", not namespace and f"list all {plural}", start and f"continue {plural}"
+        ):
+            return error
+        items = [
+            one
+            for one in self.objects[plural]
+            if namespace in (None, one["metadata"].get("namespace"))
+            and matches(one, labels=query.get("labelSelector", ""), fields=query.get("fieldSelector", ""))
+        ]
+        end = start + PAGE_SIZE
+        self.downloaded.extend([one["metadata"]["name"] for one in items[start:end]])
+        metadata = {"continue": str(end)} if end < len(items) else {}
+        return Result(0, json.dumps({"metadata": metadata, "items": items[start:end]}))
+
+    def _exec(self, call, limit_seconds):
+        if call.node in self.hanging:
+            self.waited_seconds += limit_seconds
+            raise TimeoutError
+        if call.node in self.unreachable:
+            return Result(1, err=f"{NO_ROUTE}\n")
+        self.execs.append(call)
+        result = self.respond(call)
+        remark = f"command terminated with exit code {result.code}\n" if result.code else ""
+        return Result(result.code, result.out, result.err + remark)
+
+    def _delete(self, kind, names):
+        self.deleted += names
+        if kind == "pod" and not self.recreates_pods:
+            self.objects["pods"].remove(self.named("pods", *names))
+        return Result(0, "".join(f'{kind} "{name}" deleted\n' for name in names))
+
+    def _unlabel(self, words):
+        names = [word for word in words if not word.endswith("-")]
+        for name in names:
+            metadata = self.named("nodes", name)["metadata"]
+            metadata["labels"] = {
+                key: one for key, one in metadata["labels"].items() if f"{key}-" not in words
+            }
+        return Result(0, "".join(f"node/{name} unlabeled\n" for name in names))

@@ -1,0 +1,162 @@
+"""The plugin as users install it, with real child processes. The real kubectl: e2e/cluster."""
+
+import ast
+import hashlib
+import io
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+from api_objects import daemon
+from kubectl_numaplace import main, remote
+from kubectl_numaplace.console import Console
+from numaplace import __version__
+from yaml_text import read_yaml
+
+from charts.kubectl_plugin import FILE, PACKAGE, executable
+
+FOLDER = FILE.parent
+KUBECTL = """#!/bin/sh
+cd "$(dirname "$0")"
+echo "$KUBECONFIG|$*" >>calls
+case " $* " in
+*" config view "*) echo https://proxy.example/k8s/clusters/c-1/ ;;
+*" get "*) eval "${ON_GET-}"; cat pods ;;
+*) eval "${ON_EXEC-echo fine}" ;;
+esac
+"""
+HANG = "(echo started; sleep 600) >alive"
+"""A wrapper's child holds the pipe ``alive`` open for as long as it lives."""
+
+
+@pytest.fixture
+def env(tmp_path):
+    (tmp_path / "kubectl").write_text(KUBECTL)
+    (tmp_path / "kubectl").chmod(0o755)
+    (tmp_path / "pods").write_text(json.dumps({"items": [daemon("n1")]}))
+    os.mkfifo(tmp_path / "alive")
+    return {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+
+
+def run(env, *words):
+    console = Console(io.StringIO(), io.StringIO())
+    return main.run(words, env, console), console.err.getvalue()
+
+
+def started(env, *words):
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    # A shell's background jobs inherit an ignored SIGINT, but not a handled one.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        return subprocess.Popen([FILE, *words], env=env, text=True, **pipes)
+    finally:
+        signal.signal(signal.SIGINT, previous)
+
+
+def test_the_executable_is_current():
+    is_current = FILE.read_bytes() == executable()
+    assert is_current, "run make schema"
+
+
+def test_the_package_needs_only_python_3_9_and_no_checkout():
+    for source in PACKAGE.rglob("*.py"):
+        text = source.read_text()
+        nodes = list(ast.walk(ast.parse(text, feature_version=(3, 9))))
+        imported = [one.module for one in nodes if isinstance(one, ast.ImportFrom)]
+        imported += [alias.name for one in nodes if isinstance(one, ast.Import) for alias in one.names]
+        assert {name.partition(".")[0] for name in imported} <= {*sys.stdlib_module_names, PACKAGE.name}
+        assert ("subprocess" in imported) == (source.name == "kubectl.py")
+        assert [one for one in ("docs/", "charts/", "e2e/", ".md") if one in text] == []
+
+
+def test_a_copy_completes_node_names(env, tmp_path):
+    shutil.copy(FILE, tmp_path)
+    command = [FOLDER / "kubectl_complete-numaplace", "inspect", "n"]
+    assert subprocess.check_output(command, env=env, cwd=tmp_path, text=True) == "n1\n:4\n"
+
+
+def test_connection_options_reach_each_call(env, tmp_path):
+    given = ["--as-group", "a *", "--as-group=b", "-v6", "--insecure-skip-tls-verify", "--kubeconfig", "a:b"]
+    assert run(env, "inspect", *given) == (0, "")
+    expected = "a:b|--as-group=a * --as-group=b -v=6 --insecure-skip-tls-verify "
+    calls = (tmp_path / "calls").read_text().splitlines()
+    assert [call.removeprefix(expected).split()[0] for call in calls] == ["config", "get", "exec"]
+
+
+@pytest.mark.parametrize(
+    ("options", "prefix"),
+    [([], "/k8s/clusters/c-1"), (["-s", "https://a.example/b"], "/b"), (["-sa.example:443"], "")],
+)
+def test_a_listing_keeps_the_path_that_selects_the_cluster(env, tmp_path, options, prefix):
+    run(env, "inspect", *options)
+    assert f"get --raw {prefix}/api/v1/namespaces/numaplace/pods?" in (tmp_path / "calls").read_text()
+
+
+@pytest.mark.parametrize("response", ["", "<html>", "[]", "{}", '{"items": [{"met', '{"items": [1]}'])
+def test_a_malformed_response_is_not_an_empty_list(env, tmp_path, response):
+    (tmp_path / "pods").write_text(response)
+    code, said = run(env, "cleanup")
+    assert (code, "nothing was changed" in said, "not the expected JSON" in said) == (1, True, True)
+
+
+def test_no_kubectl(env):
+    assert run(env | {"KUBECTL": "nowhere"}, "inspect") == (
+        1,
+        "kubectl numaplace: nowhere not found in PATH\n",
+    )
+
+
+def test_kubectl_can_ask_for_a_password(env):
+    with started(env | {"ON_GET": "printf Password: >&2; read -r _"}, "logs", "--all-nodes", "-f") as plugin:
+        assert plugin.stderr.read(9) == "Password:"
+        assert plugin.communicate("x\n") == ("fine\n", "")
+
+
+def test_a_call_that_hangs_is_killed(env, monkeypatch):
+    monkeypatch.setattr(remote, "COMMAND_SECONDS", 0)
+    code, said = run(env | {"ON_EXEC": HANG}, "inspect")
+    assert (code, "node n1 did not respond" in said) == (1, True)
+
+
+@pytest.mark.parametrize(("number", "command"), [(signal.SIGINT, "inspect"), (signal.SIGTERM, "report")])
+def test_an_interruption_leaves_no_child(env, tmp_path, number, command):
+    with started(env | {"ON_EXEC": HANG}, command) as plugin, (tmp_path / "alive").open() as alive:
+        assert alive.readline() == "started\n"
+        plugin.send_signal(number)
+        assert (plugin.communicate(), plugin.returncode, alive.read()) == (("", ""), 130, "")
+
+
+def test_a_reader_that_exits_causes_no_message(env):
+    with started(env | {"ON_GET": "read -r _"}, "inspect") as plugin:
+        plugin.stdout.close()
+        plugin.stdin.close()
+        assert (plugin.stderr.read(), plugin.wait()) == ("", 141)
+
+
+def test_package_for_krew(tmp_path: Path) -> None:
+    """What krew does with it: fetch, compare the checksum, unpack, link the program."""
+    source = "https://git.example.com/team/numaplace"
+    for name in ("first", "again"):
+        subprocess.run([FOLDER / "package.sh", tmp_path / name, source], check=True, capture_output=True)
+    archive = tmp_path / "first/kubectl-numaplace.tar.gz"
+    assert archive.read_bytes() == (tmp_path / "again/kubectl-numaplace.tar.gz").read_bytes()
+    manifest = read_yaml((tmp_path / "first/numaplace.yaml").read_text())
+    (platform,) = manifest["spec"]["platforms"]
+    assert platform["sha256"] == hashlib.sha256(archive.read_bytes()).hexdigest()
+    assert manifest["spec"]["version"] == f"v{__version__}"
+    with tarfile.open(archive) as packed:
+        packed.extractall(tmp_path, filter="data")
+        assert {one["from"] for one in platform["files"]} == set(packed.getnames())
+    done = subprocess.run(
+        [str(tmp_path / platform["bin"]), "--help"], check=True, capture_output=True, text=True
+    )
+    assert "kubectl numaplace COMMAND" in done.stdout
+    assert platform["uri"] == f"{source}/releases/download/v{__version__}/{archive.name}"
+    for command in ("assess", "explain", "doctor", "version"):
+        assert f"\n  {command} " in manifest["spec"]["description"]

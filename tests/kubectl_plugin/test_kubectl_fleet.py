@@ -1,0 +1,238 @@
+"""The commands about all nodes. The daemon's own readers judge the listings."""
+
+import re
+
+import pytest
+from api_objects import (
+    SECRET,
+    TERMINATING,
+    changed,
+    container,
+    daemon,
+    item,
+    node,
+    pod,
+)
+from doubles.kubectl import EXPIRED, FakeCluster
+from kubectl_numaplace.console import Result
+from numaplace.cli.cluster_listing import PodLine, read_listing
+from numaplace.doctor.rollout import parse_rollouts
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+def test_one_daemon_gets_the_addresses_of_all():
+    without_port = daemon("n4")
+    del without_port["spec"]["containers"][0]["ports"]
+    ipv6 = changed(daemon("n2"), status={"podIP": "fd00::2"})
+    cluster = FakeCluster(
+        ipv6, daemon("n1"), daemon("n1", "new", generation=2), daemon("n3", state="pending"), without_port
+    )
+    assert cluster.plugin("nodes") == Result(0, "fine\n")
+    (call,) = cluster.execs
+    assert call.words == ["nodes", "--daemons", "-"]
+    assert call.stdin == [
+        "n1 http://10.1.0.1:9477",
+        "n2 http://[fd00::2]:9477",
+        "n3 ! pod np-n3: Pending",
+        "n4 ! its daemon has no HTTP port (http.address)",
+    ]
+
+
+@pytest.mark.parametrize("command", ["nodes", "report", "assess", "fit gpu=8", "version"])
+def test_a_live_daemon_answers_beside_dead_nodes(command):
+    """Kubernetes has only noticed the death of n1."""
+    cluster = FakeCluster(daemon("n1", state="dead"), *map(daemon, ["n2", "n3", "n4"]))
+    cluster.hanging, cluster.unreachable = {"n1", "n3"}, {"n2"}
+    done = cluster.plugin(command)
+    assert (done.code, cluster.execs[-1].node, cluster.waited_seconds) == (0, "n4", 15)
+    assert re.findall(r"node (n\d)", done.err) == ["n2", "n3"]
+
+
+def test_a_fleet_that_hangs_costs_a_bounded_time():
+    names = {f"n{number}" for number in range(40)}
+    cluster = FakeCluster(*map(daemon, names))
+    cluster.hanging = names
+    assert (cluster.plugin("report").code, cluster.waited_seconds) == (1, 75)
+
+
+@pytest.mark.parametrize(("code", "remark"), [(1, ""), (137, "command terminated with exit code 137\n")])
+def test_a_command_that_has_failed_is_not_repeated_on_other_nodes(code, remark):
+    cluster = FakeCluster(daemon("n1"), daemon("n2"))
+    cluster.respond = lambda _: Result(code)
+    assert (cluster.plugin("report"), len(cluster.execs)) == (Result(code, err=remark), 1)
+
+
+@pytest.mark.parametrize(("state", "forbidden"), [("ready", []), ("ready", ["exec"]), ("crashing", [])])
+def test_nodes_lists_the_pods_if_no_daemon_can_be_read(state, forbidden):
+    cluster = FakeCluster(daemon("n1", state=state))
+    cluster.respond = lambda _: Result(2, err="invalid choice: 'nodes'\n")
+    cluster.forbid(*forbidden)
+    done = cluster.plugin("nodes")
+    assert (done.code, done.out.split()[4:7]) == (0, ["n1", "np-n1", "Running"])
+    assert cluster.plugin("nodes -o json").code != 0
+
+
+def test_each_daemon_is_asked_if_they_cannot_read_each_other():
+    def respond(call):
+        if call.words[0] == "state":
+            return Result(0, '{"version":"1"}\n')
+        return Result(3, err="no other daemon\n") if "http" in call.stdin[0] else Result(0, "a table\n")
+
+    cluster = FakeCluster(daemon("n1"), daemon("n2"), node("n1"))
+    cluster.respond, cluster.unreachable = respond, {"n2"}
+    assert cluster.plugin("fit gpu=4") == Result(0, "a table\n")
+    first, _, last = cluster.execs
+    assert last.stdin[0] == 'n1 {"version":"1"}'
+    assert re.fullmatch("n2 ! .*no route to host", last.stdin[1])
+    assert last.appendix == first.appendix
+
+
+def test_fit_is_repeated_without_the_listing_for_the_oldest_daemon():
+    cluster = FakeCluster(daemon("n1"))
+    cluster.respond = lambda call: (
+        Result(2, err="allowed is a node's name") if "---" in call.stdin else Result(0)
+    )
+    assert cluster.plugin("fit gpu=8") == Result(0)
+
+
+def test_each_field_of_a_pod_reaches_its_column():
+    """All values differ, so two swapped columns fail."""
+    terms = [{"matchExpressions": [{"key": "model", "operator": "Exists"}]}]
+    spread = [{"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]
+    full = pod(
+        "full",
+        "n1",
+        labels={"app": "web"},
+        owner="ReplicaSet/a\tb\nc",
+        schedulerName="my\tscheduler",
+        containers=[
+            container(cpu="2") | {"ports": [{"hostPort": 80}, {"containerPort": 81}]},
+            container("b"),
+        ],
+        initContainers=[container("setup", cpu="1"), container("proxy") | {"restartPolicy": "Always"}],
+        resources={"requests": {"cpu": "3"}},
+        overhead={"cpu": "100m"},
+        nodeSelector={"pool": "a"},
+        tolerations=[{"operator": "Exists"}],
+        topologySpreadConstraints=spread,
+        affinity={
+            "nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}},
+            "podAntiAffinity": {REQUIRED: [{"topologyKey": "host"}]},
+            "podAffinity": {REQUIRED: [{"topologyKey": "rack"}]},
+        },
+        resourceClaims=[{"name": "claim"}],
+        volumes=[
+            {"name": "cache", "emptyDir": {}},
+            {"name": "scratch", "ephemeral": {}},
+            {"name": "data", "persistentVolumeClaim": {"claimName": "x"}},
+            {"name": "models", "hostPath": {"path": "/models"}},
+        ],
+    )
+    cluster = FakeCluster(daemon("n1"), node("n1"), changed(full, metadata=TERMINATING))
+    cluster.plugin("fit gpu=8")
+    lines = cluster.execs[0].appendix
+    assert PodLine(*lines[-1].split("\t")[1:]) == PodLine(
+        scheduler="other",
+        namespace="team",
+        name="full",
+        node="n1",
+        phase="Running",
+        deleted="2026-01-02T00:00:00Z",
+        ready="True",
+        owner=r'{"controller":true,"kind":"ReplicaSet","name":"a\tb\nc"}',
+        labels='{"app":"web"}',
+        resources='{"requests":{"cpu":"2"}} {}',
+        init_resources='{"requests":{"cpu":"1"}} {}',
+        init_names="setup proxy",
+        sidecar_names="proxy",
+        pod_requests='{"cpu":"3"}',
+        overhead='{"cpu":"100m"}',
+        node_selector='{"pool":"a"}',
+        node_terms='[{"matchExpressions":[{"key":"model","operator":"Exists"}]}]',
+        tolerations='[{"operator":"Exists"}]',
+        spread='[{"maxSkew":1,"topologyKey":"zone","whenUnsatisfiable":"DoNotSchedule"}]',
+        anti_affinity='[{"topologyKey":"host"}]',
+        pod_affinity='[{"topologyKey":"rack"}]',
+        host_ports="80",
+        claims="claim",
+        empty_dirs="cache",
+        ephemeral_volumes="scratch",
+        persistent_volumes="data",
+        host_paths="models",
+    )
+    assert read_listing(lines).cluster.free["n1"]["cpu"] == 16_000 - 250 - 3_100
+
+
+def test_fit_gets_nodes_budgets_pending_pods_and_the_context():
+    spec = {"taints": [{"key": "pool", "effect": "NoSchedule"}], "unschedulable": True}
+    budget = item(
+        "PodDisruptionBudget", "all", "team", spec={"selector": {}}, status={"disruptionsAllowed": 2}
+    )
+    cluster = FakeCluster(
+        daemon("n1"),
+        changed(node("n2", labels=["zone"]), spec=spec),
+        budget,
+        pod("waits", None, phase="Pending"),
+    )
+    cluster.plugin("fit gpu=8 n1 --kubeconfig file --context", "a b")
+    listing = read_listing(cluster.execs[0].appendix)
+    assert (listing.kubectl_options, listing.unread) == (("--context=a b", "--kubeconfig=file"), ())
+    read = listing.cluster.nodes["n2"]
+    assert (read.labels, [taint.key for taint in read.taints]) == (
+        {"zone": "1"},
+        ["pool", "node.kubernetes.io/unschedulable"],
+    )
+    assert [(one.selector, one.disruptions_allowed) for one in listing.cluster.budgets_in["team"]] == [
+        ((), 2)
+    ]
+    assert [one.name for one in listing.cluster.pending] == ["waits"]
+
+
+def busy_cluster():
+    names = ["n1", "n2"]
+    jobs = [
+        pod(f"job-{on}-{number}", on, containers=[container(cpu="1")]) for on in names for number in range(4)
+    ]
+    return FakeCluster(*map(daemon, names), *map(node, names), *jobs)
+
+
+@pytest.mark.parametrize("command", ["fit gpu=8", "assess", "doctor n1"])
+def test_an_expired_listing_is_named_and_no_part_of_it_is_used(command):
+    cluster = busy_cluster()
+    cluster.errors["continue pods"] = EXPIRED
+    done = cluster.plugin(command)
+    assert (done.out, done.err.count(EXPIRED)) == ("fine\n", 1)
+    lines = [line.split() for line in cluster.execs[-1].stdin]
+    assert not {"pod", "requests"} & {words[0] for words in lines}
+    assert command == "assess" or ["unread", "pods"] in lines
+
+
+@pytest.mark.parametrize(
+    ("command", "nodes"),
+    [
+        ("inspect n1", ""),
+        ("report", ""),
+        ("doctor n2", "n2"),
+        ("assess n2", "n2"),
+        ("support n2", "n2"),
+        ("assess", "n1 n2"),
+        ("doctor --all-nodes", "n1 n2"),
+        ("fit gpu=8", "n1 n2"),
+    ],
+)
+def test_only_the_pods_in_question_are_listed_and_their_secrets_stay_here(command, nodes):
+    cluster = busy_cluster()
+    done = cluster.plugin(command, f"--token={SECRET}")
+    jobs = [name for name in cluster.downloaded if name.startswith("job")]
+    assert (done.code, jobs) == (0, [f"job-{on}-{number}" for on in nodes.split() for number in range(4)])
+    assert SECRET not in f"{cluster.execs} {done}"
+
+
+@pytest.mark.parametrize(("named", "free"), [("", [11_750, 11_750]), ("n2", [None, 11_750])])
+def test_assess_knows_which_daemons_have_room(named, free):
+    cluster = busy_cluster()
+    cluster.plugin(f"assess {named} --strategy spread")
+    call = cluster.execs[-1]
+    assert call.words == ["assess", "--strategy", "spread", "--daemons", "-"]
+    assert [one.free and one.free["cpu"] for one in parse_rollouts(call.appendix, source="")] == free
