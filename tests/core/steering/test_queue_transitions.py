@@ -112,6 +112,21 @@ def test_without_a_state_only_a_strict_policy_denies(waiting):
     assert [one.denial for one in waiting.verdicts.values()] == [("reason", "cause"), None]
 
 
+def test_without_a_state_only_the_first_pod_goes_unplanned(waiting):
+    waiting.request(SECOND)
+    waiting.send(m.StateUnavailable(Refusal(Reason.STATE_UNKNOWN), {}))
+    assert list(waiting.verdicts) == ["first"]
+    both = {RUNNING.key, FIRST.key}
+    waiting.send(m.Listed(0.1, both, both, {FIRST.key: [0b01]}), now=0.1)
+    assert (waiting.queue.job, waiting.queue.find(SECOND).phase) == (ReadState(), Phase.WAITING)
+
+
+def test_without_a_state_a_denial_does_not_wait_for_the_first_pod(waiting):
+    waiting.request(SECOND)
+    waiting.send(m.StateUnavailable(Refusal(Reason.STATE_UNKNOWN), {SECOND.uid: ("reason", "cause")}))
+    assert [one.denial for one in waiting.verdicts.values()] == [None, ("reason", "cause")]
+
+
 def test_a_plan_is_discarded_if_a_pod_ended_while_it_was_made(waiting):
     waiting.read()
     waiting.send(m.Watched(ended=[RUNNING]))

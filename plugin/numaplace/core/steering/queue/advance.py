@@ -227,7 +227,9 @@ class _Change:
         for entry in self.queue.waiting:
             if denial := event.denials.get(entry.pod.uid):
                 self._deny(entry, Turn(), denial)
-            else:
+            elif not self.queue.expected:
+                # Only one pod, because its admission can make the state known. After a reboot, for example,
+                # the kubelet's checkpoint names the devices of rejected pods until the next allocation.
                 self._allow_unplanned(entry, event.why)
 
     def _planned(self, event: m.Planned) -> None:
