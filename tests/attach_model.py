@@ -3,6 +3,9 @@
 The kubelets follow ``connectClient``, ``runClient`` and ``PluginDisconnected`` of v1.34.3 and v1.37.2. They
 act at once, and a plugin registers as soon as it listens. e2e/test_attach_model.py replays histories on real
 kubelets with the real daemon, and compares the ends.
+
+The events concern the GPUs. The node can also have a *pool* of VFs, whose plugin comes and goes. The daemon
+is not told which plugin serves which resource: the product's own functions conclude that from the sockets.
 """
 
 from __future__ import annotations
@@ -10,14 +13,22 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cache
+from pathlib import Path
 from typing import NamedTuple
 
+from numaplace.adapters.kubelet.attach.inspector import suspected_plugins
+from numaplace.adapters.kubelet.attach_records import AttachRecord
+from numaplace.adapters.kubelet.plugin_sockets import socket_owners
 from numaplace.core import attaching
 from numaplace.core.attaching import Cause, Devices, Inspection, Phase, Plugin, Result
 
 advance = cache(attaching.advance)
 DEVICES = 8
 MAX_STEPS = 200
+GPU, POOL = "nvidia.com/gpu", "intel.com/sriov_vf"
+PLUGIN_SOCKET, SECOND_SOCKET, POOL_SOCKET = (
+    Path("device-plugins", name) for name in ("nvidia-gpu.sock", "shared-gpu.sock", "intel.com_sriov_vf.sock")
+)
 
 
 class Event(Enum):
@@ -35,6 +46,9 @@ class Event(Enum):
     KUBELET_RESTART = auto()
     DEVICES_FAIL = auto()
     UNWRITABLE = auto()
+    POOL_START = auto()
+    """A running daemon attaches to the pool's plugin at once."""
+    POOL_EXIT = auto()
 
 
 class End(NamedTuple):
@@ -119,6 +133,34 @@ class Record(NamedTuple):
     kubelet: Kubelet
     plugin: Server
     ids: frozenset
+    sockets: tuple
+
+
+class Evidence(NamedTuple):
+    """The listening sockets, the kubelet's checkpoint, and the resources for which numaplace listens."""
+
+    sockets: tuple
+    resources: tuple
+    gpus: frozenset
+    served: tuple
+
+
+@cache
+def inspection_finds_second_plugin(evidence, *, ids, sockets):
+    record = AttachRecord(GPU, PLUGIN_SOCKET.name, None, None, ids, frozenset(path.name for path in sockets))
+    devices = dict.fromkeys(evidence.resources, ()) | {GPU: evidence.gpus}
+    return bool(suspected_plugins(record, evidence.sockets, devices=devices, served=evidence.served))
+
+
+@cache
+def survey_finds_second_plugin(evidence):
+    owners = socket_owners(evidence.resources, evidence.sockets, named={})
+    return bool(owners.surplus(served=(), is_endpoint=lambda path: path in evidence.sockets))
+
+
+@cache
+def unknown_sockets(evidence):
+    return socket_owners(evidence.resources, evidence.sockets, named={}).unknown
 
 
 class Run:
@@ -186,7 +228,7 @@ class Run:
         rival_has_gone = self.yielded_to and not self.yielded_to.is_running
         if node.is_exiting or has_changed or rival_has_gone or self.client.is_closed:
             return Cause.LEAVE
-        if node.second.is_running and not self.yielded_to:
+        if unknown_sockets(node.evidence).difference(self.record.sockets) and not self.yielded_to:
             self.yielded_to = node.second
             return Cause.SECOND_PLUGIN
         is_bypassed = self.kubelet.endpoint is not self.client and not self.yielded_to
@@ -219,7 +261,9 @@ class Run:
             plugin=plugin if node.plugin.is_running else Plugin.GONE,
             is_steady=self.steady == node.plugin_socket,
             devices=found if devices else Devices.NONE,
-            has_second_plugin=node.second.is_running,
+            has_second_plugin=inspection_finds_second_plugin(
+                node.evidence, ids=self.record.ids, sockets=self.record.sockets
+            ),
         )
 
     def reporting_exit(self):
@@ -253,12 +297,23 @@ class Node:
         self.has_daemon, self.is_writable = has_daemon, True
         self.is_exiting = self.is_frozen = self.is_removed = False
         self.record = self.run = None
+        self.resources, self.has_pool = (GPU,), False
         self._may_visit = self._may_attach = True
         self._begin_run()
 
     @property
     def plugin_socket(self):
         return self.plugin if self.plugin.is_running else "missing"
+
+    @property
+    def evidence(self):
+        listens = {
+            PLUGIN_SOCKET: self.plugin.is_running,
+            SECOND_SOCKET: self.second.is_running,
+            POOL_SOCKET: self.has_pool,
+        }
+        served = (POOL,) if self.has_pool and self.has_daemon else ()
+        return Evidence(tuple(filter(listens.get, listens)), self.resources, self.kubelet.devices, served)
 
     @property
     def phase(self):
@@ -295,10 +350,10 @@ class Node:
             self._may_visit = False
             self.run = Run(self, attaching.abandoned(uses_link=True, is_last=self.is_removed), self.record)
             return
-        serves_alone = self.plugin.is_running and self.kubelet.devices and not self.second.is_running
-        if self.has_daemon and self._may_attach and serves_alone:
+        serves = self.plugin.is_running and self.kubelet.devices
+        if self.has_daemon and self._may_attach and serves and not survey_finds_second_plugin(self.evidence):
             self._may_attach = False
-            record = Record(self.kubelet, self.plugin, self.kubelet.devices)
+            record = Record(self.kubelet, self.plugin, self.kubelet.devices, self.evidence.sockets)
             self.run = Run(self, attaching.attaching(uses_link=not self.kubelet.falls_back), record)
 
     def happen(self, event):
@@ -358,6 +413,13 @@ class Node:
 
     def _unwritable(self):
         self.is_writable = False
+
+    def _pool_start(self):
+        self.resources, self.has_pool = (GPU, POOL), True
+
+    def _pool_exit(self):
+        """The kubelet's checkpoint keeps the resource."""
+        self.has_pool = False
 
     def end(self):
         self.run_until()

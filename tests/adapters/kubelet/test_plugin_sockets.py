@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import socket
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
-from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, vendor_at
+from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, socket_owners, vendor_at
 
 GPU, VF, CARD = "nvidia.com/gpu", "nvidia.com/vf", "example.com/card"
 
@@ -33,3 +34,23 @@ def test_vendors(root, listening, stale, named, expected):
                 server.listen()
         found = certain_sockets([GPU, VF, CARD], [root / "d"], named=named)
         assert {name: vendor_at(path, name) for name, path in found.items()} == expected
+
+
+@pytest.mark.parametrize(
+    ("resources", "served", "names", "surplus"),
+    [
+        pytest.param([GPU], [GPU], ["nvidia-gpu.sock"], [], id="an attached resource keeps its socket"),
+        pytest.param([GPU, CARD], [], ["nvidia-gpu.sock", "a.sock"], [], id="a resource for each socket"),
+        pytest.param([GPU, CARD], [CARD], ["nvidia-gpu.sock", "a.sock"], ["a.sock"], id="our own resource"),
+        pytest.param([GPU, "numaplace.io/numa"], [], ["nvidia-gpu.sock", "a.sock"], ["a.sock"], id="marker"),
+        pytest.param([CARD], [], ["a.sock", "b.sock"], ["a.sock", "b.sock"], id="one socket too many"),
+    ],
+)
+def test_only_sockets_that_no_resource_explains_are_surplus(resources, served, names, surplus):
+    owners = socket_owners(resources, [Path("device-plugins", name) for name in names], named={})
+    assert [path.name for path in owners.surplus(served=served, is_endpoint=lambda _: True)] == surplus
+
+
+def test_a_drivers_socket_is_no_unknown_plugin():
+    driver, other = Path("/k/plugins_registry/ebs.csi.aws.com-reg.sock"), Path("/k/plugins_registry/a.sock")
+    assert socket_owners([GPU], [driver, other], named={}).unknown == {other}

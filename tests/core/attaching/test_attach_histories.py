@@ -130,7 +130,7 @@ def test_each_history_ends_as_the_twins_apart_from_the_exceptions(falls_back, ex
 
 @pytest.mark.parametrize("falls_back", [False, True], ids=["1.34", "1.37"])
 def test_the_daemon_ends_attached_after_ordinary_trouble(falls_back):
-    ordinary = (Event.UPGRADE, Event.KILL, Event.PLUGIN_RESTART, Event.KUBELET_RESTART)
+    ordinary = (Event.UPGRADE, Event.KILL, Event.PLUGIN_RESTART, Event.KUBELET_RESTART, Event.POOL_START)
     for events in product(ordinary, repeat=2):
         for history in histories(events, falls_back=falls_back):
             history.node.run_until()

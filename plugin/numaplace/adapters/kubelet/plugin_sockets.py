@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
@@ -20,42 +21,66 @@ from numaplace.adapters.kubelet.constants import (
     REGISTRY_FOLDER,
 )
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.vendors import can_be_handed_back, own_plugin_at, socket_patterns
 
 MAX_ENTRIES = 1024
 """Of one directory."""
+DRIVER_SOCKETS = f"{REGISTRY_FOLDER}/*-reg.sock"
+"""CSI's node-driver-registrar and the library of DRA drivers name their sockets like this."""
 
 
-def match_sockets(
-    resources: Collection[ResourceName], sockets: Sequence[Path], *, named: Mapping[ResourceName, str]
-) -> tuple[dict[ResourceName, list[Path]], set[Path]]:
-    """Return the sockets whose names fit each resource, and those that fit several resources.
+@dataclass(frozen=True, slots=True)
+class SocketOwners:
+    """The resources to which the sockets belong, as far as their names tell."""
 
-    A pattern in ``named`` replaces the names of the known plugins.
+    by_resource: Mapping[ResourceName, Sequence[Path]]
+    shared: frozenset[Path]
+    """The sockets whose names fit several resources."""
+    unknown: frozenset[Path]
+    """The sockets that may belong to any resource, because their names fit no resource and no driver."""
+
+    def surplus(
+        self, *, served: Collection[ResourceName], is_endpoint: Callable[[Path], object] = has_listener
+    ) -> list[Path]:
+        """Return the unknown endpoints, if there are so many that some resource must have two plugins.
+
+        Each socket serves one resource. Beside ``nvidia-gpu.sock``, the unknown ``kvm.sock`` is harmless if
+        the kubelet also has ``devices.kubevirt.io/kvm``. If ``shared-gpu.sock`` joins them without a third
+        resource, both are returned.
+
+        The resources in ``served`` explain no unknown socket, because their server is known. For example,
+        numaplace serves them itself. A socket with the name of such a resource still belongs to it.
+        """
+        without_socket = [
+            resource
+            for resource, sockets in self.by_resource.items()
+            if resource != MARKER and resource not in served and not any(map(is_endpoint, sockets))
+        ]
+        # The sockets in plugins_registry cannot be counted: a driver may choose any name.
+        countable = (path for path in self.unknown if path.parent.name != REGISTRY_FOLDER)
+        endpoints = sorted(filter(is_endpoint, countable))
+        return endpoints if len(endpoints) > len(without_socket) else []
+
+
+def socket_owners(
+    resources: Iterable[ResourceName], sockets: Sequence[Path], *, named: Mapping[ResourceName, str]
+) -> SocketOwners:
+    """Say which sockets belong to which resource. This reads nothing.
+
+    Pass all of the kubelet's resources: the sockets of a missing resource count as unknown. A pattern in
+    ``named`` replaces the names of the known plugins.
     """
     found = {}
     for resource in resources:
         patterns = [named[resource]] if resource in named else socket_patterns(resource)
         found[resource] = [path for path in sockets if any(fnmatchcase(path.name, one) for one in patterns)]
     uses = Counter(path for paths in found.values() for path in paths)
-    return found, {path for path, count in uses.items() if count > 1}
-
-
-def surplus_sockets(
-    resources: Collection[ResourceName],
-    sockets: Sequence[Path],
-    *,
-    named: Mapping[ResourceName, str],
-    is_endpoint: Callable[[Path], object] = has_listener,
-) -> list[Path]:
-    """Return the endpoints with unknown names, if they outnumber the resources that lack a known socket."""
-    found, _ = match_sockets(resources, sockets, named=named)
-    without_socket = sum(not any(map(has_listener, paths)) for paths in found.values())
-    unknown = set(sockets).difference(*found.values())
-    # The sockets in plugins_registry cannot be counted: most belong to CSI and DRA drivers.
-    endpoints = sorted(path for path in unknown if path.parent.name != REGISTRY_FOLDER and is_endpoint(path))
-    return endpoints if len(endpoints) > without_socket else []
+    return SocketOwners(
+        by_resource=found,
+        shared=frozenset(path for path, count in uses.items() if count > 1),
+        unknown=frozenset(path for path in sockets if not uses[path] and not path.match(DRIVER_SOCKETS)),
+    )
 
 
 def certain_sockets(
@@ -68,7 +93,7 @@ def certain_sockets(
     """
     places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
     sockets = [path for place in places for path in _sockets_in(place)]
-    found, _ = match_sockets(resources, sockets, named=named)
+    found = socket_owners(resources, sockets, named=named).by_resource
     # A plugin that was killed leaves its socket behind.
     matches = {
         resource: list(filter(has_listener, paths)) if len(paths) > 1 else paths

@@ -300,6 +300,18 @@ async def test_a_plugin_that_renames_its_resource_is_no_second_plugin(node):
     await until(lambda: not node.kubelet.allocatable(GPU))
 
 
+@pytest.mark.parametrize(("first", "later"), [(SRIOV, NVIDIA), (NVIDIA, SRIOV)], ids=lambda one: one.name)
+async def test_an_exit_is_reported_beside_an_attached_plugin_that_started_later(node, losses, first, later):
+    plugin = await node.vendor(first)
+    async with node.serving():
+        await node.attached(first.resource)
+        await node.vendor(later)
+        await node.attached(later.resource)
+        await plugin.kill()
+        await until(lambda: losses, "the report of the exit")
+    assert losses == [first.resource]
+
+
 async def test_the_plugin_gets_the_resource_back_when_the_newer_one_has_gone(node):
     old = await node.vendor(NVIDIA)
     async with node.serving():

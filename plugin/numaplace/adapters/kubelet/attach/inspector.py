@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
 from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, ask_options
 from numaplace.adapters.kubelet.attach_records import AttachRecord
 from numaplace.adapters.kubelet.checkpoint import registered_devices
-from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, surplus_sockets
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, socket_owners
 from numaplace.adapters.kubelet.podresources.client import SocketPodResources
 from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, is_served_by_numaplace
 from numaplace.core.attaching import Devices, Inspection, Plugin
+from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
 from numaplace.util.errors import InputError, PeerError
 from numaplace.util.patience import patient_timeout
@@ -98,31 +100,43 @@ class Inspector:
         return Devices.OTHER if self._record.has_none_of(ids) else Devices.SAME
 
     async def _has_second_plugin(self) -> bool:
-        """Return whether another plugin has registered the resource since the record was written.
-
-        A new socket is not enough, because each restart of a CSI driver makes one. The kubelet must also
-        have other device ids, or more device plugins than resources.
-        """
+        """Return whether another plugin has registered the resource since the record was written."""
         directory, record = self._directory, self._record
-        sockets = plugin_sockets(directory)
-        new = {path for path in sockets if path.name not in record.socket_names and has_listener(path)}
-        if not new:
+        sockets = list(filter(has_listener, plugin_sockets(directory)))
+        if all(path.name in record.socket_names for path in sockets):
             return False
         try:
             async with asyncio.timeout(CALL_SECONDS):
                 devices = await in_thread(partial(registered_devices, directory), name="kubelet checkpoint")
         except TimeoutError:
             return False
+        served = [name for name in devices if is_served_by_numaplace(directory, name)]
+        suspects = suspected_plugins(record, sockets, devices=devices, served=served)
         if record.has_none_of(devices.get(record.resource, ())):
-            return True
-        other_resources = [
-            name
-            for name in devices
-            if name != record.resource and not is_served_by_numaplace(directory, name)
-        ]
-        other_sockets = [path for path in sockets if path != record.plugin_socket(directory)]
-        suspects = new.intersection(surplus_sockets(other_resources, other_sockets, named={}))
+            return bool(suspects)
+        # A count alone is weak evidence, because any program can listen in the directory.
         return any(await asyncio.gather(*map(_is_device_plugin, suspects)))
+
+
+def suspected_plugins(
+    record: AttachRecord,
+    listening: Sequence[Path],
+    *,
+    devices: Mapping[ResourceName, Collection[DeviceId]],
+    served: Collection[ResourceName],
+) -> list[Path]:
+    """Return the sockets at which a second plugin may serve the record's resource. This reads nothing.
+
+    Such a socket is new, and belongs to no other resource. The kubelet's ``devices`` must also have other
+    ids than the record, or there must be more plugins than resources. numaplace listens for ``served``.
+    """
+    resource = record.resource
+    owners = socket_owners({*devices, resource}, listening, named={resource: Path(record.socket).name})
+    if record.has_none_of(devices.get(resource, ())):
+        suspects = sorted(owners.unknown)
+    else:
+        suspects = owners.surplus(served={*served, resource}, is_endpoint=lambda path: path in listening)
+    return [path for path in suspects if path.name not in record.socket_names]
 
 
 async def _is_device_plugin(socket: Path) -> bool:

@@ -34,7 +34,12 @@ from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.connections import closed_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.adapters.kubelet.plugin_sockets import attaches_from_minor, match_sockets, plugin_sockets
+from numaplace.adapters.kubelet.plugin_sockets import (
+    SocketOwners,
+    attaches_from_minor,
+    plugin_sockets,
+    socket_owners,
+)
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -209,7 +214,7 @@ class Attacher:
         rules, kubelet = self._relay.rules, self._kubelet()
         for name, (plugin, _) in list(self._attached.items()):
             front, vendor = plugin.front, plugin.vendor
-            fits = match_sockets([name], [vendor.socket], named=rules.sockets)[0][name]
+            fits = socket_owners([name], [vendor.socket], named=rules.sockets).by_resource[name]
             if kubelet != front.kubelet:
                 front.end("the kubelet has restarted")
             elif not (fits and rules.attaches(name)) or self._needs_list(name):
@@ -297,9 +302,9 @@ class Attacher:
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
         vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
         sockets = plugin_sockets(rules.kubelet_directory) if vacant else []
-        found, shared = match_sockets(devices, sockets, named=rules.sockets)
+        owners = socket_owners(devices, sockets, named=rules.sockets)
         results = await asyncio.gather(
-            *(self._try(name, found[name], shared, kubelet=kubelet, devices=devices[name]) for name in vacant)
+            *(self._try(name, owners, kubelet=kubelet, devices=devices[name]) for name in vacant)
         )
         obstacles = {one.resource: one for one in results if one}
         for name, obstacle in obstacles.items():
@@ -333,16 +338,16 @@ class Attacher:
     async def _try(
         self,
         name: ResourceName,
-        sockets: Sequence[Path],
-        shared: Collection[Path],
+        owners: SocketOwners,
         *,
         kubelet: SocketIdentity,
         devices: Sequence[Device],
     ) -> UnattachedResource | None:
+        sockets = owners.by_resource[name]
         refusals = {path: foreign_listener(path) for path in sockets}
         listening = [path for path in sockets if not refusals[path]]
         if listening:
-            found = self._obstacle(name, listening, shared, kubelet=kubelet)
+            found = self._obstacle(name, listening, owners.shared, kubelet=kubelet)
             found = found or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
             return found and UnattachedResource(name, found.code, found.reason, listening[0].name)
         if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):

@@ -1,9 +1,8 @@
 """Finds signs that a resource has a second plugin, at a socket whose name numaplace does not know.
 
 The device plugin API has no call for a socket's resource, so the evidence is indirect. Before attaching,
-numaplace counts: each socket serves one resource. Beside ``nvidia-gpu.sock``, the unknown ``kvm.sock`` is
-harmless if the kubelet also has ``devices.kubevirt.io/kvm``. If ``shared-gpu.sock`` joins them without a
-third resource, some resource has two plugins. After a bypass, each socket that is new is a suspect.
+numaplace counts plugins and resources (``SocketOwners.surplus``). After a bypass, each socket that is new and
+unknown is a suspect.
 """
 
 from __future__ import annotations
@@ -15,9 +14,9 @@ from pathlib import Path
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.connections import kubelet_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
-from numaplace.adapters.kubelet.plugin_sockets import match_sockets, plugin_sockets, surplus_sockets
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, socket_owners
 from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
-from numaplace.core.model.names import MARKER, ResourceName
+from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.rules import RelayRules
 
 
@@ -34,11 +33,10 @@ class Survey:
     """The connections to the plugin. One is the kubelet's, and numaplace has not opened its own yet."""
 
     def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
-        """Return the listening sockets that are new, unless their names belong to the other resources."""
+        """Return the listening sockets that are new, unless they belong to other resources or to drivers."""
         present = plugin_sockets(rules.kubelet_directory)
         new = [path for path in present if socket_identity(path) != self.sockets.get(path)]
-        found, _ = match_sockets(other_resources, new, named=rules.sockets)
-        return sorted(filter(has_listener, set(new).difference(*found.values())))
+        return sorted(filter(has_listener, socket_owners(other_resources, new, named=rules.sockets).unknown))
 
 
 def take_survey(
@@ -52,10 +50,11 @@ def take_survey(
     directory = rules.kubelet_directory
     connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
     sockets = {path: socket_identity(path) for path in plugin_sockets(directory)}
-    resources = {*allocatable, *registered_devices(directory)} - {MARKER, *rules.served, *redirected}
+    resources = {*allocatable, *registered_devices(directory)}
     at_kubelet = list(set(sockets).difference(*redirected.values()))
     is_endpoint = has_listener if connections is None else connections.to
-    surplus = surplus_sockets(resources, at_kubelet, named=rules.sockets, is_endpoint=is_endpoint)
+    owners = socket_owners(resources, at_kubelet, named=rules.sockets)
+    surplus = owners.surplus(served={*rules.served, *redirected}, is_endpoint=is_endpoint)
     if connections is None:
         return Survey(sockets, surplus, None, frozenset())
     return Survey(sockets, surplus, connections.table, connections.to(plugin))
