@@ -127,7 +127,8 @@ class PluginServer:
 
         await self._service.drain_between_calls(timeout_seconds, begin_to_stop)
         await asyncio.gather(*stopping)
-        await self._server.stop(STREAMS_SECONDS)
+        # The streams have ended, so only a call can delay this. A starved daemon needs long to respond.
+        await self._server.stop(timeout_seconds)
 
     async def stop(self, grace_seconds: float) -> None:
         """Let calls in flight finish, end the streams without a message, remove the socket.
