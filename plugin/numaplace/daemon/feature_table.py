@@ -55,8 +55,10 @@ PINNING: Row[PinningFeature] = Row(
     lambda config: config.nri.mode is not NriMode.OFF,
     {"claims": CLAIMS, "variables": VARIABLES},
 )
-STEERING: Row[SteeringFeature] = Row(f"{_IN}.steering.feature:SteeringFeature", needs={"pinning": PINNING})
 RELAY: Row[RelayFeature] = Row(f"{_IN}.relay.feature:RelayFeature", lambda config: config.has_relay)
+STEERING: Row[SteeringFeature] = Row(
+    f"{_IN}.steering.feature:SteeringFeature", needs={"pinning": PINNING, "relay": RELAY}
+)
 
 FEATURES: tuple[Row[Any], ...] = (
     RELAY,

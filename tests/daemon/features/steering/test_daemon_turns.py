@@ -90,6 +90,26 @@ async def test_the_marker_steers_the_devices_of_a_directly_registered_plugin(roo
         assert not hidden(site, VF)
 
 
+async def test_a_binding_just_after_a_start_waits_for_steering(root):
+    site = gpu_site(root)
+    async with gated(site) as served:
+        await bind(site, served, spec("first"))
+        await ended(served, "admitted")
+        served.steerer.kubelet_lost()
+        assert await bind(site, served, spec("second")) == [1]
+
+
+async def test_bindings_wait_only_in_the_first_seconds_of_a_start(root, monkeypatch):
+    async with gated(gpu_site(root)) as served:
+        steerer = served.steerer
+        monkeypatch.setattr(type(steerer.quiescence), "quiet", False)
+        steerer.kubelet_lost()
+        assert steerer.suspension.is_about_to_end(steerer.settings)
+        served.clock.skip(TIMES.start_seconds)
+        assert not steerer.suspension.is_about_to_end(steerer.settings)
+        assert (await turn(served, spec("late")))["reason"] == "kubelet-just-started"
+
+
 async def test_a_reload_switches_the_marker_and_the_endpoint_off(root):
     site = gpu_site(root)
     async with gated(site, marker=True) as served:
@@ -217,7 +237,7 @@ async def test_an_untested_or_unknown_kubelet_allows(root):
 async def test_a_pod_waits_while_its_resource_is_not_registered(root):
     site = gpu_site(root)
     async with site.serving(wait=False, http=http_anywhere(), gate={"serviceAccount": "gate"}) as served:
-        assert (await turn(served, spec("p")))["verdict"] == "unavailable"
+        assert (await turn(served, spec("p"), waitSeconds=0.2))["verdict"] == "unavailable"
 
 
 async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_next(root):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from numaplace.api.relay import (
     IgnoredRegistration,
     NotAttached,
     RelayStatus,
+    UnattachedResource,
     VendorPlugin,
     VendorWarning,
 )
@@ -70,30 +71,47 @@ class RelayFeature(Feature):
         pending = self._pending() - left
         return f"not attached to the plugin of {listed(sorted(pending))} yet" if pending else ""
 
-    def not_chosen(self) -> Mapping[ResourceName, str]:
-        """Return the resources whose devices numaplace should choose and does not, with the reasons.
+    def is_about_to_attach(self, requested: Collection[ResourceName]) -> bool:
+        """Return whether a pod with these resources would come just before the daemon attaches to a plugin.
 
-        An unknown plugin, such as EFA's, counts only if it serves GPUs.
+        Other resources count too, because attaching to any plugin interrupts the plans of steering.
+        """
+        started = self.relay.attacher.just_started(requested)
+        return bool(started and started - self._settled())
+
+    def not_chosen(self) -> Mapping[ResourceName, str]:
+        """Return the resources whose devices numaplace should choose and cannot, with the reasons.
+
+        An unknown plugin, such as EFA's, counts only if it serves GPUs. A plugin that is only not attached
+        yet does not count: during an upgrade, the previous daemon has chosen its devices.
         """
         kinds = kinds_of(self.services.state.now.located)
-        reasons = {
+        return {
             name: obstacle.reason
-            for name, obstacle in self.relay.attacher.obstacles.items()
+            for name, obstacle in self._obstacles().items()
             if obstacle.code != NotAttached.SOCKET_UNKNOWN or kinds.get(name) is DeviceKind.GPU
         }
-        return reasons | dict.fromkeys(self._pending(), "the daemon has not attached to the plugin yet")
+
+    def _obstacles(self) -> Mapping[ResourceName, UnattachedResource]:
+        # The first scan can precede the lookup of the kubelet's version, which then causes another scan.
+        kubelet = self.services.probe.known
+        lookup_failed = kubelet is not NOT_ASKED and not kubelet.version
+        return {
+            name: obstacle
+            for name, obstacle in self.relay.attacher.obstacles.items()
+            if obstacle.code != NotAttached.KUBELET_UNKNOWN or lookup_failed
+        }
+
+    def _settled(self) -> set[ResourceName]:
+        """Return the resources that the daemon has registered, or has found an obstacle for."""
+        registered = self.services.resources.registered
+        return {*filter(registered.get, registered), *self._obstacles()}
 
     def _pending(self) -> set[ResourceName]:
-        """Return the kubelet's resources that the attacher has neither attached nor found an obstacle for."""
-        seen, kubelet = self.services.state.now.observation, self.services.probe.known
-        settled = {name for name, registered in self.services.resources.registered.items() if registered}
-        # The first scan can precede the lookup of the kubelet's version, which then causes another scan.
-        lookup_failed = kubelet is not NOT_ASKED and not kubelet.version
-        for name, obstacle in self.relay.attacher.obstacles.items():
-            if obstacle.code != NotAttached.KUBELET_UNKNOWN or lookup_failed:
-                settled.add(name)
+        """Return the kubelet's resources that are still to be attached."""
+        seen = self.services.state.now.observation
         with_numa = {block.resource for block in seen.allocatable.devices if block.nodes} if seen else set()
-        return set(filter(self.relay.rules.attaches, with_numa - settled))
+        return set(filter(self.relay.rules.attaches, with_numa - self._settled()))
 
     def refresh_metrics(self) -> None:
         resources = self.services.resources

@@ -212,6 +212,7 @@ class SteeringController:
     def start(self) -> None:
         """Follow Allocates from now on; ``look`` must be called at rest."""
         self._running = True
+        self.suspension.begin()
 
     async def look(self) -> None:
         """Decide, if it is time. Inputs are read first, so that all are of one moment."""

@@ -18,6 +18,7 @@ from numaplace.api.steering import Steering
 from numaplace.api.turn import TurnRequest
 from numaplace.config.schema import Config, SteeringMode
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR
+from numaplace.core.managers.amounts import is_device
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.state.node_state import NodeState
@@ -53,14 +54,27 @@ class Pinning(Protocol):
     def planner(self) -> Planner | None: ...
 
 
+class Relay(Protocol):
+    """Says whether a pod with these resources would come just before the daemon attaches to a plugin."""
+
+    def is_about_to_attach(self, requested: Collection[ResourceName]) -> bool: ...
+
+
 class SteeringFeature(Feature):
     """The resources report the kubelet's calls to ``controller``. ``breaker`` outlives the node."""
 
     def __init__(
-        self, services: NodeServices, *, pinning: Pinning | None, breaker: BreakerBox, times: Times
+        self,
+        services: NodeServices,
+        *,
+        pinning: Pinning | None,
+        relay: Relay | None,
+        breaker: BreakerBox,
+        times: Times,
     ) -> None:
         super().__init__(services)
         self._pinning = pinning
+        self._relay = relay
         self.on_allowed: Subscribers[[Pod, tuple[int, ...]]] = Subscribers()
         """Called with each pod that the gate may bind, and its planned NUMA nodes."""
         self._waits: Waits | None = None
@@ -123,9 +137,17 @@ class SteeringFeature(Feature):
 
     def posts(self) -> Mapping[str, Post]:
         endpoint = TurnEndpoint(
-            self.services, lambda: self.controller.turns, self._get_waits, self.on_allowed
+            self.services, lambda: self.controller.turns, self._get_waits, self.on_allowed, self._is_too_early
         )
         return {TurnRequest.PATH: endpoint}
+
+    def _is_too_early(self, pod: Pod) -> bool:
+        """Return whether the pod would miss its placement, because a start is not quite over."""
+        devices = set(filter(is_device, pod.effective_limits))
+        is_steerable = not devices.isdisjoint(self.steerable())
+        if is_steerable and self.controller.suspension.is_about_to_end(self.controller.settings):
+            return True
+        return bool(devices) and self._relay is not None and self._relay.is_about_to_attach(devices)
 
     def _get_waits(self) -> Waits:
         # A daemon without a gate does not need this module in memory.

@@ -71,12 +71,25 @@ class Suspension:
         self._checkpoint = checkpoint
         self._breaker = breaker
         self._restarted_at: float | None = context.clock()
+        self._began_at = context.clock()
         self._in_use_before: IdsByResource = {}
         self._missing: tuple[ResourceName, ...] = ()
         self._unread = False
         self._mode_off = mode_off
 
+    def begin(self) -> None:
+        """Note a start of steering or of the kubelet. The daemon may have waited long for its predecessor."""
+        self._began_at = self._context.clock()
+
+    def is_about_to_end(self, settings: Settings) -> bool:
+        """Return whether steering has just begun, and only awaits the facts that every start needs."""
+        if not settings.on or self._context.clock() - self._began_at >= self._context.times.start_seconds:
+            return False
+        usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, Passing.NO_LIST)
+        return self.why(settings) in usual
+
     def kubelet_lost(self) -> None:
+        self.begin()
         if self._restarted_at is None:
             self._in_use_before = {name: self._context.in_use(name) for name in self._context.resources()}
         self._restarted_at, self._missing, self._unread = self._context.clock(), (), False

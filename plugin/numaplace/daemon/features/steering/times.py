@@ -25,7 +25,8 @@ class Times:
     refusal that the API server reports.
 
     The kubelet: after a start, its checkpoint is waited for until ``restart_seconds``: devices of a pod that
-    was deleted while the kubelet was down are never in use again.
+    was deleted while the kubelet was down are never in use again. Bindings wait for steering only in the
+    first ``start_seconds`` of the kubelet or the daemon.
 
     Turns: a pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
     while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``. Lists
@@ -49,6 +50,7 @@ class Times:
     set_retry_seconds: float = 5.0
     blame_seconds: float = 10.0
     restart_seconds: float = 300.0
+    start_seconds: float = 10.0
     arrival_seconds: float = 1.5
     admission_seconds: float = 5.0
     slow_poll_seconds: float = 0.5

@@ -6,7 +6,7 @@ devices healthy until the last one disconnects, also if that is numaplace's. An 
 newest endpoint, but numaplace has to prepare its return to the plugin (``core.attaching``). So:
 
 - Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
-  That also makes an old daemon leave before the new one registers.
+  That also makes an old daemon leave before the new one registers. ``starts`` has two more conditions.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then starts anew.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
 - A plugin that registers later takes the calls without notice. Pods then get devices without an Allocate at
@@ -29,7 +29,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.attach_records import new_record
+from numaplace.adapters.kubelet.attach_records import RecordFile, new_record
 from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.connections import closed_connections
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
@@ -37,7 +37,6 @@ from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.plugin_sockets import (
     SocketOwners,
     attaches_from_minor,
-    plugin_sockets,
     socket_owners,
 )
 from numaplace.adapters.kubelet.sockets import (
@@ -57,6 +56,7 @@ from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
 from numaplace.daemon.features.relay.attach.find import healthy_devices
+from numaplace.daemon.features.relay.attach.starts import PluginStarts
 from numaplace.daemon.features.relay.attach.survey import Survey, take_survey
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
@@ -136,6 +136,7 @@ class Attacher:
         self._clock = context.vendors.clock
         self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
         self._refused: dict[ResourceName, _Refusal] = {}
+        self._starts = PluginStarts(self._clock)
         self._due = asyncio.Event()
         self._retry = False
         self._obstacles: Mapping[ResourceName, UnattachedResource] = {}
@@ -150,6 +151,17 @@ class Attacher:
         """The resources whose devices numaplace should choose and does not, with the reasons."""
         passive = {name: _passive(plugin) for name, (plugin, _) in self._attached.items() if plugin.rivals}
         return {**self._obstacles, **passive}
+
+    def just_started(self, requested: Collection[ResourceName]) -> set[ResourceName]:
+        """Return the resources whose plugins have just started. This reads nothing.
+
+        A pod's ``requested`` resources count even if the last scan has not found their devices yet.
+        """
+        if not (sockets := self._starts.recent):
+            return set()
+        wanted = filter(self._is_wanted, {*requested, *self._devices})
+        owners = socket_owners(wanted, sockets, named=self._relay.rules.sockets)
+        return {name for name, own in owners.by_resource.items() if own}
 
     def recent_bypasses(self, name: ResourceName) -> int:
         since = self._clock() - RECENT_SECONDS
@@ -301,8 +313,8 @@ class Attacher:
             facts.poller.refresh_allocatable()
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
         vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
-        sockets = plugin_sockets(rules.kubelet_directory) if vacant else []
-        owners = socket_owners(devices, sockets, named=rules.sockets)
+        sockets = self._starts.scan(rules.kubelet_directory, kubelet)
+        owners = socket_owners(devices, sockets if vacant else [], named=rules.sockets)
         results = await asyncio.gather(
             *(self._try(name, owners, kubelet=kubelet, devices=devices[name]) for name in vacant)
         )
@@ -348,6 +360,8 @@ class Attacher:
         listening = [path for path in sockets if not refusals[path]]
         if listening:
             found = self._obstacle(name, listening, owners.shared, kubelet=kubelet)
+            if not found and self._awaits_registration(name, listening[0]):
+                return None
             found = found or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
             return found and UnattachedResource(name, found.code, found.reason, listening[0].name)
         if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):
@@ -358,6 +372,14 @@ class Attacher:
                 name, NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows"
             )
         return None
+
+    def _awaits_registration(self, name: ResourceName, socket: Path) -> bool:
+        """Return whether the kubelet may be about to register the plugin; if so, schedule another scan."""
+        has_record = RecordFile.of(self._relay.rules.kubelet_directory, name).exists()
+        seconds = self._starts.seconds_to_wait(socket, may_have_missed_exit=has_record)
+        if seconds:
+            asyncio.get_running_loop().call_later(seconds, self.wake)
+        return bool(seconds)
 
     def _obstacle(
         self,

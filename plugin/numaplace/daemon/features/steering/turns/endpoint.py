@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.api.codec import decode
 from numaplace.api.turn import (
     MAX_WAIT_SECONDS,
@@ -28,6 +29,10 @@ if TYPE_CHECKING:
     from numaplace.daemon.features.steering.turns.turns import Turns
     from numaplace.daemon.features.steering.turns.waits import Waits
 
+START_SHARE = 0.8
+"""The part of a request's time for which it may wait for the end of a start. The rest is for its turn."""
+START_POLL_SECONDS = 0.05
+
 
 @dataclass(frozen=True, slots=True)
 class TurnEndpoint:
@@ -37,6 +42,7 @@ class TurnEndpoint:
     turns: Callable[[], Turns | None]
     waits: Callable[[], Waits]
     on_allowed: Callable[[Pod, tuple[int, ...]], None]
+    is_too_early: Callable[[Pod], bool]
 
     @property
     def enabled(self) -> bool:
@@ -51,9 +57,6 @@ class TurnEndpoint:
         return allowed
 
     def begin(self, body: bytes, *, waited_seconds: float) -> Awaitable[TurnResponse]:
-        # Imported with its first use: a daemon without an API server has no other need for it.
-        from numaplace.adapters.apiserver.objects import read_pod
-
         if (turns := self.turns()) is None:
             raise InputError("a reload has turned the binding gate off")
         request = decode(body, TurnRequest)
@@ -68,8 +71,11 @@ class TurnEndpoint:
     async def _respond(
         self, turns: Turns, pod: Pod, wait_seconds: float, *, check: bool, wait: AlignmentWait | None
     ) -> TurnResponse:
-        registered, clock = self._registered(), asyncio.get_running_loop().time
+        clock = asyncio.get_running_loop().time
         deadline = clock() + wait_seconds
+        if not check:
+            await self._wait_for_start(turns, pod, wait_seconds * START_SHARE)
+        registered = self._registered()
         standby = not self.services.acts()
         draining = standby or turns.draining
         missing = sorted(
@@ -104,6 +110,18 @@ class TurnEndpoint:
         # The plugins of attached resources also serve their pods while the daemon is away.
         needed = registered.keys() - self.services.resources.attached
         return replace(response, resources=tuple(sorted(needed)))
+
+    async def _wait_for_start(self, turns: Turns, pod: Pod, seconds: float) -> None:
+        """Keep the request open while the daemon is about to attach or to steer.
+
+        A denial would end the pod's reservation at the scheduler, and smaller pods could take its room.
+        """
+        clock = asyncio.get_running_loop().time
+        until = clock() + seconds
+        while self.services.acts() and not turns.draining and self.is_too_early(pod):
+            if clock() + START_POLL_SECONDS > until:
+                return
+            await asyncio.sleep(START_POLL_SECONDS)
 
     async def _take(
         self, turns: Turns, pod: Pod, deadline: float, *, check: bool, wait: AlignmentWait | None

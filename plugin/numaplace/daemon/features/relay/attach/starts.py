@@ -1,0 +1,96 @@
+"""Knows which plugins have just started, and when the kubelet has finished registering them.
+
+numaplace must register after the plugin, and usually the plugin's healthy devices show that it may. That is
+not enough for a socket in ``plugins_registry``. The kubelet registers those by itself, in *rounds* that are a
+second apart (``reconcile`` of its plugin manager). It treats a replaced socket in two rounds: the first
+deregisters the old socket, and the second registers the new one. So healthy devices can precede the last
+registration in two ways:
+
+- **A reset** leaves a dead socket, which the next kubelet dials for 10 seconds at a time. If the plugin
+  replaces the socket meanwhile, that call reaches the plugin, but counts for the old socket. For example, the
+  devices come at 0.0 s, go in the round at 0.7 s, and return at 1.7 s. Devices that are healthy a whole round
+  after they first came are therefore final: either they never went, or they have returned.
+- **A kubelet before 1.37 misses the exit** of an attached plugin (``core.attaching``). After a quick restart,
+  it still has the devices of the old process, until two rounds have passed.
+
+No API of the kubelet shows a pending round, and an attached daemon would notice the later registration only
+by a pod that bypasses it. So numaplace waits in these two cases, and in no other.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from numaplace.adapters.kubelet.constants import REGISTRY_FOLDER
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
+from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
+
+ROUND_SECONDS = 1.0
+LATENESS_SECONDS = 0.5
+"""The rounds of a busy kubelet take longer."""
+START_SECONDS = 14.0
+"""A plugin's start is over after the kubelet's call to a dead socket, two rounds, and attaching."""
+
+
+@dataclass(slots=True)
+class _Socket:
+    identity: SocketIdentity
+    seen_at: float
+    attach_at: float | None = None
+
+
+class PluginStarts:
+    """Follows the sockets under one kubelet at a time. All times are those of the monotonic ``clock``."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._kubelet: SocketIdentity | None = None
+        self._sockets: dict[Path, _Socket] = {}
+        self._first_scan: dict[Path, SocketIdentity] = {}
+        """The sockets of the first scan under this kubelet, until their plugins have devices."""
+
+    def scan(self, directory: Path, kubelet: SocketIdentity) -> list[Path]:
+        """Return the other plugins' sockets, and note the new ones."""
+        present = {path: found for path in plugin_sockets(directory) if (found := socket_identity(path))}
+        if kubelet != self._kubelet:
+            self._kubelet, self._sockets, self._first_scan = kubelet, {}, dict(present)
+        self._sockets = {
+            path: one for path, one in self._sockets.items() if one.identity == present.get(path)
+        }
+        for path, identity in present.items():
+            self._sockets.setdefault(path, _Socket(identity, self._clock()))
+        return list(present)
+
+    @property
+    def recent(self) -> list[Path]:
+        """The sockets whose plugin has just started. After a start of kubelet or daemon, these are all."""
+        return [path for path, one in self._sockets.items() if self._clock() < one.seen_at + START_SECONDS]
+
+    def seconds_to_wait(self, path: Path, *, may_have_missed_exit: bool) -> float:
+        """Return how long the kubelet may still register a scanned socket whose devices are healthy now."""
+        if path.parent.name != REGISTRY_FOLDER:
+            return 0.0
+        socket = self._sockets[path]
+        if socket.attach_at is None:
+            waits = [0.0]
+            if self._may_follow_dead_socket(path, socket.identity):
+                waits.append(ROUND_SECONDS + LATENESS_SECONDS)
+            if may_have_missed_exit:
+                waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - _age_seconds(socket.identity))
+            socket.attach_at = self._clock() + max(waits)
+            self._first_scan.pop(path, None)
+        return max(socket.attach_at - self._clock(), 0.0)
+
+    def _may_follow_dead_socket(self, path: Path, identity: SocketIdentity) -> bool:
+        if path not in self._first_scan:
+            return False
+        # A daemon that starts just after the plugin has not seen whether there was a dead socket.
+        return identity != self._first_scan[path] or _age_seconds(identity) < START_SECONDS
+
+
+def _age_seconds(socket: SocketIdentity) -> float:
+    """Return no negative age: a node's clock may be set back soon after its boot."""
+    return max(time.time() - socket.modified_ns / 1e9, 0.0)
