@@ -236,6 +236,8 @@ def test_an_idle_daemons_exit_fails_only_a_pod_of_that_instant(site, report):
     report.lines.append(
         f"{len(failed_at_ms)} of {len(offsets_ms)} pods failed; their ms after SIGTERM: {failed_at_ms}"
     )
+    # The manual gives about 3 ms. With that risk, chance exceeds this bound in one of 1,000 runs.
+    assert len(failed_at_ms) <= 9, failed_at_ms
 
 
 @long
