@@ -51,6 +51,35 @@ jobs:
           NUMAPLACE_TEST_FIRST_SEED: ${{ github.run_number }}000
           NUMAPLACE_TEST_SEEDS: "9"
 
+  node-life:
+    strategy:
+      fail-fast: false
+      matrix:
+        kubelet: ["1.34", "1.37"]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/setup
+        with:
+          cache: node-life-${{ matrix.kubelet }}
+      - uses: mamba-org/setup-micromamba@v3
+        with: {init-shell: none}
+      - run: make .venv/.installed
+      - run: >-
+          sudo --preserve-env=HOME,PATH env "PATH=$PATH"
+          "NUMAPLACE_KUBELET=$(e2e/kubelet/get.sh ${{ matrix.kubelet }})"
+          NUMAPLACE_E2E_LIFE=150 NUMAPLACE_E2E_LIFE_SEED=${{ github.run_number }}000
+          e2e/run.sh test_node_life.py
+      - run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/numaplace e2e
+        if: always()
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: node-life-${{ matrix.kubelet }}-logs
+          path: e2e/logs
+          if-no-files-found: ignore
+
   coverage:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -110,6 +110,14 @@ class StubRuntime:
                 if container.pod == pod:
                     _finish(container)
 
+    def reset(self) -> None:
+        """End all containers and sandboxes, as a runtime finds them after the machine's reset."""
+        with self._book.lock:
+            for container in self._book.containers.values():
+                _finish(container)
+            for sandbox in self._book.sandboxes.values():
+                sandbox.state = pb.SANDBOX_NOTREADY
+
     def all_running(self) -> dict[str, frozenset[str]]:
         """Pod name -> the names of its containers that run now; pods without any are left out."""
         found: dict[str, set[str]] = {}

@@ -64,15 +64,20 @@ def install(
     devices[NVIDIA.resource] = _nvidia(host, installed)
     devices[AMD.resource] = _amd(host, numa_known=amd_numa)
     devices[INTEL.resource] = _intel(host, first_card=len(devices[AMD.resource]))
-    for address in os.listdir(root / "sys/bus/pci/devices"):
+    complete(host, topology)
+    _link_kfd(host)
+    return Hardware(root, devices, port_of)
+
+
+def complete(host: FakeHost, topology: SimulatedTopology) -> None:
+    """Add the files that only the vendors' plugins read, for the cards that the host has."""
+    for address in os.listdir(host.tree.path("sys/bus/pci/devices")):
         _describe(host, address, topology)
         _link_drm(host, address)
-    _link_kfd(host)
     for name, (major, minor) in _NODES.items():
-        _node(root / "dev" / name, major, minor)
+        _node(host.tree.path(f"dev/{name}"), major, minor)
     for name in _FOLDERS:
         host.tree.directory(name)
-    return Hardware(root, devices, port_of)
 
 
 def _vfs(host: FakeHost) -> tuple[dict[str, int], dict[str, str]]:

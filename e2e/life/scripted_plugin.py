@@ -1,0 +1,44 @@
+"""A persona as one process with several resources: ``python -m life.scripted_plugin VENDOR DIRECTORY FILE``.
+
+The file maps each resource to its ids and their NUMA nodes. SIGHUP restarts the servers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import signal
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+from numaplace.core.model.device import Device
+from personas import NVIDIA, SRIOV, Persona
+
+
+def persona(vendor, directory, resource, numa_of):
+    devices = [Device(id_, (numa,)) for id_, numa in numa_of.items()]
+    prefix, name = resource.split("/")
+    if vendor == NVIDIA.name:
+        return Persona(replace(NVIDIA, socket=f"nvidia-{name}.sock"), directory, devices, resource=resource)
+    pool, registry = replace(SRIOV, socket=f"{prefix}_{name}.sock"), directory.with_name("plugins_registry")
+    return Persona(pool, directory, devices, resource=resource, registry=registry)
+
+
+async def serve(vendor, directory, resources):
+    signals = asyncio.Queue()
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        asyncio.get_running_loop().add_signal_handler(number, signals.put_nowait, number)
+    personas = [persona(vendor, directory, *one) for one in resources.items()]
+    while True:
+        for one in personas:
+            one.start()
+        received = await signals.get()
+        for one in personas:
+            await one.terminate()
+        if received == signal.SIGTERM:
+            return
+
+
+if __name__ == "__main__":
+    asyncio.run(serve(sys.argv[1], Path(sys.argv[2]), json.loads(Path(sys.argv[3]).read_text())))
