@@ -56,7 +56,7 @@ def live(site, *, seed, events):
     names = chance.sample((*OF_THE_DAEMON, *OF_ITS_PEERS), WHOLE_LIFE)[:events]
     site.set_goal(chance.choice(("pack", "spread")))
     story = Story(site, chance)
-    tell(f"NUMAPLACE_E2E_LIFE_SEED={seed}: {site.goal}, with {', '.join(site.ours.pools)}")
+    tell(f"NUMAPLACE_E2E_LIFE_SEED={seed}: {site.goal}, with {', '.join(site.ours.pools.values())}")
     story.boot()
     story.judge()
     for name in names:
