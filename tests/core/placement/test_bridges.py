@@ -41,6 +41,7 @@ def learned(gpus, plugin):
         ("a b c d", "ac bd", 3),
         ("abc def", "ab cd ef", 5),
         ("abcd efg", "ab", 4),
+        ("abcd efg", "ab ef", 6),
         ("abcde fghij", "ab cd ef gh ij", 9),
     ],
 )

@@ -1,4 +1,5 @@
 import pytest
+from deciding_node import topology_of
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of, width
@@ -44,6 +45,11 @@ def test_kubernetes_135541_many_nodes_stay_bounded():
     masks = candidate_masks(counts, 32, topology=TOPOLOGY)
     assert 0 < len(masks) <= MAX_COMBINATIONS
     assert all(width(mask) == 32 and count_in(counts, mask) >= 32 for mask in masks)
+
+
+def test_a_large_machine_finds_its_fullest_nodes_on_different_sockets():
+    counts = {1 << node: 4 if node % 4 == 0 else 1 for node in range(16)}
+    assert candidate_masks(counts, 16, topology=topology_of(16, per_socket=4)) == (mask_of([0, 4, 8, 12]),)
 
 
 @pytest.mark.timeout(10)

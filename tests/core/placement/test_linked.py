@@ -40,6 +40,7 @@ def pick(layout, count, *, used="", taken="", parts=("",), strategy=Strategy.MOS
         pytest.param("((GG)(GG)) ((GG)(GG))", "G4 G5", 2, "G6 G7", id="the root port is in use"),
         pytest.param("((GG)(GG)) ((GG)(GG))", "G0 G1 G6", 1, "G7", id="the switch before the root port"),
         pytest.param("(GG) (GGGG)", "G2", 1, "G3", id="an idle switch stays idle"),
+        pytest.param("(GG) (GGGG)", "G2", 2, "G0 G1", id="unless the request fills it"),
     ],
 )
 def test_whole_gpus(layout, used, count, expected):

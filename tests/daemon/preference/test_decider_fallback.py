@@ -1,10 +1,10 @@
-"""After an error or a missed deadline, a pod gets the devices that it would get without numaplace."""
+"""A pod's devices when numaplace or the vendor's plugin fails."""
 
 from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
-from daemon_site import GPU
+from daemon_site import GPU, until
 from numaplace.core.model.device import Device
 from personas import NVIDIA
 from relay_site import relay_site
@@ -32,3 +32,15 @@ async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failu
     assert sorted(first.containers["main"][GPU]) == ["GPU-b", "GPU-d"]
     assert list(second.containers["main"][GPU]) == ["GPU-a"]
     assert offers == [(4, 2), (2, 1)]
+
+
+async def test_numaplace_chooses_if_the_plugin_returns_an_error(site):
+    vendor = replace(NVIDIA, start_seconds=0)
+    async with relay_site(site) as relay, relay.serving(vendor) as served:
+        plugin = await relay.vendor(vendor, devices=GPUS)
+        await relay.at_kubelet(GPU, len(GPUS))
+        plugin.service.lose("GPU-d")
+        admission = await site.admit("p", {GPU: 2})
+        [line] = await until(lambda: served.log.events("decision"))
+    assert sorted(admission.containers["main"][GPU]) == ["GPU-a", "GPU-b"]
+    assert "the vendor plugin returned an error" in line["why"]
