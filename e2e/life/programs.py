@@ -24,7 +24,7 @@ from vendors.process import Vendor
 
 GPU, SHARED_GPU = "nvidia.com/gpu", "nvidia.com/gpu.shared"
 TIME_SLICES = 2
-_E2E = Path(__file__).parents[1]
+_E2E = Path(__file__).resolve().parents[1]
 
 
 class ScriptedPlugins:

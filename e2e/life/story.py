@@ -26,6 +26,8 @@ FIRST_SEED = int(os.environ.get("NUMAPLACE_E2E_LIFE_SEED", "2926"))
 """In this life, NVIDIA's plugin starts last, a pool then goes, and a reset is among the first ten events."""
 STARVED_MILLICORES = 25
 """About the share of a request of 20m on a saturated core."""
+TOGETHER_SECONDS = 0.2
+"""Programs with a shorter pause between them start together, and race."""
 
 DAEMON = "numaplace"
 OF_THE_DAEMON = ("upgrade", "exit", "crash", "container_kill", "freeze")
@@ -112,8 +114,16 @@ class Story:
         tell("  " + ", ".join(f"{pause:.1f} s, {one}" for one, pause in zip(programs, pauses, strict=True)))
         with self.site.until_registered(NVIDIA, SRIOV):
             for program, pause in zip(programs, pauses, strict=True):
+                if pause > TOGETHER_SECONDS:
+                    self._wait_for_started_programs()
                 time.sleep(pause)
                 self._start(program)
+
+    def _wait_for_started_programs(self):
+        """Keep the drawn order on a busy machine, where the daemon takes longer to start than most pauses."""
+        self.site.wait_for_the_twins_devices()
+        if self.site.daemon.alive:
+            self.site.daemon.wait_ready()
 
     def reset(self):
         """All files stay. The kubelet rejects the pod that was running, and its controller deletes it."""
@@ -245,4 +255,4 @@ class Story:
 
     def _pause(self):
         """Most pauses are near the kubelet's and the daemon's own times. Some outlast them all."""
-        return self.chance.uniform(0, self.chance.choices((0.2, 3, 14), weights=(4, 5, 1))[0])
+        return self.chance.uniform(0, self.chance.choices((TOGETHER_SECONDS, 3, 14), weights=(4, 5, 1))[0])
