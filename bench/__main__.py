@@ -21,6 +21,7 @@ from bench.fit_labels import measure_fit_labels
 from bench.fleet import measure_fleet
 from bench.gate import measure_gate, measure_waiting
 from bench.hand_back import measure_hand_back
+from bench.kubectl import measure_kubectl
 from bench.latency import SETTINGS, measure, measure_pods_api, measure_watchdog
 from bench.merge import measure_merge
 from bench.nri import measure_nri
@@ -61,6 +62,7 @@ PARTS: Mapping[str, Callable[[Path, int], Iterable[Row]]] = {
     "busy": lambda *_: measure_busy(),
     "labels": lambda *_: measure_fit_labels(),
     "fleet": lambda folder, _: measure_fleet(folder),
+    "kubectl": lambda folder, _: measure_kubectl(folder),
     "topology": lambda folder, _: measure_topology(folder),
 }
 """Each part takes a directory that does not exist yet, and the number of calls."""

@@ -95,14 +95,20 @@ def daemons(states: Sequence[Mapping[str, Any]]) -> Iterator[Mapping[str, str]]:
         server.server_close()
 
 
-@contextmanager
-def fragmented_cluster(nodes: int) -> Iterator[str]:
-    """Serve nodes of which none is empty, and give the input that ``kubectl numaplace fit`` would write."""
-    in_use = (state for state in map(page, count(1)) if any(map(_gpus, state["pods"])))
+def states_in_use(nodes: int) -> list[dict[str, Any]]:
+    """Return the states of nodes of which none is empty. No two pods have the same name."""
+    in_use = (state for state in map(page, count(1)) if any(map(gpus_of, state["pods"])))
     states = list(islice(in_use, nodes))
     for number, state in enumerate(states):
         for pod in state["pods"]:
             pod["name"] += f"-{number}"
+    return states
+
+
+@contextmanager
+def fragmented_cluster(nodes: int) -> Iterator[str]:
+    """Serve nodes of which none is empty, and give the input that ``kubectl numaplace fit`` would write."""
+    states = states_in_use(nodes)
     with daemons(states) as urls:
         lines = [*(f"{name} {url}" for name, url in urls.items()), "---"]
         for number, (name, state) in enumerate(zip(urls, states, strict=True)):
@@ -114,7 +120,7 @@ def fragmented_cluster(nodes: int) -> Iterator[str]:
 
 def _pod_line(pod: Mapping[str, Any], *, node: str, team: int) -> str:
     """Make pods with 4 GPUs Jobs, and the others replicas with a spread constraint."""
-    gpus = _gpus(pod)
+    gpus = gpus_of(pod)
     labels = {"app": f"app-{team}-{gpus}"}
     spread = {"topologyKey": "host", "maxSkew": 5, "whenUnsatisfiable": "DoNotSchedule"}
     limits = {"nvidia.com/gpu": str(gpus), "cpu": str(8 * gpus or 0.5), "memory": "2Gi"}
@@ -132,7 +138,7 @@ def _pod_line(pod: Mapping[str, Any], *, node: str, team: int) -> str:
     return "\t".join(["pod", *line])
 
 
-def _gpus(pod: Mapping[str, Any]) -> int:
+def gpus_of(pod: Mapping[str, Any]) -> int:
     return sum(held["count"] for held in pod["containers"][0]["devices"])
 
 
