@@ -1,4 +1,4 @@
-"""An API server on loopback for the real kubectl, with a daemon and 49 other pods of 9 kB on each node."""
+"""An API server on loopback for the real kubectl, with a daemon and 49 other pods on each node."""
 
 from __future__ import annotations
 

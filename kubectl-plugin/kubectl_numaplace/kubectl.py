@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
-from typing import IO, TypeVar
+from typing import IO, NamedTuple, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 from kubectl_numaplace.arguments import Connection
@@ -36,6 +36,13 @@ _Value = TypeVar("_Value")
 
 class RequestError(Exception):
     """kubectl has failed. The text is its message."""
+
+
+class Limit(NamedTuple):
+    """The time for a call. When it is over, ``extension`` is asked once for further seconds."""
+
+    seconds: float
+    extension: Callable[[], float] | None = None
 
 
 class Kubectl:
@@ -102,7 +109,7 @@ class Kubectl:
         self,
         *arguments: str,
         stdin: Sequence[str] | None = None,
-        limit_seconds: float | None = None,
+        limit: Limit | None = None,
         live: bool = False,
     ) -> Result:
         """Run kubectl with the lines ``stdin``. Raise ``TimeoutError`` after the limit.
@@ -111,8 +118,8 @@ class Kubectl:
         final error.
         """
         command = [*self._command, *arguments]
-        with self._started(command, stdin=stdin, detached=limit_seconds is not None) as child:
-            return self._result_of(child, limit_seconds=limit_seconds, live=live)
+        with self._started(command, stdin=stdin, detached=limit is not None) as child:
+            return self._result_of(child, limit=limit, live=live)
 
     def stream(self, *arguments: str) -> int:
         """Run kubectl with this process's output, for as long as it takes."""
@@ -124,7 +131,7 @@ class Kubectl:
         if not shutil.which(program, path=self._env.get("PATH")):
             return None
         with self._started([program, *arguments], stdin=stdin) as child:
-            return self._result_of(child, limit_seconds=None, live=False)
+            return self._result_of(child, limit=None, live=False)
 
     def close(self) -> None:
         """Kill the processes of all threads, and start no more."""
@@ -176,9 +183,7 @@ class Kubectl:
                     _kill(child)
                     self._children.remove(child)
 
-    def _result_of(
-        self, child: subprocess.Popen[bytes], *, limit_seconds: float | None, live: bool
-    ) -> Result:
+    def _result_of(self, child: subprocess.Popen[bytes], *, limit: Limit | None, live: bool) -> Result:
         started, shown_bytes = time.monotonic(), 0
         while not self._is_closed:
             try:
@@ -193,8 +198,10 @@ class Kubectl:
                 # Shells report a signal in this way.
                 code = child.returncode if child.returncode >= 0 else 128 - child.returncode
                 return Result(code, _text(out), _text(err[shown_bytes:]))
-            if limit_seconds is not None and time.monotonic() - started > limit_seconds:
-                raise TimeoutError
+            if limit and time.monotonic() - started > limit.seconds:
+                if not limit.extension:
+                    raise TimeoutError
+                limit = Limit(limit.seconds + limit.extension())
         raise CommandError("interrupted")
 
 

@@ -1,26 +1,36 @@
-"""Runs numaplace in a daemon's pod, and reads its log. Any node can be down, so each call has a limit."""
+"""Runs numaplace in a daemon's pod, and reads its log. Any node can be down, so each call has a limit.
+
+No single limit suits both a dead node and a slow one: where jobs use every core, a daemon with the default
+request gets 2 % of a core, and ``doctor`` takes more than a minute. So when a command is late, a trivial
+second command probes its pod. If that one responds, the first gets several more minutes.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kubectl_numaplace.arguments import Arguments, seconds_of
 from kubectl_numaplace.console import Console, Result
 from kubectl_numaplace.errors import CommandError
-from kubectl_numaplace.kubectl import Kubectl
+from kubectl_numaplace.kubectl import Kubectl, Limit
 from kubectl_numaplace.records.daemons import Daemon
 
-COMMAND_SECONDS = 60.0
-"""A command takes about a second of CPU time, but a daemon gets only a small share of a busy node."""
-PROBE_SECONDS = 15.0
+LATE_SECONDS = 10
+PROBE_SECONDS = 35
+DOWN_NODE_PROBE_SECONDS = 5
+SLOW_SECONDS = 300
+LOG_SECONDS = 60
 MAX_ATTEMPTS = 5
 """If this many daemons cannot be reached, the cause is probably not their nodes."""
 
 _HAS_RUN = re.compile(r"^(command terminated with exit code|numaplace\b)", re.MULTILINE)
 _EXIT_REMARK = re.compile(r"^command terminated with exit code [123]$\n?", re.MULTILINE)
 """It would stand among the findings. A higher code stays: it is a killed command's only message."""
+
+
+Query = Callable[[Daemon], Result]
 
 
 class UnreachableError(CommandError):
@@ -34,22 +44,34 @@ class Remote:
         self._kubectl = kubectl
         self._arguments = arguments
         self._console = console
+        self._least_seconds = seconds_of(arguments.connection.value_of("--request-timeout"))
 
-    def run(self, daemon: Daemon, *words: str, stdin: Sequence[str] | None = None) -> Result:
-        """Run ``numaplace WORDS`` in this daemon's pod."""
-        if daemon.node_seems_down:
-            self._probe(daemon)
-        return self._exec(daemon, words, stdin=stdin, seconds=COMMAND_SECONDS)
-
-    def run_on_any(
+    def run(
         self,
-        candidates: Sequence[Daemon],
+        daemon: Daemon,
         *words: str,
         stdin: Sequence[str] | None = None,
         extra_seconds: float = 0,
         live: bool = False,
-    ) -> tuple[Daemon, Result]:
-        """Run ``numaplace WORDS`` in the first pod that can be reached.
+    ) -> Result:
+        """Run ``numaplace WORDS`` in this daemon's pod. ``extra_seconds`` is for a large input."""
+
+        def extension() -> float:
+            return SLOW_SECONDS + extra_seconds if self._responds(daemon) else 0
+
+        command = self._exec_command(daemon, words, has_input=stdin is not None)
+        limit = Limit(max(LATE_SECONDS, self._least_seconds), extension)
+        try:
+            result = self._kubectl.run(*command, stdin=stdin, limit=limit, live=live)
+        except TimeoutError:
+            raise _timeout(daemon) from None
+        # kubectl's own failures have the exit code 1, as a failed check has.
+        if result.code == 1 and not result.out and not _HAS_RUN.search(result.err):
+            raise self._failure(daemon, result.err.strip())
+        return replace(result, err=_EXIT_REMARK.sub("", result.err))
+
+    def ask_any(self, candidates: Sequence[Daemon], query: Query) -> tuple[Daemon, Result]:
+        """Return the first daemon that can be reached, and its result.
 
         Kubernetes takes almost a minute to notice a dead node, and never notices a broken route to it.
         """
@@ -59,13 +81,9 @@ class Remote:
             raise CommandError(
                 f"no daemon is ready. See: kubectl get pods {where} --selector {arguments.selector}"
             )
-        takes_long = extra_seconds >= COMMAND_SECONDS / 2
-        for attempt, daemon in enumerate(candidates[:MAX_ATTEMPTS]):
+        for daemon in candidates[:MAX_ATTEMPTS]:
             try:
-                if takes_long or attempt > 0 or daemon.node_seems_down:
-                    self._probe(daemon)
-                seconds = COMMAND_SECONDS + extra_seconds
-                return daemon, self._exec(daemon, words, stdin=stdin, seconds=seconds, live=live)
+                return daemon, query(daemon)
             except UnreachableError as error:
                 self._console.warn(str(error))
         raise CommandError("no daemon could be reached")
@@ -78,59 +96,26 @@ class Remote:
         if self._arguments.follow:
             result = Result(1 if self._kubectl.stream(*command) else 0)
         else:
-            seconds = PROBE_SECONDS if daemon.node_seems_down else COMMAND_SECONDS
-            result = self._call(daemon, command, seconds=seconds)
+            seconds = LATE_SECONDS if daemon.node_seems_down else LOG_SECONDS
+            try:
+                result = self._kubectl.run(*command, limit=Limit(max(seconds, self._least_seconds)))
+            except TimeoutError:
+                raise _timeout(daemon) from None
         if result.code and not self._kubectl.may("get", "log", namespace=daemon.namespace):
             raise CommandError(f"this user may not read logs there; {required_permissions(daemon.namespace)}")
         return result
 
-    def _probe(self, daemon: Daemon) -> None:
-        """Find a node that hangs sooner than the limit of a real command would."""
-        self._exec(daemon, ["version"], stdin=None, seconds=PROBE_SECONDS)
-
-    def _exec(
-        self,
-        daemon: Daemon,
-        words: Sequence[str],
-        *,
-        stdin: Sequence[str] | None,
-        seconds: float,
-        live: bool = False,
-    ) -> Result:
-        command = [
-            "exec",
-            "--namespace",
-            daemon.namespace,
-            daemon.name,
-            "--container",
-            self._arguments.container,
-        ]
-        if stdin is not None:
-            command.append("--stdin")
-        result = self._call(
-            daemon, [*command, "--", "numaplace", *words], stdin=stdin, seconds=seconds, live=live
-        )
-        # kubectl's own failures have the exit code 1, as a failed check has.
-        if result.code == 1 and not result.out and not _HAS_RUN.search(result.err):
-            raise self._failure(daemon, result.err.strip())
-        return replace(result, err=_EXIT_REMARK.sub("", result.err))
-
-    def _call(
-        self,
-        daemon: Daemon,
-        command: Sequence[str],
-        *,
-        seconds: float,
-        stdin: Sequence[str] | None = None,
-        live: bool = False,
-    ) -> Result:
-        seconds = max(seconds, seconds_of(self._arguments.connection.value_of("--request-timeout")))
+    def _responds(self, daemon: Daemon) -> bool:
+        command = self._exec_command(daemon, ["version"], has_input=False)
+        seconds = DOWN_NODE_PROBE_SECONDS if daemon.node_seems_down else PROBE_SECONDS
         try:
-            return self._kubectl.run(*command, stdin=stdin, limit_seconds=seconds, live=live)
+            return self._kubectl.run(*command, limit=Limit(seconds)).code == 0
         except TimeoutError:
-            raise UnreachableError(
-                f"node {daemon.node} did not respond in {seconds:.0f} s; --request-timeout allows more"
-            ) from None
+            return False
+
+    def _exec_command(self, daemon: Daemon, words: Sequence[str], *, has_input: bool) -> list[str]:
+        target = ["--namespace", daemon.namespace, daemon.name, "--container", self._arguments.container]
+        return ["exec", *target, *(["--stdin"] if has_input else []), "--", "numaplace", *words]
 
     def _failure(self, daemon: Daemon, cause: str) -> CommandError:
         if not self._kubectl.may("create", "exec", namespace=daemon.namespace):
@@ -142,6 +127,10 @@ class Remote:
                 f"logs {daemon.name}; if it restarts: add --previous"
             )
         return UnreachableError(text)
+
+
+def _timeout(daemon: Daemon) -> UnreachableError:
+    return UnreachableError(f"node {daemon.node} did not respond in time; --request-timeout allows more")
 
 
 def config_option(daemon: Daemon) -> list[str]:

@@ -75,7 +75,7 @@ class FakeCluster:
             code = main.run([*command.split(), *more], env or {}, console)
         return Result(code, console.out.getvalue(), console.err.getvalue())
 
-    def _run(self, *words, stdin=None, limit_seconds=None, live=False):
+    def _run(self, *words, stdin=None, limit=None, live=False):
         match words:
             case ("config", "view", *_):
                 return Result(0, "https://cluster.example:6443")
@@ -101,7 +101,7 @@ class FakeCluster:
                 pod = self.named("pods", name)
                 assert (pod["metadata"]["namespace"], "--stdin" in words) == (namespace, stdin is not None)
                 call = Exec(pod["spec"]["nodeName"], name, list(words[words.index("--") + 2 :]), stdin)
-                return self._error("exec") or self._exec(call, limit_seconds)
+                return self._error("exec") or self._exec(call, limit)
             case ("logs", *options):
                 self.logs.append(options)
                 return self._error("log") or Result(0, "{}\n")
@@ -137,9 +137,10 @@ class FakeCluster:
         metadata = {"continue": str(end)} if end < len(items) else {}
         return Result(0, json.dumps({"metadata": metadata, "items": items[start:end]}))
 
-    def _exec(self, call, limit_seconds):
+    def _exec(self, call, limit):
         if call.node in self.hanging:
-            self.waited_seconds += limit_seconds
+            further_seconds = limit.extension() if limit.extension else 0
+            self.waited_seconds += limit.seconds + further_seconds
             raise TimeoutError
         if call.node in self.unreachable:
             return Result(1, err=f"{NO_ROUTE}\n")

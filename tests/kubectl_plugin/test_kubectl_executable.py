@@ -119,9 +119,16 @@ def test_kubectl_can_ask_for_a_password(env):
 
 
 def test_a_call_that_hangs_is_killed(env, monkeypatch):
-    monkeypatch.setattr(remote, "COMMAND_SECONDS", 0)
+    monkeypatch.setattr(remote, "LATE_SECONDS", 0)
+    monkeypatch.setattr(remote, "PROBE_SECONDS", 0)
     code, said = run(env | {"ON_EXEC": HANG}, "inspect")
     assert (code, "node n1 did not respond" in said) == (1, True)
+
+
+def test_a_late_call_continues_if_its_pod_responds(env, monkeypatch):
+    monkeypatch.setattr(remote, "LATE_SECONDS", 0)
+    ends_after_the_probe = 'case "$*" in *version) echo >alive ;; *) cat alive; sleep 1 ;; esac'
+    assert run(env | {"ON_EXEC": ends_after_the_probe}, "inspect") == (0, "")
 
 
 @pytest.mark.parametrize(("number", "command"), [(signal.SIGINT, "inspect"), (signal.SIGTERM, "report")])

@@ -45,7 +45,7 @@ def test_a_live_daemon_answers_beside_dead_nodes(command):
     cluster = FakeCluster(daemon("n1", state="dead"), *map(daemon, ["n2", "n3", "n4"]))
     cluster.hanging, cluster.unreachable = {"n1", "n3"}, {"n2"}
     done = cluster.plugin(command)
-    assert (done.code, cluster.execs[-1].node, cluster.waited_seconds) == (0, "n4", 15)
+    assert (done.code, cluster.execs[-1].node, cluster.waited_seconds) == (0, "n4", 45)
     assert re.findall(r"node (n\d)", done.err) == ["n2", "n3"]
 
 
@@ -53,7 +53,7 @@ def test_a_fleet_that_hangs_costs_a_bounded_time():
     names = {f"n{number}" for number in range(40)}
     cluster = FakeCluster(*map(daemon, names))
     cluster.hanging = names
-    assert (cluster.plugin("report").code, cluster.waited_seconds) == (1, 75)
+    assert (cluster.plugin("report").code, cluster.waited_seconds) == (1, 5 * 45)
 
 
 @pytest.mark.parametrize(("code", "remark"), [(1, ""), (137, "command terminated with exit code 137\n")])

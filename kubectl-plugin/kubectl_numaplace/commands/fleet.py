@@ -20,8 +20,6 @@ from kubectl_numaplace.session import Session
 _NO_PEERS = 3
 """numaplace's exit code if it cannot read the other daemons, as behind a NetworkPolicy."""
 _SECONDS_PER_NODE = 1
-_SECONDS_PER_MEGABYTE = 10
-_DEFAULT_REPLAY_SECONDS = 60
 _REJECTS_LISTING = "allowed is a node's name"
 """The message of daemons before 0.2.0, which accept nothing after the addresses."""
 
@@ -58,10 +56,7 @@ def assess(session: Session) -> int:
     )
     listing = [line for lines in by_node.values() for line in lines]
     session.report_unread()
-    seconds = seconds_of(value_of("--timeout", session.arguments.passed)) or _DEFAULT_REPLAY_SECONDS
-    return session.console.show(
-        ask_fleet(session, daemons, ["assess"], appendix=listing, replay_seconds=seconds)
-    )
+    return session.console.show(ask_fleet(session, daemons, ["assess"], appendix=listing, live=True))
 
 
 def daemons_to_read(session: Session) -> list[Daemon]:
@@ -74,30 +69,29 @@ def ask_fleet(
     words: Sequence[str],
     *,
     appendix: Sequence[str] = (),
-    replay_seconds: float = 0,
+    live: bool = False,
 ) -> Result:
-    """Run a command about these daemons in one pod. The messages of a replay are shown as they arrive."""
-    command = [*words, *session.arguments.passed, "--daemons", "-"]
+    """Run a command about these daemons in one pod. With ``live``, its messages are shown as they arrive."""
+    arguments, remote = session.arguments, session.remote
+    command = [*words, *arguments.passed, "--daemons", "-"]
     rest = [peers.SEPARATOR, *appendix] if appendix else []
-    megabytes = sum(map(len, rest)) / 1e6
-    seconds = replay_seconds + _SECONDS_PER_NODE * len(daemons) + _SECONDS_PER_MEGABYTE * megabytes
-    run = partial(session.remote.run_on_any, extra_seconds=seconds, live=replay_seconds > 0)
+    seconds = _SECONDS_PER_NODE * len(daemons) + seconds_of(value_of("--timeout", arguments.passed))
 
+    def run(daemon: Daemon, lines: Sequence[str]) -> Result:
+        return remote.run(daemon, *command, stdin=[*lines, *rest], extra_seconds=seconds, live=live)
+
+    ready = [daemon for daemon in session.daemons.values() if daemon.container_is_ready]
     # The other daemons have had the most time to recognise the oldest one as their peer.
-    ready = sorted(
-        (one for one in session.daemons.values() if one.container_is_ready), key=lambda one: one.created
-    )
-    addresses = map(peers.address_line, daemons)
-    asked, result = run(candidates(ready, session.arguments.nodes), *command, stdin=[*addresses, *rest])
+    ready.sort(key=lambda daemon: daemon.created)
+    addresses = [peers.address_line(daemon) for daemon in daemons]
+    asked, result = remote.ask_any(candidates(ready, arguments.nodes), partial(run, lines=addresses))
     if result.code != _NO_PEERS:
         return result
 
-    if replay_seconds:
+    if live:
         session.console.warn("reading each daemon through kubectl exec instead")
-    results = ask_each(session, [daemon.node for daemon in daemons], query_of(session, "state"))
-    states = [peers.state_line(node, state) for node, state in results]
-    _, result = run([asked], *command, stdin=[*states, *rest])
-    return result
+    states = ask_each(session, [daemon.node for daemon in daemons], query_of(session, "state"))
+    return run(asked, [peers.state_line(node, state) for node, state in states])
 
 
 def _drain_listing(session: Session) -> list[str]:

@@ -12,10 +12,8 @@ from kubectl_numaplace.decisions.daemons import candidates
 from kubectl_numaplace.errors import CommandError, UsageError
 from kubectl_numaplace.kubectl import in_parallel
 from kubectl_numaplace.records.daemons import Daemon
-from kubectl_numaplace.remote import config_option
+from kubectl_numaplace.remote import Query, config_option
 from kubectl_numaplace.session import Session
-
-Query = Callable[[Daemon], Result]
 
 
 def show(session: Session) -> int:
@@ -46,11 +44,15 @@ def version(session: Session) -> int:
     session.console.say(f"Client Version: v{__version__}")
     if session.arguments.client_only:
         return 0
+
+    def read_version(daemon: Daemon) -> Result:
+        return session.remote.run(daemon, "version")
+
     results: Iterable[tuple[str, Result]]
     if session.arguments.nodes:
-        results = ask_each(session, session.selected_nodes(), lambda one: session.remote.run(one, "version"))
+        results = ask_each(session, session.selected_nodes(), read_version)
     else:
-        daemon, result = session.remote.run_on_any(candidates(session.daemons.values()), "version")
+        daemon, result = session.remote.ask_any(candidates(session.daemons.values()), read_version)
         results = [(daemon.node, result)]
     code = 0
     for node, result in results:

@@ -46,7 +46,8 @@ def affinity(session: Session) -> int:
     if reaching := _reaching_daemons(session):
         named = [reaching.running_daemon_on(node) for node in arguments.nodes[:1]]
         daemons = named or candidates(reaching.daemons.values())
-        _, result = reaching.remote.run_on_any(daemons, *words, stdin=[manifest])
+        remote = session.remote
+        _, result = remote.ask_any(daemons, lambda daemon: remote.run(daemon, *words, stdin=[manifest]))
         return session.console.show(result)
     # The affinity depends only on the file.
     if local := session.kubectl.run_locally("numaplace", *words, stdin=[manifest]):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 
+from kubectl_numaplace.console import printable
 from kubectl_numaplace.records.daemons import NODE_TERMS
 from kubectl_numaplace.records.fields import Json, condition, each, field, mapping, name_of, namespace_of
 from kubectl_numaplace.records.requests import is_sidecar
@@ -58,7 +59,7 @@ def pod_line(pod: Json) -> str:
         node=field(pod, "spec.nodeName", ""),
         phase=field(pod, "status.phase", ""),
         deleted=field(pod, "metadata.deletionTimestamp", ""),
-        ready="True" if condition(pod, "Ready").get("status") == "True" else "False",
+        ready=printable(condition(pod, "Ready").get("status", "")),
         owner=" ".join(
             _compact(one) for one in each(pod, "metadata.ownerReferences") if one.get("controller")
         ),

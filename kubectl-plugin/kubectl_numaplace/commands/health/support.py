@@ -12,10 +12,11 @@ from functools import partial
 
 from kubectl_numaplace import __version__
 from kubectl_numaplace.commands.health.examination import Examination
-from kubectl_numaplace.commands.node import Query, attempt, query_of, run_and_print
+from kubectl_numaplace.commands.node import attempt, query_of, run_and_print
 from kubectl_numaplace.console import Result, message
+from kubectl_numaplace.kubectl import Limit
 from kubectl_numaplace.records.daemons import Daemon
-from kubectl_numaplace.remote import COMMAND_SECONDS
+from kubectl_numaplace.remote import LOG_SECONDS, Query
 from kubectl_numaplace.session import Session
 
 _TAIL = ("--tail", "5000")
@@ -61,9 +62,9 @@ def _cluster_sections(session: Session, examination: Examination, nodes: Sequenc
         yield f"daemons in {namespace}", run("get", "pods", *daemons, _columns(_POD_COLUMNS))
         yield f"gate in {namespace}", run("get", "pods", *gate, _columns(_POD_COLUMNS))
         try:
-            log = run("logs", *gate, "--prefix", *_TAIL, limit_seconds=COMMAND_SECONDS)
+            log = run("logs", *gate, "--prefix", *_TAIL, limit=Limit(LOG_SECONDS))
         except TimeoutError:
-            log = Result(1, err=message(f"a node of the gate did not respond in {COMMAND_SECONDS:.0f} s"))
+            log = Result(1, err=message(f"a node of the gate did not respond in {LOG_SECONDS} s"))
         yield f"log of the gate in {namespace}", log
     yield "cluster objects", Result(0, "\n".join(examination.objects))
 
