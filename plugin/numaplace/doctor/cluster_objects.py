@@ -1,7 +1,7 @@
 """The objects that ``kubectl numaplace doctor`` collects, and passes to the ``doctor`` of each node.
 
 A daemon may not list Nodes, policies or webhooks, so the plugin reads them with its user's credentials. It
-sends only names and requests. Each line has a keyword and a value, which a shell can write safely::
+sends only names and requests. Each line has a keyword and a value::
 
     node worker-1
     daemon worker-1
