@@ -593,6 +593,13 @@ def test_the_cpu_request_stays_if_the_room_is_unknown(assess, unread):
     assert "request stays as it is" in text
 
 
+def test_a_full_node_is_named_although_the_room_of_others_is_unknown(assess):
+    unlisted = [line for line in objects_of("other", 8000) if line.startswith("daemon-pod")]
+    text = assess({"full": state([], minor=37)}, objects=[*objects_of("full", 300), *unlisted])
+    assert "request stays as it is" in text
+    assert "evict a pod on full," in text
+
+
 def test_the_command_has_the_goal_of_most_nodes_and_nri_only_if_all_need_it(assess):
     cpus = {f"db-{n}": state([], resource=None) for n in range(3)}
     assert settings(assess(cpus)) == ["goal=spread", "config.nri.mode=exclusive"]

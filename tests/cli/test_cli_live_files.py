@@ -257,6 +257,13 @@ def test_the_report_says_if_the_new_pod_needs_the_old_pods_devices(run, gpus, to
     assert ("wait-for-alignment" in run(running([(gpus, "")]), "report")[1]) == told
 
 
+@pytest.mark.parametrize("replicas", ["spreadReplicas", "packedReplicas"])
+def test_a_replica_that_needs_its_own_devices_should_wait_for_a_while(run, replicas):
+    text = " ".join(run(running([((2, 2), "")], **{replicas: [["n", "p0"]]}), "report")[1].split())
+    assert "a restart may not help" in text
+    assert "Remove the label" in text
+
+
 def test_the_report_states_the_age_of_its_oldest_data(run):
     nodes = {"a": PLAIN | {"ageSeconds": 0.2}, "b": PLAIN | {"ageSeconds": 7.1}}
     assert "up to 8 s old" in run(nodes, "report")[1]

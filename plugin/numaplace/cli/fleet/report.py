@@ -139,6 +139,7 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         return
     snapshot = node.view.snapshot
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in node.state.pods}
+    replicas = {*node.state.spread_replicas, *node.state.packed_replicas}
     for found in misaligned_containers(snapshot, kinds_of(node.view.located)):
         amounts = amounts_with_topology(snapshot, found.container)
         advice = advise(node.state, node.view, request=amounts, but={found.pod.key})
@@ -148,7 +149,7 @@ def _cases(node: FleetNode) -> Iterator[Case]:
             advice = replace(advice, doubts=(*advice.doubts, "a pod's other containers may take the room"))
         needs_own_room = _needs_own_room(node.view, amounts, room=advice.room)
         # Waiting does not help while there is another doubt.
-        if needs_own_room and found.pod.key in node.state.spread_replicas and not advice.doubts:
+        if needs_own_room and found.pod.key in replicas and not advice.doubts:
             advice = replace(advice, doubts=(REPLICA_DOUBT,))
         held = held_by(snapshot, advice.room.leaving)
         yield Case(node.name, found, amounts, created[found.pod.key], advice, held, needs_own_room)

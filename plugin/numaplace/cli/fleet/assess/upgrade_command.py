@@ -16,8 +16,8 @@ CPU_REQUESTS_MILLIS = (250, 100)
 """The recommended request (docs/examples/values.yaml), and a smaller one for nodes that lack the room."""
 DOCUMENTED_NAME = "numaplace"
 ROOM_UNKNOWN = (
-    "The daemon's CPU request stays as it is. To choose one, kubectl numaplace assess needs permission to "
-    "list Nodes and the pods of all namespaces."
+    "The daemon's CPU request stays as it is. To choose one, run kubectl numaplace assess for all nodes, "
+    "with permission to list Nodes and the pods of all namespaces."
 )
 NO_ROOM = (
     "Warning: the upgrade can evict a pod on {nodes}, where a second daemon pod does not fit. To avoid that, "
@@ -40,9 +40,10 @@ def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Ite
         releases[DOCUMENTED_NAME, DOCUMENTED_NAME] = []
     for (namespace, release), own in sorted(releases.items()):
         settings = list(_settings(values))
-        if not own or any(one.free is None for one in own):
+        is_room_known = bool(own) and all(one.free is not None for one in own)
+        if not is_room_known:
             yield ROOM_UNKNOWN
-        elif millis := _cpu_request(own):
+        if is_room_known and (millis := _cpu_request(own)):
             settings.append(f"resources.requests.cpu={millis}m")
             yield CPU_CHOSEN.format(millis=millis)
         elif full := [one.daemon.node for one in own if one.lacking()]:
