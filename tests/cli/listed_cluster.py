@@ -1,6 +1,6 @@
 """Writes the input of ``numaplace fit --daemons -`` for nodes with 4 + 4 GPUs, as the kubectl plugin does.
 
-``e2e/cluster/test_fit_services.py`` runs the plugin's own templates.
+``e2e/cluster/test_fit_services.py`` runs the plugin itself.
 """
 
 from __future__ import annotations

@@ -125,6 +125,30 @@ def test_the_nodes_that_only_replicas_keep_from_being_empty(assess):
     assert "replicas" not in assess({"kept": states["kept"]}, "--strategy=least-allocated")
 
 
+@pytest.mark.parametrize(
+    ("replicas", "jobs", "to_free"),
+    [
+        ([[1, 1]] * 4, 0, 2),
+        ([[1, 1, 1, 1]] * 2, 0, 0),
+        ([[1], [1]], 0, 0),
+        ([[1], [1]], 2, 2),
+        ([[5]] * 4, 0, 0),
+        ([[4, 2], [4, 2], [2, 2]], 0, 0),
+    ],
+)
+def test_packed_replicas_are_reported_until_no_node_can_be_freed(assess, replicas, jobs, to_free):
+    """``replicas`` has the GPUs of each pod by node. ``jobs`` further nodes have a Job with one GPU."""
+    states = {f"job-{number}": state([pod("job", ["0a"])]) for number in range(jobs)}
+    for number, sizes in enumerate(replicas):
+        gpus = (f"{numa}{letter}" for numa in "01" for letter in "abcd")
+        held = {f"chat-{n}": [next(gpus) for _ in range(size)] for n, size in enumerate(sizes)}
+        packed = tuple(("default", name) for name in held)
+        states[f"gpu-{number}"] = state([pod(*one) for one in held.items()], packed_replicas=packed)
+    text = " ".join(assess(states, "--sample=1").split())
+    found = re.findall(r"Only replicas keep (\d) nodes .* room to free (\w+)", text)
+    assert found == ([(str(len(replicas)), str(to_free))] if to_free else [])
+
+
 def test_packing_would_keep_the_large_job_on_one_numa_node(assess):
     (group,) = assess({"gpu-1": state(SCATTERED)}, "-o", "json")["groups"]
     assert (group["containers"], group["now"]["splitContainers"]) == (3, 1)

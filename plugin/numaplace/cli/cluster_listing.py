@@ -1,12 +1,12 @@
 """Reads the Nodes, pods and disruption budgets that ``kubectl numaplace fit`` appends to ``--daemons -``.
 
-A daemon may not list them, so the plugin's ``drain_objects`` does, with its user's credentials. It sends only
+A daemon may not list them, so the plugin's ``lines.drain`` does, with its user's credentials. It sends only
 the fields that decide where a pod can run: no variables, arguments or annotations.
 
-A line has a keyword and the fields of ``NodeLine``, ``PodLine`` or ``BudgetLine``, separated by tabs. Each
-field is the output of a JSONPath: empty if it is missing, compact JSON for an object or a list, and with
-spaces between several results. ``unread`` names a listing that has failed, and ``option`` an option of
-kubectl that selects the cluster. Further keywords and fields are ignored, so a newer plugin can add some.
+A line has a keyword and the fields of ``NodeLine``, ``PodLine`` or ``BudgetLine``, separated by tabs. A field
+is empty if it is missing, has compact JSON for an object or a list, and has spaces between several values.
+``unread`` names a listing that has failed, and ``option`` an option of kubectl that selects the cluster.
+Further keywords and fields are ignored, so a newer plugin can add some.
 
 The command shares the daemon's memory limit. Replicas have equal fields, so caches let them share the values.
 """
