@@ -26,6 +26,7 @@ from kubectl_numaplace.records.fields import Json, field
 PAGE_SIZE = 500
 PROCESSES_AT_ONCE = 8
 _POLL_SECONDS = 0.5
+_KEEPS_PATH_FROM_MINOR = 34
 _FINAL_MESSAGE = re.compile(
     rb"^(error: |Error from server|Unable to connect|The connection to|command terminated)", re.MULTILINE
 )
@@ -92,10 +93,14 @@ class Kubectl:
 
     @cached_property
     def _path_prefix(self) -> str:
-        """The path in the server's URL, by which proxies such as Rancher select the cluster.
+        """The part of the server's URL that ``--raw`` drops.
 
-        ``--raw`` replaces that path (client-go's ``Request.RequestURI``), and would reach another cluster.
+        Proxies such as Rancher select the cluster by that URL's path. Before kubectl 1.34, ``--raw`` replaces
+        the path (client-go's ``Request.RequestURI``), and would list the objects of another cluster.
         """
+        version = re.search(r"Client Version: v1\.(\d+)", self.run("version", "--client").out)
+        if version and int(version[1]) >= _KEEPS_PATH_FROM_MINOR:
+            return ""
         server = self._connection.value_of("--server")
         if not server:
             if cluster := self._connection.value_of("--cluster"):

@@ -77,10 +77,8 @@ class FakeCluster:
 
     def _run(self, *words, stdin=None, limit=None, live=False):
         match words:
-            case ("config", "view", *_):
-                return Result(0, "https://cluster.example:6443")
-            case ("version",):
-                return Result(0, "Server Version: v1.34.3\n")
+            case ("version", *_):
+                return Result(0, "Client Version: v1.34.3\n")
             case ("auth", "can-i", _, "pods", "--subresource", subresource, *_):
                 return Result(1, "no\n") if subresource in self.errors else Result(0, "yes\n")
             case ("get", "--raw", url):

@@ -26,6 +26,7 @@ KUBECTL = """#!/bin/sh
 cd "$(dirname "$0")"
 echo "$KUBECONFIG|$*" >>calls
 case " $* " in
+*" version --client "*) echo "Client Version: v1.${MINOR-34}.3" ;;
 *" config view "*) echo https://proxy.example/k8s/clusters/c-1/ ;;
 *" get "*) eval "${ON_GET-}"; cat pods ;;
 *) eval "${ON_EXEC-echo fine}" ;;
@@ -86,15 +87,20 @@ def test_connection_options_reach_each_call(env, tmp_path):
     assert run(env, "inspect", *given) == (0, "")
     expected = "a:b|--as-group=a * --as-group=b -v=6 --insecure-skip-tls-verify "
     calls = (tmp_path / "calls").read_text().splitlines()
-    assert [call.removeprefix(expected).split()[0] for call in calls] == ["config", "get", "exec"]
+    assert [call.removeprefix(expected).split()[0] for call in calls] == ["version", "get", "exec"]
 
 
 @pytest.mark.parametrize(
-    ("options", "prefix"),
-    [([], "/k8s/clusters/c-1"), (["-s", "https://a.example/b"], "/b"), (["-sa.example:443"], "")],
+    ("minor", "options", "prefix"),
+    [
+        ("34", [], ""),
+        ("33", [], "/k8s/clusters/c-1"),
+        ("33", ["-s", "https://a.example/b"], "/b"),
+        ("33", ["-sa.example:443"], ""),
+    ],
 )
-def test_a_listing_keeps_the_path_that_selects_the_cluster(env, tmp_path, options, prefix):
-    run(env, "inspect", *options)
+def test_a_listing_keeps_the_path_that_selects_the_cluster(env, tmp_path, minor, options, prefix):
+    run(env | {"MINOR": minor}, "inspect", *options)
     assert f"get --raw {prefix}/api/v1/namespaces/numaplace/pods?" in (tmp_path / "calls").read_text()
 
 
