@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import IO, NamedTuple, TypeVar
 from urllib.parse import urlencode, urlsplit
@@ -159,13 +159,8 @@ class Kubectl:
         A ``detached`` process leads a process group, so the children of a wrapper script are killed with it.
         The other processes keep the terminal, on which kubectl may ask for a password.
         """
-        with ExitStack() as stack:
-            source: IO[bytes] | int | None = subprocess.DEVNULL if detached else None
-            if stdin is not None:
-                # Unlike a pipe, a file does not block if the process never reads it.
-                source = stack.enter_context(tempfile.TemporaryFile())
-                source.writelines(f"{line}\n".encode(errors="surrogateescape") for line in stdin)
-                source.seek(0)
+
+        def start(source: IO[bytes] | int | None) -> subprocess.Popen[bytes]:
             with self._lock:
                 if self._is_closed:
                     raise CommandError("interrupted")
@@ -180,13 +175,18 @@ class Kubectl:
                     )
                 except FileNotFoundError:
                     raise CommandError(f"{command[0]} not found in PATH") from None
-                self._children.add(stack.enter_context(child))
-            try:
-                yield child
-            finally:
-                with self._lock:
-                    _kill(child)
-                    self._children.remove(child)
+                self._children.add(child)
+                return child
+
+        # In the main thread, Ctrl-C could strike after a child has started and before ``close`` knows it.
+        with _input(stdin, detached=detached) as source, ThreadPoolExecutor(1) as thread:
+            child = thread.submit(start, source).result()
+        try:
+            yield child
+        finally:
+            with self._lock, child:
+                _kill(child)
+                self._children.remove(child)
 
     def _result_of(self, child: subprocess.Popen[bytes], *, limit: Limit | None, live: bool) -> Result:
         started, shown_bytes = time.monotonic(), 0
@@ -218,6 +218,18 @@ def in_parallel(function: Callable[[_Item], _Value], items: Iterable[_Item]) -> 
     finally:
         # After Ctrl-C, ``Kubectl.close`` ends the calls that have started.
         pool.shutdown(wait=False, cancel_futures=True)
+
+
+@contextmanager
+def _input(lines: Sequence[str] | None, *, detached: bool) -> Iterator[IO[bytes] | int | None]:
+    """Give a child's standard input. Unlike a pipe, a file does not block if the child never reads it."""
+    if lines is None:
+        yield subprocess.DEVNULL if detached else None
+        return
+    with tempfile.TemporaryFile() as file:
+        file.writelines(f"{line}\n".encode(errors="surrogateescape") for line in lines)
+        file.seek(0)
+        yield file
 
 
 def _kill(child: subprocess.Popen[bytes]) -> None:

@@ -10,6 +10,8 @@ import signal
 import subprocess
 import sys
 import tarfile
+import threading
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -50,14 +52,20 @@ def run(env, *words):
     return main.run(words, env, console), console.err.getvalue()
 
 
+@contextmanager
+def interrupted_by(number):
+    previous = signal.signal(number, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(number, previous)
+
+
 def started(env, *words):
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
     # A shell's background jobs inherit an ignored SIGINT, but not a handled one.
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
+    with interrupted_by(signal.SIGINT):
         return subprocess.Popen([FILE, *words], env=env, text=True, **pipes)
-    finally:
-        signal.signal(signal.SIGINT, previous)
 
 
 def test_the_executable_is_current():
@@ -143,6 +151,21 @@ def test_an_interruption_leaves_no_child(env, tmp_path, number, command):
         assert alive.readline() == "started\n"
         plugin.send_signal(number)
         assert (plugin.communicate(), plugin.returncode, alive.read()) == (("", ""), 130, "")
+
+
+def test_an_interruption_while_a_child_starts_leaves_none(env, monkeypatch):
+    children, start = [], subprocess.Popen
+
+    def start_and_interrupt(_, **options):
+        children.append(start(["sleep", "60"], **options))
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        return children[0]
+
+    monkeypatch.setattr(subprocess, "Popen", start_and_interrupt)
+    with interrupted_by(signal.SIGUSR1), pytest.raises(KeyboardInterrupt):
+        run(env, "report")
+    with children[0] as child:
+        assert child.returncode == -signal.SIGKILL
 
 
 def test_a_reader_that_exits_causes_no_message(env):
