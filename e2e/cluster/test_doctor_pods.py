@@ -1,11 +1,13 @@
 """The example files on a restrictive cluster, and the causes that ``kubectl numaplace doctor`` prints.
 
-The control plane limits the critical priority classes as GKE does, and its only Node has no kubelet.
+The control plane limits the critical priority classes as GKE does, and its Nodes have no kubelets.
 """
 
 from __future__ import annotations
 
 import json
+import re
+import shlex
 import subprocess
 
 import pytest
@@ -16,7 +18,6 @@ from cluster.shell import REPOSITORY
 from harness.waiters import until
 
 PODS = "/api/v1/namespaces/numaplace/pods"
-NODE = "/api/v1/nodes/n1"
 INSTALL = "helm install numaplace charts/numaplace -n numaplace --values docs/examples/values.yaml"
 CRITICAL = ["system-node-critical", "system-cluster-critical"]
 GPU_TAINTS = {"nvidia.com/gpu": "present", "sku": "gpu"}
@@ -35,7 +36,7 @@ class Cluster:
 
     def run(self, command, *, code=0):
         done = subprocess.run(
-            command.split(), cwd=REPOSITORY, env=self._env, capture_output=True, text=True, check=False
+            shlex.split(command), cwd=REPOSITORY, env=self._env, capture_output=True, text=True, check=False
         )
         assert done.returncode == code, done.stderr
         return done.stderr
@@ -51,12 +52,16 @@ class Cluster:
         print(said := until(complete, f"doctor to say {texts}", limit_seconds=90, detail=doctor))
         return said
 
-    def set_node(self, taints, *, cpu="8"):
+    def add_node(self, name):
+        labels = {"numaplace.io/enabled": "true", "kubernetes.io/os": "linux", "kubernetes.io/hostname": name}
+        self.api.create("/api/v1/nodes", {"metadata": {"name": name, "labels": labels}})
+
+    def set_node(self, taints, *, cpu="8", name="n1"):
         resources = {"cpu": cpu, "memory": "16Gi", "pods": "110", "nvidia.com/gpu": "8"}
         status = {"capacity": resources, "allocatable": resources, "nodeInfo": {"kubeletVersion": "v1.34.3"}}
-        self.api.patch(f"{NODE}/status", {"status": status})
+        self.api.patch(f"/api/v1/nodes/{name}/status", {"status": status})
         listed = [{"key": key, "value": value, "effect": "NoSchedule"} for key, value in taints.items()]
-        self.api.patch(NODE, {"spec": {"taints": listed}})
+        self.api.patch(f"/api/v1/nodes/{name}", {"spec": {"taints": listed}})
 
     def wait_until_bound(self, count):
         def nodes():
@@ -82,9 +87,9 @@ def cluster(tmp_path):
         server_flags={"admission_control_config_file": file},
         controller_flags={"controllers": "*,-node-lifecycle-controller"},
     ) as plane:
-        labels = {"numaplace.io/enabled": "true", "kubernetes.io/os": "linux", "kubernetes.io/hostname": "n1"}
-        plane.api.create("/api/v1/nodes", {"metadata": {"name": "n1", "labels": labels}})
-        yield Cluster(plane, tmp_path / "helm")
+        cluster = Cluster(plane, tmp_path / "helm")
+        cluster.add_node("n1")
+        yield cluster
 
 
 def test_the_example_namespace_lets_pods_be_created(cluster):
@@ -134,3 +139,53 @@ def test_pods_that_cannot_be_scheduled_or_started(cluster):
     print(said := cluster.run("kubectl numaplace cleanup"))
     assert "no daemon runs" in said
     assert restart in said
+
+
+def run_pods(cluster, nodes):
+    """Act once as the kubelets of these nodes; return the generations of their ready daemons."""
+    ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+    generations = []
+    for pod in cluster.api.items(PODS):
+        metadata = pod["metadata"]
+        if pod["spec"].get("nodeName") not in nodes:
+            continue
+        if "deletionTimestamp" in metadata:
+            cluster.api.delete(f"{PODS}/{metadata['name']}", grace_seconds=0)
+        elif pod["status"]["phase"] == "Pending":
+            cluster.api.patch(f"{PODS}/{metadata['name']}/status", {"status": ready})
+        elif generation := metadata["labels"].get("pod-template-generation"):
+            generations.append(int(generation))
+    return generations
+
+
+def lose_node(cluster, name):
+    """Act as the node lifecycle controller."""
+    path = f"/api/v1/nodes/{name}"
+    cluster.api.patch(f"{path}/status", {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
+    taints = [{"key": "node.kubernetes.io/unreachable", "effect": one} for one in ("NoSchedule", "NoExecute")]
+    cluster.api.patch(path, {"spec": {"taints": taints}})
+    for pod in cluster.api.items(f"{PODS}?fieldSelector=spec.nodeName%3D{name}"):
+        status = {"conditions": [{"type": "Ready", "status": "False"}]}
+        cluster.api.patch(f"{PODS}/{pod['metadata']['name']}/status", {"status": status})
+
+
+def test_the_printed_remedy_ends_a_return_to_observe_beside_a_dead_node(cluster):
+    alive = ["n1", "n2", "n3"]
+    for name in [*alive[1:], "dead"]:
+        cluster.add_node(name)
+    for name in [*alive, "dead"]:
+        cluster.set_node({}, name=name)
+    cluster.run("kubectl apply -f docs/examples/namespace.yaml")
+    cluster.run(INSTALL)
+    until(lambda: run_pods(cluster, [*alive, "dead"]) == [1] * 4, "the daemons", limit_seconds=120)
+
+    lose_node(cluster, "dead")
+    cluster.run("helm upgrade numaplace charts/numaplace -n numaplace --reuse-values --set goal=observe")
+    said = cluster.doctor_says("has stalled", "maxUnavailable of 1: dead", "settings: n1 n2 n3")
+    assert run_pods(cluster, alive) == [1] * 3
+    assert "kubectl numaplace restart-plugins n1 n2 n3 --vendor nvidia" in said
+
+    (remedy,) = re.findall(r"kubectl delete .*", said)
+    cluster.run(remedy)
+    until(lambda: run_pods(cluster, alive) == [2] * 3, "the new daemons", limit_seconds=120)
+    assert "has stalled" not in cluster.doctor_says("node dead")
