@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import closing
 
 import pytest
-from daemon_site import until
 from numaplace.adapters.kubelet.attach.registrations import Registrations
 from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords, WayBack
 from numaplace.adapters.kubelet.attach_records import new_record
 from numaplace.adapters.kubelet.sockets import socket_identity
 from personas import NVIDIA, SRIOV, Persona
+from waiting import until
 
 CODES = ("not-handed-back", "plugin-exit-missed", "further-stream")
 
