@@ -1,7 +1,7 @@
 # numaplace as a DaemonSet, by hand. Before `kubectl apply`:
-# 1. build an image (docs/install.md) and put its name below,
+# 1. build an image (README.md) and put its name below,
 # 2. write your resources into the ConfigMap,
-# 3. remove the volumes that your sources do not need (see "Host paths" in docs/security.md).
+# 3. adapt the volumes to your sources (see "Host paths" in docs/security.md).
 apiVersion: v1
 kind: Namespace
 metadata:
