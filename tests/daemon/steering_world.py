@@ -62,6 +62,7 @@ class Checkpoint:
 
     written: dict[ResourceName, frozenset[DeviceId]] | None = None
     devices: dict[ResourceName, frozenset[DeviceId]] | None = None
+    containers: None = None
 
     async def refresh(self):
         changed, self.devices = self.devices is not self.written, self.written

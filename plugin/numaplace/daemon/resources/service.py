@@ -38,6 +38,7 @@ class ResourceService:
         self._former: Supply | None = None
         self._settings = settings
         self._index = index_devices(())
+        self._offered: tuple[Device, ...] | None = None
         self.in_front = False
         """Whether the kubelet has another endpoint's list. Steering then counts it as another plugin's."""
         self.attach(context)
@@ -94,7 +95,11 @@ class ResourceService:
         self._decider.serves(self.resource, self)
         self._node_state.set_devices(self.resource, devices)
         self.topology.replace(devices)
-        self._steering.reset()
+        # Attaching changes nothing by which the kubelet aligns. After a boot, it happens during a burst.
+        only_attaches = self._supply.front is not None and self._offered in (None, devices)
+        self._offered = devices
+        if not only_attaches:
+            self._steering.reset()
 
     def withdraw(self) -> None:
         """Treat the resource as another plugin's until the next ``put``. No list is sent."""
@@ -104,7 +109,9 @@ class ResourceService:
         if located is not None:
             # PCI paths are only looked up for new devices, and these may return.
             self._node_state.with_places({self.resource: located})
-        self._steering.reset()
+        if self._offered is not None:
+            self._offered = None
+            self._steering.reset()
 
     def served_elsewhere(self, *, elsewhere: bool) -> None:
         """Note whether another plugin serves the resource: the kubelet has that one's devices.

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 
 import pytest
-from cluster_site import created, env_of, known, settled
+from cluster_site import NODE, created, env_of, known, settled
 from daemon_site import GPU, SOURCES, VF, http_anywhere, pod, until
 from gated_site import TIMES, bind, bound, box, ended, gated, homes, spec, steered_turn
 from msgspec.structs import replace as replace_fields
@@ -24,7 +24,8 @@ from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.run import simulate
-from steering_site import GIB, gpu_site, hidden, kubelet_document, quiet, steering_site
+from personas import SRIOV, Persona
+from steering_site import GIB, gpu_site, hidden, kubelet_document, quiet, steering_site, write_checkpoint
 from turn_requests import manifest, post, request, sent, turn
 
 
@@ -88,6 +89,34 @@ async def test_the_marker_steers_the_devices_of_a_directly_registered_plugin(roo
         found = [await bind(site, served, spec(name, box(devices={VF: 2, MARKER: 1}))) for name in "abcd"]
         assert found == [[0], [1], [0], [1]]
         assert not hidden(site, VF)
+
+
+@pytest.mark.parametrize("is_active", [False, True], ids=["rejected", "not admitted again yet"])
+async def test_after_a_reset_the_checkpoints_devices_count_only_for_active_pods(root, api, is_active):
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api)) as served:
+        if is_active:
+            old = manifest(spec("old"))
+            api.put(old | bound(old) | {"metadata": old["metadata"] | {"uid": "u"}})
+            await known(served, "old")
+        write_checkpoint(site, min(site.kubelet.allocatable(GPU)))
+        await served.steerer.suspension.read()
+        assert (await turn(served, spec("new"), check=True))["numaNodes"] == ([] if is_active else [0])
+        served.steerer.kubelet_lost()
+        expected = "List does not yet show" if is_active else "gate-in-use"
+        await until(lambda: expected in str(served.steerer.status.decision))
+
+
+async def test_attaching_to_a_plugin_interrupts_no_turn(root, api):
+    site = gpu_site(root)
+    version = {"nodeInfo": {"kubeletVersion": "v1.37.2"}}
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": version}
+    async with gated(site, relay={"attach": True}, env=env_of(site, api)) as served:
+        await steered_turn(site, served)
+        pool = replace(SRIOV, resource="example.com/pool", socket="example.com_pool.sock")
+        async with Persona(pool, site.kubelet.device_plugins_dir, pool.devices((0, 1))):
+            await until(lambda: served.node.resources.registered.get(pool.resource), "the daemon to attach")
+            assert homes(await site.kubelet.admit(spec("second"))) == [1]
 
 
 async def test_a_binding_just_after_a_start_waits_for_steering(root):

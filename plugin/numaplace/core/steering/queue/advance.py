@@ -228,8 +228,8 @@ class _Change:
             if denial := event.denials.get(entry.pod.uid):
                 self._deny(entry, Turn(), denial)
             elif not self.queue.expected:
-                # Only one pod, because its admission can make the state known. After a reboot, for example,
-                # the kubelet's checkpoint names the devices of rejected pods until the next allocation.
+                # Only one pod, because its admission can make the state known. For example, the kubelet's
+                # checkpoint names the devices of ended pods until the next allocation.
                 self._allow_unplanned(entry, event.why)
 
     def _planned(self, event: m.Planned) -> None:

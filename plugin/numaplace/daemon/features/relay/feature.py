@@ -72,10 +72,7 @@ class RelayFeature(Feature):
         return f"not attached to the plugin of {listed(sorted(pending))} yet" if pending else ""
 
     def is_about_to_attach(self, requested: Collection[ResourceName]) -> bool:
-        """Return whether a pod with these resources would come just before the daemon attaches to a plugin.
-
-        Other resources count too, because attaching to any plugin interrupts the plans of steering.
-        """
+        """Return whether the plugin of any of these resources has just started, and will be attached."""
         started = self.relay.attacher.just_started(requested)
         return bool(started and started - self._settled())
 

@@ -80,6 +80,8 @@ class SteeringController:
 
     def reload(self, settings: Settings) -> None:
         before, self.settings = self.settings, settings
+        if settings.only_add_plugins_to(before):
+            return  # The plans stay valid until such a resource publishes devices of its own.
         if before.gate != settings.gate:
             self.reset()
             self.mode.close()

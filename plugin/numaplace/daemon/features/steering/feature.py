@@ -55,7 +55,7 @@ class Pinning(Protocol):
 
 
 class Relay(Protocol):
-    """Says whether a pod with these resources would come just before the daemon attaches to a plugin."""
+    """Says whether a pod with these resources would come just before the daemon attaches to them."""
 
     def is_about_to_attach(self, requested: Collection[ResourceName]) -> bool: ...
 
@@ -147,7 +147,7 @@ class SteeringFeature(Feature):
         is_steerable = not devices.isdisjoint(self.steerable())
         if is_steerable and self.controller.suspension.is_about_to_end(self.controller.settings):
             return True
-        return bool(devices) and self._relay is not None and self._relay.is_about_to_attach(devices)
+        return self._relay is not None and self._relay.is_about_to_attach(devices)
 
     def _get_waits(self) -> Waits:
         # A daemon without a gate does not need this module in memory.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import Config, SteeringMode
@@ -31,6 +31,12 @@ class Settings:
     stale_seconds: float = LEAST_STALE_SECONDS
     gate: bool = False
     live_list: bool = True
+
+    def only_add_plugins_to(self, before: Settings) -> bool:
+        """Return whether the only change is that the relay has found further resources."""
+        known = before.choice.vendor_chooses
+        without_them = replace(self, choice=replace(self.choice, vendor_chooses=known))
+        return self.choice.vendor_chooses > known and without_them == before
 
     @classmethod
     def of(cls, config: Config) -> Settings:

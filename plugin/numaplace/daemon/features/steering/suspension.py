@@ -4,7 +4,8 @@ A restarted kubelet admits its running pods again, and computes their hints from
 devices that they hold (``GetTopologyHints``). List shows a pod only once the kubelet has received it from the
 API server, which can take long. Until then its devices look free, and withholding their topology would get
 the running pod rejected. So steering waits until List shows every device in the kubelet's checkpoint, or, if
-that cannot be read, every device that was listed or granted before the restart.
+that cannot be read, every device that was listed or granted before the restart. The pods that have ended
+according to the API server are not waited for.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
+from numaplace.adapters.kubelet.checkpoint import WrittenDevices
 from numaplace.adapters.kubelet.versions import untested_text
-from numaplace.core.model.names import IdsByResource, PodKey, ResourceName
+from numaplace.core.model.names import NO_IDS, IdsByResource, PodKey, ResourceName
+from numaplace.core.state.released_devices import released_devices
 from numaplace.core.steering.decision import Decided, Reason, refused
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.quiescence import Quiescence
@@ -28,6 +31,9 @@ class WrittenDown(Protocol):
 
     @property
     def devices(self) -> IdsByResource | None: ...
+
+    @property
+    def containers(self) -> WrittenDevices | None: ...
 
     async def refresh(self) -> bool:
         """Return whether they may have changed; ``TimeoutError``: they could not be read in time."""
@@ -150,13 +156,23 @@ class Suspension:
         what = known.version_problem or untested_text(known.version, allowed=settings.kubelet_versions)
         return refused(Reason.KUBELET_UNTESTED, what) if what else None
 
+    def released(self) -> IdsByResource:
+        """Return the checkpoint's devices whose pods the API server shows to have ended."""
+        context, containers = self._context, self._checkpoint.containers
+        if not containers or context.pods is None or not context.pods.watching:
+            return {}
+        return released_devices(containers, context.announced, listed=context.state.listed.entries)
+
     def _held_and_not_listed(self) -> tuple[ResourceName, ...]:
         written = self._checkpoint.devices
         expected = self._in_use_before if written is None else written
+        released = self.released()
         return tuple(
             resource
             for resource in sorted(self._context.resources())
-            if expected.get(resource, frozenset()) - self._context.in_use(resource)
+            if expected.get(resource, NO_IDS)
+            - released.get(resource, NO_IDS)
+            - self._context.in_use(resource)
         )
 
     def _for_now(self, settings: Settings) -> Decided | None:

@@ -152,14 +152,11 @@ class Attacher:
         passive = {name: _passive(plugin) for name, (plugin, _) in self._attached.items() if plugin.rivals}
         return {**self._obstacles, **passive}
 
-    def just_started(self, requested: Collection[ResourceName]) -> set[ResourceName]:
-        """Return the resources whose plugins have just started. This reads nothing.
-
-        A pod's ``requested`` resources count even if the last scan has not found their devices yet.
-        """
+    def just_started(self, resources: Collection[ResourceName]) -> set[ResourceName]:
+        """Return those of the resources whose plugins have just started. This reads nothing."""
         if not (sockets := self._starts.recent):
             return set()
-        wanted = filter(self._is_wanted, {*requested, *self._devices})
+        wanted = filter(self._is_wanted, resources)
         owners = socket_owners(wanted, sockets, named=self._relay.rules.sockets)
         return {name for name, own in owners.by_resource.items() if own}
 
@@ -191,9 +188,7 @@ class Attacher:
                 await self._leave_disconnected_plugins()
                 self._crash_loop.clear_if_stable()
                 if self._due.is_set() or self._retry or self._stamp() != seen:
-                    await asyncio.sleep(SETTLE_SECONDS)
-                    while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
-                        await asyncio.sleep(pause_seconds)
+                    await self._pause_before_scan(pace)
                     self._due.clear()
                     seen, self._retry = self._stamp(), False
                     await self._scan()
@@ -205,6 +200,14 @@ class Attacher:
                 directories.unfollow(directory, self.wake)
             self._obstacles = {}
             await end_tasks([task for _, task in self._attached.values()])
+
+    async def _pause_before_scan(self, pace: TokenBucket) -> None:
+        await asyncio.sleep(SETTLE_SECONDS)
+        # A boot uses up the tokens, and bindings may be waiting for the next plugin.
+        if self.just_started(self._devices.keys() - self._attached.keys() - self._obstacles.keys()):
+            return
+        while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
+            await asyncio.sleep(pause_seconds)
 
     @property
     def _directories(self) -> tuple[Path, Path]:

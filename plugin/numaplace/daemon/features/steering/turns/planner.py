@@ -11,7 +11,7 @@ from itertools import count
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import MARKER, NO_IDS
+from numaplace.core.model.names import MARKER, NO_IDS, IdsByResource
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
@@ -63,13 +63,22 @@ class Planner:
         context, controller = self._context, self._controller
         if controller.suspension.untested(controller.settings):
             return NOT_KNOWN
-        # A List that was sent just before a grant may show it, and the grant still counts as in flight.
-        listed = context.state.listed.devices.held
-        unlisted = {name: ids - listed.get(name, NO_IDS) for name, ids in context.state.unshown().items()}
-        started = context.kubelet_started_seconds()
+        unlisted, started = self._unlisted(), context.kubelet_started_seconds()
         return known_state(
             self.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
         )
+
+    def _unlisted(self) -> IdsByResource:
+        """Return the devices that the kubelet may hold at its next admission, and does not list."""
+        state = self._context.state
+        released = self._controller.suspension.released() if state.unlisted else {}
+        # A List that was sent just before a grant may show it, and the grant still counts as in flight.
+        listed, granted = state.listed.devices.held, state.ledger.in_flight()
+        unlisted = {}
+        for name, ids in state.unshown().items():
+            free = released.get(name, NO_IDS) - granted.get(name, NO_IDS)
+            unlisted[name] = ids - listed.get(name, NO_IDS) - free
+        return unlisted
 
     def rehearsal(self) -> Rehearsal | None:
         """Return the inputs for plans by the latest List; ``None`` if the managers' state is unknown."""
