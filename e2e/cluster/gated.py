@@ -74,12 +74,14 @@ def _run(*command: object, text: str = "") -> str:
 class Worker:
     """A node with the static CPU and memory managers, and its daemon."""
 
-    def __init__(self, where: Space, kubelet: Kubelet, daemon: Daemon) -> None:
+    def __init__(self, where: Space, kubelet: Kubelet, daemon: Daemon, runtime: StubRuntime) -> None:
         self.name = where.spec.name
         self.numa_count = where.spec.numa_nodes
         self.kubelet = kubelet
         self.daemon = daemon
+        self.runtime = runtime
         self._where = where
+        self._cpus_each = where.spec.cpus_each
         self._log_bytes, self._log_lines = 0, list[str]()
         self._numa_of = simulated_hardware(where.folder / "host").node_of
 
@@ -92,7 +94,7 @@ class Worker:
         """Return the NUMA nodes of each pod's CPUs, memory and devices together."""
         return {
             pod: sorted(
-                {cpu // CPUS_EACH for cpu in held.cpus}
+                {cpu // self._cpus_each for cpu in held.cpus}
                 | held.memory.get("memory", frozenset())
                 | {self._numa_of[one] for name in (VF, NVIDIA) for one in held.devices.get(name, ())}
             )
@@ -102,9 +104,9 @@ class Worker:
     def free(self) -> list[tuple[int, int]]:
         """Return the free CPUs and VFs of each NUMA node. CPU 0 is reserved."""
         held = self.held().values()
-        cpus = Counter(cpu // CPUS_EACH for one in held for cpu in one.cpus) + Counter([0])
+        cpus = Counter(cpu // self._cpus_each for one in held for cpu in one.cpus) + Counter([0])
         vfs = Counter(self._numa_of[vf] for one in held for vf in one.devices.get(VF, ()))
-        return [(CPUS_EACH - cpus[n], VFS_EACH - vfs[n]) for n in range(self.numa_count)]
+        return [(self._cpus_each - cpus[n], VFS_EACH - vfs[n]) for n in range(self.numa_count)]
 
     def has_true_topology(self) -> bool:
         """Return whether the kubelet has each VF with its NUMA node, and each marker without one."""
@@ -161,9 +163,9 @@ class GatedCluster:
     def kubectl(self, *arguments: str, text: str = "") -> str:
         return _run(built("kubectl"), "--kubeconfig", self.plane.kubeconfig("admin"), *arguments, text=text)
 
-    def add_worker(self, numa_nodes: int = NUMA_NODES) -> Worker:
+    def add_worker(self, numa_nodes: int = NUMA_NODES, *, cpus_each: int = CPUS_EACH) -> Worker:
         number = len(self.workers) + 1
-        spec = NodeSpec(f"n{number}", number, numa_nodes, CPUS_EACH, built("kubelet"))
+        spec = NodeSpec(f"n{number}", number, numa_nodes, cpus_each, built("kubelet"))
         worker = _worker(self._stack, self, self._stack.enter_context(space(spec, self.plane.folder.parent)))
         self.workers.append(worker)
         if self.replicas:
@@ -481,4 +483,4 @@ def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) ->
     ports = [{"name": "http", "containerPort": daemon.port}]
     args = ["--config", str(daemon.config_file)]
     cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, args=args, nodeName=name)
-    return Worker(where, kubelet, daemon)
+    return Worker(where, kubelet, daemon, runtime)

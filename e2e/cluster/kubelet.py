@@ -198,7 +198,8 @@ def _is_ready(plane: ControlPlane, name: str) -> bool:
         return False
     node = plane.api.get(path)
     conditions = {one["type"]: one["status"] for one in node["status"].get("conditions", ())}
-    return conditions.get("Ready") == "True" and not node["spec"].get("taints")
+    taints = {one["key"] for one in node["spec"].get("taints", ())} - {"node.kubernetes.io/unschedulable"}
+    return conditions.get("Ready") == "True" and not taints
 
 
 def answers(pod_resources: Path) -> bool:

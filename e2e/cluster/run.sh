@@ -50,6 +50,7 @@ declare -A needs=(
     [test_offline.py]="kind helm shellcheck"
     [test_oldest.py]="etcd helm servers_30 servers_34"
     [test_releases.py]="$site released_images"
+    [test_resets.py]=$gated
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
 )
