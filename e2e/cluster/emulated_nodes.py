@@ -261,7 +261,8 @@ class EmulatedNodes:
         devices = {one: int(limits[one]) for one in (self.resource, SHARED) if one in limits}
         claimed = await emulated_slices.claimed_by(self._session, pod)
         main = ContainerSpec("main", {} if claimed else devices, int(limits.get("cpu", 0)))
-        admission = await self.kubelets[node].admit(PodSpec("default", name, (main,)))
+        spec = PodSpec("default", name, (main,), uid=pod["metadata"]["uid"])
+        admission = await self.kubelets[node].admit(spec)
         if not admission.admitted:
             # Until the pod has failed, the scheduler and the daemon count its request.
             status = {"phase": "Failed", "reason": admission.reason, "message": admission.message}

@@ -47,7 +47,7 @@ class Node:
         if spec.key in self.active_keys:
             raise ValueError(f"pod {spec.namespace}/{spec.name} is already there")
         self._pods_added += 1
-        record = PodRecord(uid=PodUid(f"uid-{self._pods_added}"), spec=spec)
+        record = PodRecord(uid=PodUid(spec.uid or f"uid-{self._pods_added}"), spec=spec)
         self._pods[spec.key] = record
         return record
 

@@ -57,13 +57,17 @@ class ContainerSpec:
 
 @dataclass(frozen=True, slots=True)
 class PodSpec:
-    """One pod. Init containers, sidecars among them, are admitted before the containers."""
+    """One pod. Init containers, sidecars among them, are admitted before the containers.
+
+    ``uid`` is that of the pod at an API server. Without it, the emulator generates one.
+    """
 
     namespace: str
     name: str
     containers: tuple[ContainerSpec, ...]
     init_containers: tuple[ContainerSpec, ...] = ()
     annotations: Mapping[str, str] = field(default_factory=dict)
+    uid: str = ""
 
     @property
     def key(self) -> PodKey:
