@@ -1,6 +1,7 @@
 """The two ways to get whole nodes beside services, followed as printed on the real scheduler.
 
 Nine nodes in three zones have 4 + 4 GPUs and real daemons. A fourth zone has only a node without GPUs.
+There are two GPU models, and the generated clusters have a tainted pool with a node of each.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import json
 import math
 import random
+import re
 from collections import Counter
 from collections.abc import Iterator
 
@@ -28,6 +30,9 @@ USED_NODES = ("e0", "e1", "e2")
 FREE_GPUS_ON_USED_NODES = 7 * len(USED_NODES)
 HOST = "kubernetes.io/hostname"
 TAINT = {"key": "example.com/reserved", "effect": "NoSchedule"}
+MODEL = "nvidia.com/gpu.product"
+MODELS = {f"e{number}": "L40S" if number < 4 else "H100" for number in range(NODES)}
+TAINTED_POOL = ("e0", "e4")
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -43,6 +48,8 @@ def services(gated: GatedCluster) -> Iterator[Services]:
     ):
         nodes.set_labels(on=True)
         gated.kubectl("label", "--overwrite", "node", f"e{NODES}", f"{ZONE}=without-gpus")
+        for node, model in MODELS.items():
+            gated.api.patch(f"/api/v1/nodes/{node}", {"metadata": {"labels": {MODEL: model}}})
         yield Services(gated, nodes)
 
 
@@ -54,6 +61,54 @@ def packed(pod: Json, replicas: int, *, zones: bool) -> Json:
     if zones:
         constraints.append(constraints[0] | {"topologyKey": ZONE})
     return {part: pod[part] | recipe[part] for part in pod}
+
+
+def test_the_printed_recipe_gathers_a_running_service(services: Services) -> None:
+    """In every other run, the owner has first changed the template without a cordon."""
+    for run in range(5):
+        app = unique("chat")
+        pod, path = template(app, 1, nodeSelector=POOL), f"{APPS}/deployments/{app}"
+        change = {"spec": {"template": packed(pod, 10, zones=run == 4)}}
+        _start_jobs(services)
+        services.deploy(pod, 10)
+        stages = {"spread": _rolled_out(services, app, 10)}
+        if has_label := run % 2 == 1:
+            services.cluster.api.patch(path, change)
+            stages["only labelled"] = _rolled_out(services, app, 10)
+
+        cordon, *afterwards = _printed_commands(services, app)
+        services.run(cordon)
+        if has_label:
+            services.run(f"kubectl rollout restart deployment/{app}")
+        else:
+            services.cluster.api.patch(path, change)
+        for command in afterwards:
+            services.run(command)
+        stages["gathered"] = _rolled_out(services, app, 10)
+
+        empty = _empty_nodes(stages)
+        print(f"\nrun {run}: empty nodes {empty}")
+        assert (empty["spread"], empty["gathered"]) == (0, 6), stages
+        assert max(stages["gathered"].values()) <= 5
+        assert not json.loads(_assess(services, "-o", "json"))["replicaNodes"]
+        services.clear()
+
+
+def _assess(services: Services, *options: str) -> str:
+    _wait_for_daemons(services)
+    done = services.cluster.plugin("assess", *services.nodes.daemons, "--sample=1", *options)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def _printed_commands(services: Services, app: str) -> list[str]:
+    """Return the commands of ``assess``, for the nodes that it proposes to free."""
+    text = _assess(services)
+    proposed = re.search(r"room to free \d+: (.*?)\.", " ".join(text.split()))
+    assert proposed, text
+    values = {"NODES": proposed[1].replace(",", ""), "NAMESPACE": "default", "NAME": app}
+    commands = re.findall(r"^  (kubectl .*(?:NODES|NAME).*)$", text, re.MULTILINE)
+    return [re.sub("[A-Z]+", lambda word: values[word[0]], command) for command in commands]
 
 
 @pytest.mark.parametrize("replicas", [2, 10, 40])
@@ -77,35 +132,38 @@ def _life_of_a_service(services: Services, pod: Json, replicas: int) -> dict[str
     """Return the replicas by node after each stage. Other pods use one node of each zone."""
     api, app, stages = services.cluster.api, pod["metadata"]["labels"]["app"], {}
     path = f"{APPS}/deployments/{app}"
+    _start_jobs(services)
+    services.deploy(pod, replicas)
+    stages["created"] = _rolled_out(services, app, replicas)
+    api.patch(path, {"spec": {"template": {"metadata": {"annotations": {"revision": "2"}}}}})
+    stages["updated"] = _rolled_out(services, app, replicas)
+    for stage, count in (("scaled up", replicas * 3 // 2), ("scaled down", replicas)):
+        api.patch(path, {"spec": {"replicas": count}})
+        stages[stage] = _rolled_out(services, app, count)
+    services.clear()
+    return stages
 
-    def is_rolled_out() -> bool:
-        found = api.get(path)
-        status = found["status"]
-        is_current = status.get("observedGeneration") == found["metadata"]["generation"]
-        return (
-            is_current
-            and status.get("updatedReplicas") == status.get("replicas") == found["spec"]["replicas"]
-        )
 
-    def record(stage: str, count: int) -> None:
-        services.wait(is_rolled_out, f"the service to be {stage}")
-        services.wait_running(len(USED_NODES) + count)
-        services.nodes.wait_for_labels()
-        stages[stage] = services.hosts(app)
-
+def _start_jobs(services: Services) -> None:
     for node in USED_NODES:
         services.create(unique("train"), template("train", 1, nodeName=node))
     services.wait_running(len(USED_NODES))
     services.nodes.wait_for_labels()
-    services.deploy(pod, replicas)
-    record("created", replicas)
-    api.patch(path, {"spec": {"template": {"metadata": {"annotations": {"revision": "2"}}}}})
-    record("updated", replicas)
-    for stage, count in (("scaled up", replicas * 3 // 2), ("scaled down", replicas)):
-        api.patch(path, {"spec": {"replicas": count}})
-        record(stage, count)
-    services.clear()
-    return stages
+
+
+def _rolled_out(services: Services, app: str, replicas: int) -> Counter[str]:
+    """Wait for the Deployment, and return its replicas by node."""
+
+    def is_rolled_out() -> bool:
+        found = services.cluster.api.get(f"{APPS}/deployments/{app}")
+        status = found["status"]
+        is_current = status.get("observedGeneration") == found["metadata"]["generation"]
+        return is_current and status.get("updatedReplicas") == status.get("replicas") == replicas
+
+    services.wait(is_rolled_out, f"the rollout of {app}")
+    services.wait_running(len(USED_NODES) + replicas)
+    services.nodes.wait_for_labels()
+    return services.hosts(app)
 
 
 def _empty_nodes(stages: dict[str, Counter[str]]) -> dict[str, int]:
@@ -114,28 +172,50 @@ def _empty_nodes(stages: dict[str, Counter[str]]) -> dict[str, int]:
 
 def test_the_printed_commands_start_the_large_pod(services: Services) -> None:
     plans = 0
-    for seed in range(3 * PLANS):
-        _fill(services, random.Random(seed))
-        plans += _follow_plan(services, seed)
+    for seed in range(4 * PLANS):
+        chance = random.Random(seed)
+        pod, suitable = _large_pod(chance)
+        _taint_pool(services, [] if suitable.intersection(TAINTED_POOL) else [TAINT])
+        _fill(services, chance, suitable)
+        _taint_pool(services, [TAINT])
+        plans += _follow_plan(services, pod, seed)
         services.clear()
-        services.cluster.api.patch("/api/v1/nodes/e0", {"spec": {"taints": []}})
         if plans == PLANS:
             break
     assert plans == PLANS
 
 
-def _follow_plan(services: Services, seed: int) -> bool:
+def _taint_pool(services: Services, taints: list[Json]) -> None:
+    """Few services tolerate the taint, so a pool that has to be in use gets it after their start."""
+    for node in TAINTED_POOL:
+        services.cluster.api.patch(f"/api/v1/nodes/{node}", {"spec": {"taints": taints}})
+
+
+def _large_pod(chance: random.Random) -> tuple[Json, set[str]]:
+    """Return a pod for a whole node of one model, and the nodes that suit it."""
+    model, tolerations = chance.choice(["H100", "L40S"]), chance.choice([[], [TAINT]])
+    term = {"matchExpressions": [{"key": MODEL, "operator": "In", "values": [model]}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    selection = chance.choice([{"nodeSelector": {MODEL: model}}, {"affinity": {"nodeAffinity": required}}])
+    suitable = {
+        node for node in MODELS if MODELS[node] == model and (tolerations or node not in TAINTED_POOL)
+    }
+    return template("large", 8, tolerations=tolerations, **selection), suitable
+
+
+def _follow_plan(services: Services, large_pod: Json, seed: int) -> bool:
     """Return whether ``fit`` had a plan."""
     cluster, nodes, large = services.cluster, services.nodes, unique("large")
-    services.create(large, template("large", 8, nodeSelector=POOL, tolerations=[TAINT]))
+    services.create(large, large_pod)
     services.wait(lambda: large in nodes.unschedulable, "the large pod to be unschedulable")
     nodes.wait_for_labels()
     before = cluster.pods()
-    cluster.wait(lambda: not _unlisted_devices(services), "the daemons to list the new pods")
     result = _fit(services)
     print(f"\nseed {seed}: {result['plan'] or result['noPlan']}")
     if not (plan := result["plan"]):
+        assert result["noPlan"]["pendingPod"]["name"] == large
         return False
+    assert plan["pendingPod"]["name"] == large
     for command in plan["commands"]:
         services.run(command)
     services.wait_running(len(before))
@@ -149,17 +229,36 @@ def _follow_plan(services: Services, seed: int) -> bool:
     return True
 
 
-def _unlisted_devices(services: Services) -> int:
-    states = (daemon.page("/state") for daemon in services.nodes.daemons.values())
-    return sum(group.get("unlisted", 0) for state in states for group in state["devices"])
+def _wait_for_daemons(services: Services) -> None:
+    """A daemon learns a pod's devices from its kubelet, and its owner and age from the API server."""
+
+    def are_current() -> bool:
+        states = [daemon.page("/state") for daemon in services.nodes.daemons.values()]
+        pods = [pod for state in states for pod in state["pods"]]
+        running = dict(services.nodes.running)
+        with_gpus = {name for name, pod in running.items() if pod.held}
+        return (
+            all(pod.get("createdSeconds") for pod in pods)
+            and with_gpus <= {pod["name"] for pod in pods} <= running.keys()
+        )
+
+    services.cluster.wait(are_current, "the daemons to know the current pods")
 
 
 def _fit(services: Services) -> Json:
-    done = services.cluster.plugin("fit", f"{NVIDIA}=8,cpu=32", *services.nodes.daemons, "-o", "json")
-    assert done.returncode == 1, done.stderr
+    """Name only the GPUs: the command has to find the rest of the pod's needs itself."""
+    _wait_for_daemons(services)
+    done = services.cluster.plugin("fit", f"{NVIDIA}=8", *services.nodes.daemons, "-o", "json")
+    empty = MODELS.keys() - _nodes_in_use(services)
+    assert done.returncode == (0 if empty else 1), done.stderr
     result = json.loads(done.stdout)
-    assert {node["aligns"] for node in result["nodes"]} == {"after"}, result["nodes"]
+    expected = {node: "now" if node in empty else "after" for node in MODELS}
+    assert {node["name"]: node["aligns"] for node in result["nodes"]} == expected
     return result
+
+
+def _nodes_in_use(services: Services) -> set[str]:
+    return {pod.node for pod in list(services.nodes.running.values()) if pod.held}
 
 
 def _only_in(pods: dict[str, Json], others: dict[str, Json]) -> set[str]:
@@ -167,17 +266,15 @@ def _only_in(pods: dict[str, Json], others: dict[str, Json]) -> set[str]:
     return {name for name, pod in pods.items() if pod["metadata"]["uid"] not in uids}
 
 
-def _fill(services: Services, chance: random.Random) -> None:
-    """Start bare pods and services until no node is empty."""
-    nodes = services.nodes
-    for node in chance.sample(sorted(nodes.daemons), 4):
+def _fill(services: Services, chance: random.Random, suitable: set[str]) -> None:
+    """Start bare pods and services until none of the suitable nodes is empty."""
+    for node in chance.sample(sorted(MODELS), 2):
         pod = template("train", chance.randint(1, 6), cpus=chance.choice([8, 8, 56]), nodeName=node)
         services.create(unique("train"), pod)
-    services.wait_running(4)
-    _add_services(services, chance, chance.randint(3, 6))
-    while len({pod.node for pod in list(nodes.running.values())}) < NODES:
+    services.wait_running(2)
+    _add_services(services, chance, chance.randint(2, 3))
+    while not suitable <= _nodes_in_use(services):
         _add_services(services, chance, 1)
-    services.cluster.api.patch("/api/v1/nodes/e0", {"spec": {"taints": [TAINT]}})
 
 
 def _add_services(services: Services, chance: random.Random, count: int) -> None:
@@ -211,7 +308,9 @@ def _deploy(services: Services, chance: random.Random) -> tuple[str, str, int]:
         "resources": {"requests": {"cpu": "6"}},
     }
     extras = {
-        "nodeSelector": {ZONE: f"zone-{chance.randrange(3)}"},
+        "nodeSelector": chance.choice(
+            [{ZONE: f"zone-{chance.randrange(3)}"}, {MODEL: "H100"}, {MODEL: "L40S"}]
+        ),
         "tolerations": [TAINT],
         "affinity": {"podAntiAffinity": apart},
         "volumes": [{"name": "cache", "emptyDir": {}}],
@@ -224,6 +323,6 @@ def _deploy(services: Services, chance: random.Random) -> tuple[str, str, int]:
     if chance.random() < 0.3:
         budget = {"selector": selector, "maxUnavailable": chance.choice([0, 1, 1, 1])}
         cluster.api.create(BUDGETS, {"metadata": {"name": app}, "spec": budget})
-    plural = chance.choice(["deployments"] * 3 + ["statefulsets"])
+    plural = chance.choice(["deployments"] * 7 + ["statefulsets"])
     services.deploy(pod, replicas, plural=plural)
     return app, plural, replicas
