@@ -61,8 +61,8 @@ class RealPlugins:
         if vendor == NVIDIA.name:
             plugin, config = NVIDIA, _nvidia_config(resources)
         else:
-            ports = sorted({f"ens{port.name}" for port in machine.vfs.values()})
-            plugin, config = replace(SRIOV, net_devices=tuple(ports)), _sriov_config(resources)
+            interfaces = os.listdir(machine.host_root / "sys/class/net")
+            plugin, config = replace(SRIOV, net_devices=tuple(interfaces)), _sriov_config(resources)
         file = machine.folder / f"{vendor}.json"
         file.write_text(json.dumps(config))
         process = Vendor(
