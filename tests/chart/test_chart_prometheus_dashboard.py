@@ -31,12 +31,12 @@ def test_a_check_that_finds_nothing_is_worth_nothing() -> None:
 
 def test_every_query_shows_something_when_there_is_something(answers: dict[str, Answer]) -> None:
     """These series have no PCI paths and no unknowns. ``test_chart_prometheus_gain`` covers the rest."""
-    assert [query for query, answer in answers.items() if not answer.samples] == [
+    assert {query for query, answer in answers.items() if not answer.samples} == {
         "GPUs with a near NIC / near",
         "GPUs with a near NIC / unknown",
         "Empty GPU nodes / unknown",
         "Nodes by fit for a request of $size / {{resource}}: needs several NUMA nodes",
-    ]
+    }
 
 
 def test_legends_name_labels_that_the_series_have_and_tell_them_apart(answers: dict[str, Answer]) -> None:
