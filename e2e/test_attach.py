@@ -78,7 +78,8 @@ def test_pods_follow_the_strategy_through_restarts_and_no_device_is_lost(site):
     site.wait_attached(times=3)
     assert_spread(site)
 
-    site.daemon.kill()
+    with site.node.kubelet.until_detached():
+        site.daemon.kill()
     assert not failed(site, run(site, len(SPREAD)))
 
 
@@ -111,10 +112,8 @@ def test_a_newer_plugin_keeps_the_kubelets_calls(site):
         site.daemon.start()
         wait_unattached(site, "socket-uncertain")
         # The kubelet may call the older plugin until it has noticed the kill.
-        log, message = site.node.kubelet.log, "Device plugin disconnected"
-        before = log.read_text().count(message)
-        site.personas[NVIDIA.name].kill()
-        until(lambda: log.read_text().count(message) > before, "the kubelet to drop the older plugin")
+        with site.node.kubelet.until_logged("Device plugin disconnected"):
+            site.personas[NVIDIA.name].kill()
         assert not failed(site, run(site))
     finally:
         newer.kill()

@@ -83,14 +83,6 @@ class RealNode:
     def allocatable(self):
         return self.site.node.allocatable().get(GPU, ())
 
-    def _until_the_kubelet_logs(self, action, *messages):
-        def count():
-            return sum(map(self.site.node.kubelet.log.read_text().count, messages))
-
-        before = count()
-        action()
-        until(lambda: count() > before, f"the kubelet to log one of {messages}")
-
     def removal(self):
         self.daemon.process.signal(signal.SIGTERM)
 
@@ -98,7 +90,8 @@ class RealNode:
         if self.phases()[-1] is Phase.REPORTING_EXIT:
             self.daemon.kill()
         else:
-            self._until_the_kubelet_logs(self.daemon.kill, "ListAndWatch ended", "Failed to connect to new")
+            with self.site.node.kubelet.until_detached():
+                self.daemon.kill()
 
     def kill(self):
         self.kill_for_good()
@@ -106,19 +99,22 @@ class RealNode:
 
     def plugin_exit(self):
         if self.plugin.process.exit_code is None:
-            self._until_the_kubelet_logs(self.plugin.kill, "ListAndWatch ended")
+            with self.site.node.kubelet.until_logged("ListAndWatch ended"):
+                self.plugin.kill()
         self.earlier_streams += self.streams()
 
     def plugin_restart(self):
         self.plugin_exit()
-        self._until_the_kubelet_logs(self.plugin.start, "State pushed")
+        with self.site.node.kubelet.until_logged("State pushed"):
+            self.plugin.start()
 
     def second_plugin(self):
         vendor = replace(NVIDIA, socket="shared.sock")
         second = PersonaProcess(vendor, self.site.node.kubelet.device_plugins, self.steps)
         second.set_devices([replace(one, id=f"{one.id}::0") for one in NVIDIA.devices(SPREAD)])
         self.stack.callback(second.kill)
-        self._until_the_kubelet_logs(second.start, "State pushed")
+        with self.site.node.kubelet.until_logged("State pushed"):
+            second.start()
 
     def kubelet_restart(self):
         self.earlier_streams += self.streams()

@@ -122,7 +122,8 @@ def test_an_upgrade_and_an_exit_leave_no_gap(site):
 def test_the_plugin_serves_alone_after_a_kill_of_the_container(site):
     assert not rejected(site, pods := create(site, 2))
     assert sorted(numa for pod in pods for numa in site.nodes_of(pod, NVIDIA)) == [0, 1]
-    site.daemon.kill()
+    with site.node.kubelet.until_detached():
+        site.daemon.kill()
     assert_the_plugin_serves_alone(site)
     assert streams(site) == 1
 

@@ -15,13 +15,15 @@ import socket
 import ssl
 import subprocess
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import grpc
 import yaml
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.adapters.kubelet.versions import minor_number
 
 from harness import podresources
@@ -242,6 +244,23 @@ class Kubelet:
 
     def _page(self, name: str) -> bytes:
         return kubelet_page(f"127.0.0.1:{self._port}", name)
+
+    @contextmanager
+    def until_logged(self, message: str) -> Iterator[None]:
+        """After the block, wait until the log has the message once more than before it."""
+        before = self.log.read_text().count(message)
+        yield
+        until(lambda: self.log.read_text().count(message) > before, f"the kubelet to log {message!r}")
+
+    def until_detached(self) -> AbstractContextManager[None]:
+        """After a block that ends an attached daemon, wait until the kubelet has noticed that.
+
+        The kubelet admits pods and notices a closed connection in different goroutines. So a pod that is
+        created just after the daemon's end can still fail, like the pod under admission (docs/production.md).
+        """
+        if self.minor < FALLS_BACK_FROM_MINOR:
+            return self.until_logged("Failed to connect to new")
+        return self.until_logged("Device plugin disconnected")
 
     def tail(self, lines: int = 15) -> str:
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-lines:])

@@ -94,6 +94,9 @@ class Story:
         if name in OF_ITS_PEERS:
             self.judge()
         else:
+            if not site.daemon.alive:
+                # A pod can fail until the kubelet has noticed the daemon's end (``Kubelet.until_detached``).
+                site.wait_for_rest()
             self._judge_at_rest()
 
     def judge(self):

@@ -54,7 +54,8 @@ def test_the_strategy_outlasts_restarts_and_the_plugin_outlasts_numaplace(
         attached_anew(lambda: vendor.signal(signal.SIGKILL))
         exits = len(site.keeper.exits)
         for leave in (daemon.crash, daemon.terminate):
-            leave()
+            with kubelet.until_detached():
+                leave()
             assert len(homes(site, plugin, 2)) == 2
             assert site.counts() == site.full
             attached_anew(daemon.start)
