@@ -96,7 +96,6 @@ def import_features(config: Config) -> None:
             row.load()
     if config.gate.service_account:
         pkgutil.resolve_name(f"{_IN}.steering.turns.turns")
-        pkgutil.resolve_name(f"{_IN}.steering.turns.waits")
 
 
 class Features:

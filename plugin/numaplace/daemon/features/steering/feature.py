@@ -34,6 +34,7 @@ from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.features.steering.times import Times
 from numaplace.daemon.features.steering.turns.endpoint import TurnEndpoint
+from numaplace.daemon.features.steering.turns.waits import Waits
 from numaplace.daemon.preference.decider import Planner
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.server.http import Post
@@ -41,7 +42,6 @@ from numaplace.util.subscribers import Subscribers
 
 if TYPE_CHECKING:
     from numaplace.adapters.apiserver.pods import Refused
-    from numaplace.daemon.features.steering.turns.waits import Waits
 
 STILL_ACTIVE = NOTHING_TO_DO | {Reason.UNDER_ADMISSION, Reason.KUBELET_STARTED}
 """Reasons that do not make steering inactive: it has nothing to do, or resumes shortly."""
@@ -77,7 +77,7 @@ class SteeringFeature(Feature):
         self._relay = relay
         self.on_allowed: Subscribers[[Pod, tuple[int, ...]]] = Subscribers()
         """Called with each pod that the gate may bind, and its planned NUMA nodes."""
-        self._waits: Waits | None = None
+        self._waits = Waits(services, acting_seconds=self._acting_seconds)
         self._acting_since: float | None = None
         config = services.config()
         self.controller = SteeringController(
@@ -137,7 +137,7 @@ class SteeringFeature(Feature):
 
     def posts(self) -> Mapping[str, Post]:
         endpoint = TurnEndpoint(
-            self.services, lambda: self.controller.turns, self._get_waits, self.on_allowed, self._is_too_early
+            self.services, lambda: self.controller.turns, self._waits, self.on_allowed, self._is_too_early
         )
         return {TurnRequest.PATH: endpoint}
 
@@ -149,15 +149,8 @@ class SteeringFeature(Feature):
             return True
         return self._relay is not None and self._relay.is_about_to_attach(devices)
 
-    def _get_waits(self) -> Waits:
-        # A daemon without a gate does not need this module in memory.
-        from numaplace.daemon.features.steering.turns.waits import Waits
-
-        self._waits = self._waits or Waits(self.services, acting_seconds=self._acting_seconds)
-        return self._waits
-
     def described(self, state: State) -> State:
-        return structs.replace(state, pods_wait=self._waits is not None and self._waits.in_use)
+        return structs.replace(state, pods_wait=self._waits.in_use)
 
     def inactive(self) -> Iterator[InactiveFeature]:
         status = self.status
@@ -190,7 +183,7 @@ class SteeringFeature(Feature):
     def _view(self) -> SteeringView:
         view = steering_view(self.services.config().steering.mode, self.status, self.steerable())
         use = self.controller.mode.gate_use
-        if use and self._waits:
+        if use:
             use = structs.replace(use, ignored_waits=self._waits.ignored)
         return replace(view, gate=use)
 

@@ -22,12 +22,12 @@ from numaplace.api.turn import (
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.daemon.feature import NodeServices
+from numaplace.daemon.features.steering.turns.waits import Waits
 from numaplace.metrics.labels import TurnOutcome
 from numaplace.util.errors import InputError
 
 if TYPE_CHECKING:
     from numaplace.daemon.features.steering.turns.turns import Turns
-    from numaplace.daemon.features.steering.turns.waits import Waits
 
 START_SHARE = 0.8
 """The part of a request's time for which it may wait for the end of a start. The rest is for its turn."""
@@ -40,7 +40,7 @@ class TurnEndpoint:
 
     services: NodeServices
     turns: Callable[[], Turns | None]
-    waits: Callable[[], Waits]
+    waits: Waits
     on_allowed: Callable[[Pod, tuple[int, ...]], None]
     is_too_early: Callable[[Pod], bool]
 
@@ -104,7 +104,7 @@ class TurnEndpoint:
             cause = await self.services.explainer.denial(pod, deadline - clock())
             response = replace(response, cause=cause or response.cause)
         elif not check and response.verdict not in (Verdict.UNAVAILABLE, Verdict.SPLIT):
-            self.waits().arrivals.allowed(pod, response.numa_nodes)
+            self.waits.arrivals.allowed(pod, response.numa_nodes)
             self.on_allowed(pod, response.numa_nodes)
         turns.report.answered(pod, response, check=check)
         # The plugins of attached resources also serve their pods while the daemon is away.
@@ -127,14 +127,14 @@ class TurnEndpoint:
         self, turns: Turns, pod: Pod, deadline: float, *, check: bool, wait: AlignmentWait | None
     ) -> TurnResponse:
         """Take a turn, unless the pod has to wait for alignment."""
-        waits, clock, judged = self.waits(), asyncio.get_running_loop().time, TurnResponse()
+        clock, judged = asyncio.get_running_loop().time, TurnResponse()
         if wait is not None:
-            judged = await waits.judge(pod, wait, turns=turns, seconds=deadline - clock(), check=check)
+            judged = await self.waits.judge(pod, wait, turns=turns, seconds=deadline - clock(), check=check)
             if judged.verdict != Verdict.ALLOW:
                 return judged
         if not check:
             # Before the next await, so that no other pod is judged to fit the same room.
-            waits.arrivals.allowed(pod, ())
+            self.waits.arrivals.allowed(pod, ())
         response = await turns.take(pod, wait_seconds=max(deadline - clock(), NO_WAIT_SECONDS), check=check)
         return replace(response, alignment=judged.alignment)
 

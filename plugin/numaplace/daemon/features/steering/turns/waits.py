@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.turn import WAIT_LABEL, Alignment, AlignmentWait, TurnResponse, Verdict
@@ -28,10 +29,12 @@ from numaplace.core.scheduling.waiting import (
 from numaplace.core.state.view import NodeView
 from numaplace.daemon.arrivals import Arrivals
 from numaplace.daemon.feature import NodeServices
-from numaplace.daemon.features.steering.turns.turns import Turns
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.recent import Recent
 from numaplace.util.threads import in_thread
+
+if TYPE_CHECKING:
+    from numaplace.daemon.features.steering.turns.turns import Turns
 
 IGNORED = "NUMAWaitIgnored"
 STARTING_SECONDS = 10.0
