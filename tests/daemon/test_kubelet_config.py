@@ -178,6 +178,17 @@ async def test_a_slow_kubelet_program_is_a_transient_failure(site, monkeypatch):
         await find_version(config, None)
 
 
+async def test_a_kubelet_program_that_needs_ten_seconds_gives_its_version(site, monkeypatch):
+    def slow(command, *, timeout, **_):
+        if timeout <= 10:
+            raise subprocess.TimeoutExpired(command, timeout)
+        return subprocess.CompletedProcess(command, 0, b"Kubernetes v1.37.2\n")
+
+    site.host.tree.file(f"proc/{os.getpid()}/comm", "kubelet")
+    monkeypatch.setattr(subprocess, "run", slow)
+    assert await find_version(config_of(site, None), None) == "v1.37.2"
+
+
 async def test_the_nodes_object_has_the_version(site: Site, cluster: Cluster, api: FakeApiServer) -> None:
     config = config_of(site, None)
     assert await find_version(config, None) == ""

@@ -10,7 +10,11 @@ from pathlib import Path
 from numaplace.adapters.host.files import read_text
 from numaplace.adapters.kubelet.sockets import trusted_listener
 
-LIMIT_SECONDS = 5.0
+LIMIT_SECONDS = 15.0
+"""Each retry starts the program anew, so it must fit on a slow node: an emulated one needs more than 5 s.
+
+The daemon's lookup has 30 s, of which the API server can need 10 afterwards (``daemon.kubelet_probe``).
+"""
 _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 
 
