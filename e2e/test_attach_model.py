@@ -90,7 +90,7 @@ class RealNode:
         if self.phases()[-1] is Phase.REPORTING_EXIT:
             self.daemon.kill()
         else:
-            with self.site.node.kubelet.until_detached():
+            with self.site.node.kubelet.until_logged("ListAndWatch ended", "Failed to connect to new"):
                 self.daemon.kill()
 
     def kill(self):

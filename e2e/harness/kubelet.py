@@ -16,7 +16,7 @@ import ssl
 import subprocess
 import urllib.request
 from collections.abc import Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -246,11 +246,15 @@ class Kubelet:
         return kubelet_page(f"127.0.0.1:{self._port}", name)
 
     @contextmanager
-    def until_logged(self, message: str) -> Iterator[None]:
-        """After the block, wait until the log has the message once more than before it."""
-        before = self.log.read_text().count(message)
+    def until_logged(self, *messages: str) -> Iterator[None]:
+        """After the block, wait until the kubelet has logged any of the messages since the block's start."""
+
+        def count() -> int:
+            return sum(map(self.log.read_text().count, messages))
+
+        before = count()
         yield
-        until(lambda: self.log.read_text().count(message) > before, f"the kubelet to log {message!r}")
+        until(lambda: count() > before, f"the kubelet to log one of {messages}")
 
     def until_detached(self) -> AbstractContextManager[None]:
         """After a block that ends an attached daemon, wait until the kubelet has noticed that.
@@ -259,7 +263,8 @@ class Kubelet:
         created just after the daemon's end can still fail, like the pod under admission (docs/production.md).
         """
         if self.minor < FALLS_BACK_FROM_MINOR:
-            return self.until_logged("Failed to connect to new")
+            # This kubelet has no endpoint to drop, and logs nothing: its next call follows the link.
+            return nullcontext()
         return self.until_logged("Device plugin disconnected")
 
     def tail(self, lines: int = 15) -> str:
