@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,6 +12,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from daemon_site import GPU, LIMIT_SECONDS, VF, Served, Site, pod, preferred, until
+from numaplace.daemon.resources import host_supply
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.demo.emulator import NO_FAULTS, ContainerSpec, Faults, RateLimit
 
@@ -82,17 +82,21 @@ async def test_no_state_at_all(site: Site, broken: Path, monkeypatch: pytest.Mon
 async def test_no_state_holds_up_the_start_once_and_not_once_for_each_resource(
     site: Site, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("numaplace.daemon.resources.host_supply.FIRST_LIST_SECONDS", 1.0)
+    wait_for_a_list = host_supply.HostSupply._first_list
+
+    async def let_any_further_wait_hang(supply):
+        await wait_for_a_list(supply)
+        monkeypatch.setattr(host_supply, "FIRST_LIST_SECONDS", 2 * LIMIT_SECONDS)
+
+    monkeypatch.setattr(host_supply.HostSupply, "_first_list", let_any_further_wait_hang)
     resources = []
     for n in range(6):
         file = root / f"widgets{n}.yaml"
         file.write_text(f"[{{id: w{n}}}]")
         resources.append({"name": f"example.com/widget{n}", "declared": {"file": str(file)}})
     kubelet = {**site.document()["kubelet"], "podResourcesSocket": str(root / "missing.sock")}
-    began = time.monotonic()
     async with site.serving(kubelet=kubelet, resources=resources, wait=False) as served:
-        await until(lambda: all(served.node.resources.registered.values()))
-        assert time.monotonic() - began < 4.0
+        await until(lambda: sum(served.node.resources.registered.values()) == len(resources))
 
 
 async def stale(site: Site, served: Served, faults: Faults) -> None:

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 from cluster_site import NODE, created, env_of
-from daemon_site import GPU, VF, Clock, RecordedLog, Served, until
+from daemon_site import GPU, LIMIT_SECONDS, VF, Clock, RecordedLog, Served, until
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.suspension import BreakerBox
 from numaplace.daemon.features.steering.times import Times
@@ -197,12 +197,11 @@ async def test_the_first_list_after_a_restart_shows_all(site):
 
 
 async def test_a_stream_that_takes_nothing_does_not_hold_up_an_allocate(site):
-    async with steered(site, times=Times()) as served:
+    """Only the short wait of an admission can end as `undelivered`: the wait at rest outlasts the test."""
+    async with steered(site, times=Times(at_rest_seconds=2 * LIMIT_SECONDS)) as served:
         service = served.service(GPU)
         with service.board.following():
-            started = asyncio.get_running_loop().time()
             assert (await placed(site, "p0", {GPU: 1})).admitted
-            assert asyncio.get_running_loop().time() - started < 1
             assert served.count("numaplace_steering_failures_total", reason="undelivered") >= 1
             await until(lambda: hidden(site, GPU) == set())
 
