@@ -22,6 +22,7 @@ from yaml_text import read_yaml
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "steering.md").read_text()
+TROUBLESHOOTING = (DOCS / "troubleshooting.md").read_text()
 
 
 def section(heading: str, page: str = PAGE) -> str:
@@ -37,7 +38,9 @@ def test_every_reason_is_explained() -> None:
     internals = (DOCS / "internals/gate.md").read_text()
     items = re.findall(r"^- (`.*?`):", section("Harmless reasons for not steering", internals), re.MULTILINE)
     harmless = set(re.findall(r"`([^`]+)`", " ".join(items)))
-    assert first_cells("Reasons for not steering") | harmless == {reason.value for reason in Reason}
+    assert first_cells("Reasons for not steering", TROUBLESHOOTING) | harmless == {
+        reason.value for reason in Reason
+    }
 
 
 def test_every_mode_is_explained() -> None:
@@ -46,7 +49,7 @@ def test_every_mode_is_explained() -> None:
 
 
 def test_doctor_says_what_to_do_where_the_document_does() -> None:
-    assert first_cells("Reasons for not steering") == {reason.value for reason in LASTING}
+    assert first_cells("Reasons for not steering", TROUBLESHOOTING) == {reason.value for reason in LASTING}
 
 
 def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
