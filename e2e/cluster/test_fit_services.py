@@ -12,6 +12,7 @@ import random
 import re
 from collections import Counter
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import yaml
@@ -22,9 +23,9 @@ from cluster.gated import GatedCluster
 from cluster.services import APPS, BUDGETS, Services, template
 from harness.hardware import NVIDIA
 from harness.pods import unique
-from numaplace.cli.fleet.assess.replicas import REMEDY
 from numaplace.core.topology_manager.options import PolicyName
 
+MANUAL = Path(__file__).parents[2] / "docs/scheduler.md"
 NODES, PLANS = 9, 20
 USED_NODES = ("e0", "e1", "e2")
 FREE_GPUS_ON_USED_NODES = 7 * len(USED_NODES)
@@ -54,61 +55,14 @@ def services(gated: GatedCluster) -> Iterator[Services]:
 
 
 def packed(pod: Json, replicas: int, *, zones: bool) -> Json:
-    """Apply the recipe that ``assess`` prints."""
-    recipe = yaml.safe_load(REMEDY.replace("NAME", pod["metadata"]["labels"]["app"]))
+    """Add the manual's label and constraint."""
+    block = re.findall(r"## Services.*?```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)[0]
+    recipe = yaml.safe_load(block.replace("chat", pod["metadata"]["labels"]["app"]))
     constraints = recipe["spec"]["topologySpreadConstraints"]
     constraints[0]["maxSkew"] = math.ceil(replicas / 2)
     if zones:
         constraints.append(constraints[0] | {"topologyKey": ZONE})
     return {part: pod[part] | recipe[part] for part in pod}
-
-
-def test_the_printed_recipe_gathers_a_running_service(services: Services) -> None:
-    """In every other run, the owner has first changed the template without a cordon."""
-    for run in range(5):
-        app = unique("chat")
-        pod, path = template(app, 1, nodeSelector=POOL), f"{APPS}/deployments/{app}"
-        change = {"spec": {"template": packed(pod, 10, zones=run == 4)}}
-        _start_jobs(services)
-        services.deploy(pod, 10)
-        stages = {"spread": _rolled_out(services, app, 10)}
-        if has_label := run % 2 == 1:
-            services.cluster.api.patch(path, change)
-            stages["only labelled"] = _rolled_out(services, app, 10)
-
-        cordon, *afterwards = _printed_commands(services, app)
-        services.run(cordon)
-        if has_label:
-            services.run(f"kubectl rollout restart deployment/{app}")
-        else:
-            services.cluster.api.patch(path, change)
-        for command in afterwards:
-            services.run(command)
-        stages["gathered"] = _rolled_out(services, app, 10)
-
-        empty = _empty_nodes(stages)
-        print(f"\nrun {run}: empty nodes {empty}")
-        assert (empty["spread"], empty["gathered"]) == (0, 6), stages
-        assert max(stages["gathered"].values()) <= 5
-        assert not json.loads(_assess(services, "-o", "json"))["replicaNodes"]
-        services.clear()
-
-
-def _assess(services: Services, *options: str) -> str:
-    _wait_for_daemons(services)
-    done = services.cluster.plugin("assess", *services.nodes.daemons, "--sample=1", *options)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
-def _printed_commands(services: Services, app: str) -> list[str]:
-    """Return the commands of ``assess``, for the nodes that it proposes to free."""
-    text = _assess(services)
-    proposed = re.search(r"room to free \d+: (.*?)\.", " ".join(text.split()))
-    assert proposed, text
-    values = {"NODES": proposed[1].replace(",", ""), "NAMESPACE": "default", "NAME": app}
-    commands = re.findall(r"^  (kubectl .*(?:NODES|NAME).*)$", text, re.MULTILINE)
-    return [re.sub("[A-Z]+", lambda word: values[word[0]], command) for command in commands]
 
 
 @pytest.mark.parametrize("replicas", [2, 10, 40])

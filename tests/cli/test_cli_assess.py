@@ -6,7 +6,6 @@ import io
 import json
 import re
 import shlex
-import textwrap
 from dataclasses import replace
 from pathlib import Path
 
@@ -119,24 +118,23 @@ def test_the_nodes_that_only_replicas_keep_from_being_empty(assess):
     assert assess(states, "--sample=1", "-o", "json")["replicaNodes"] == ["kept", "one-numa-node"]
     text = assess(states, "--sample=1")
     assert re.search(r"keep 2 nodes .* 3 of 12 GPUs .*namespaces: default", " ".join(text.split()))
-    manual = (Path(__file__).resolve().parents[2] / "docs/scheduler.md").read_text()
-    recipe = re.findall(r"## Services.*?```yaml\n(.*?)```", manual, re.DOTALL)[0]
-    assert textwrap.indent(recipe.replace("chat", "NAME"), "  ") in text
+    assert "kubectl numaplace fit" in " ".join(text.split())
+    assert not re.search("cordon|rollout restart|maxSkew", text)
     assert "replicas" not in assess({"kept": states["kept"]}, "--strategy=least-allocated")
 
 
 @pytest.mark.parametrize(
-    ("replicas", "jobs", "to_free"),
+    ("replicas", "jobs", "is_reported"),
     [
-        ([[1, 1]] * 4, 0, 2),
-        ([[1, 1, 1, 1]] * 2, 0, 0),
-        ([[1], [1]], 0, 0),
-        ([[1], [1]], 2, 2),
-        ([[5]] * 4, 0, 0),
-        ([[4, 2], [4, 2], [2, 2]], 0, 0),
+        ([[1, 1]] * 4, 0, True),
+        ([[1, 1, 1, 1]] * 2, 0, False),
+        ([[1], [1]], 0, False),
+        ([[1], [1]], 2, True),
+        ([[5]] * 4, 0, False),
+        ([[4, 2], [4, 2], [2, 2]], 0, False),
     ],
 )
-def test_packed_replicas_are_reported_until_no_node_can_be_freed(assess, replicas, jobs, to_free):
+def test_packed_replicas_are_reported_until_no_node_can_be_freed(assess, replicas, jobs, is_reported):
     """``replicas`` has the GPUs of each pod by node. ``jobs`` further nodes have a Job with one GPU."""
     states = {f"job-{number}": state([pod("job", ["0a"])]) for number in range(jobs)}
     for number, sizes in enumerate(replicas):
@@ -145,8 +143,8 @@ def test_packed_replicas_are_reported_until_no_node_can_be_freed(assess, replica
         packed = tuple(("default", name) for name in held)
         states[f"gpu-{number}"] = state([pod(*one) for one in held.items()], packed_replicas=packed)
     text = " ".join(assess(states, "--sample=1").split())
-    found = re.findall(r"Only replicas keep (\d) nodes .* room to free (\w+)", text)
-    assert found == ([(str(len(replicas)), str(to_free))] if to_free else [])
+    found = re.findall(r"Only replicas keep (\d) nodes", text)
+    assert found == ([str(len(replicas))] if is_reported else [])
 
 
 def test_packing_would_keep_the_large_job_on_one_numa_node(assess):

@@ -10,7 +10,6 @@ commands and Events:
     tests/daemon/test_assess_round_trip.py::test_only_the_gpus_are_promised_where_numaplace_cannot_attach
   "assess: gate.enabled false": tests/daemon/remedies/test_assess_remedies.py::test_the_optional_values_cause_no_finding
   "assess: the helm command": e2e/cluster/test_guide.py::test_the_command_of_assess_delivers_the_estimate_on_mixed_kubelets
-  "assess: pack a service": e2e/cluster/test_fit_workloads.py
   "assess, report: host.topologyFile": tests/daemon/test_daemon_unknowns.py::test_a_topology_file_must_fit_the_flat_bus
   "assess, report: numaFrom":
     tests/daemon/test_daemon_unknowns.py::test_gpus_without_numa_nodes_lead_to_numa_from_and_not_to_pinning
@@ -18,7 +17,7 @@ commands and Events:
     tests/daemon/remedies/test_split_remedies.py::test_an_aligning_policy_helps_where_numaplace_cannot_attach
   "fit, report: evict pods, or recreate the pod":
     tests/daemon/guarantee/test_guarantee.py::test_no_pod_is_worse_off_and_all_predictions_hold
-  "fit: drain a node": tests/cli/test_cli_drain.py::test_no_choice_of_the_scheduler_strands_a_replica
+  "assess, fit: drain a node": tests/cli/test_cli_drain.py::test_no_choice_of_the_scheduler_strands_a_replica
   "fit, report, NUMASplit: an aligning policy for CPUs":
     tests/daemon/remedies/test_split_remedies.py::test_an_aligning_policy_brings_the_kubelets_cpus_to_the_gpus
   "fit, report, NUMASplit: constrain the claim": e2e/cluster/test_dra.py::test_the_documented_claim_keeps_gpus_together
