@@ -298,6 +298,44 @@ def test_claimed_devices_are_counted_but_neither_replayed_nor_relayed(assess):
     assert [problem["node"] for problem in found["problems"]] == ["dra"]
 
 
+def beside_a_driver(driver, device, *, holder):
+    """Return the state of ``SCATTERED`` with a DRA driver's device, which the pod ``holder`` has claimed."""
+    node = json.loads(state(SCATTERED, claimed=(driver,)))
+    group = {"resource": driver, "numaNodes": device.get("numaNodes", []), "healthy": 1}
+    node["devices"].append(group | {"positions": dict.fromkeys(device.get("positions", ()), 1)})
+    node["pods"].append({"namespace": "default", "name": "only-claims", "containers": [{"name": "main"}]})
+    for one in node["pods"]:
+        if one["name"] == holder:
+            one["containers"][0].setdefault("devices", []).append({"resource": driver, "count": 1} | device)
+    return json.dumps(node)
+
+
+@pytest.mark.parametrize(
+    ("driver", "device", "holder"),
+    [
+        ("compute-domain.nvidia.com", {}, None),
+        ("compute-domain.nvidia.com", {}, "train"),
+        ("compute-domain.nvidia.com", {}, "only-claims"),
+        ("dra.net", {"numaNodes": [1]}, None),
+    ],
+)
+def test_a_dra_driver_that_affects_no_placement_leaves_the_estimate(assess, driver, device, holder):
+    (alone,) = assess({"n": state(SCATTERED)}, "-o", "json")["groups"]
+    found = assess({"n": beside_a_driver(driver, device, holder=holder)}, "-o", "json")
+    (group,) = found["groups"]
+    assert (group["estimates"], group["recommended"]) == (alone["estimates"], alone["recommended"])
+    assert not found["problems"]
+
+
+@pytest.mark.parametrize("device", [{"numaNodes": [0]}, {"positions": ["0/0/0/0/0.0"]}])
+def test_a_pod_with_a_located_claim_keeps_only_its_own_node_from_the_replay(assess, device):
+    holders = {"held": "train", "unused": None}
+    states = {name: beside_a_driver("dra.net", device, holder=holder) for name, holder in holders.items()}
+    found = assess(states, "-o", "json")
+    assert [group["replayedNodes"] for group in found["groups"]] == [["unused"]]
+    assert [problem["node"] for problem in found["problems"]] == ["held"]
+
+
 @pytest.mark.parametrize("policy", ["none", "best-effort"])
 def test_the_goal_pack_is_all_that_claimed_gpus_need(assess, policy):
     node = {"running": SCATTERED, "claimed": (GPU,), "policy": policy}

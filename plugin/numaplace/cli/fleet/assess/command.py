@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.assess.batch_schedulers import recipes_text
 from numaplace.cli.fleet.assess.document import group_document
-from numaplace.cli.fleet.assess.groups import Group, add_node, has_choice
+from numaplace.cli.fleet.assess.groups import Group, add_node, claims_affect_placement, has_choice
 from numaplace.cli.fleet.assess.replay import Pace, Redirection, assess_group
 from numaplace.cli.fleet.assess.replicas import ReplicaNodes
 from numaplace.cli.fleet.assess.upgrade_command import upgrade_lines
@@ -111,7 +111,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             kind = NodeKind.of(node.state, node.view)
             group = groups.setdefault(kind, Group(kind))
             add_node(group, node.name, state=node.state, view=node.view)
-            if node.state.claimed:
+            if claims_affect_placement(node.state):
                 skipped.append(
                     FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
                 )

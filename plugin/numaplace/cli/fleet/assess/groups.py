@@ -8,7 +8,9 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from numaplace.api.state import State
+from msgspec.structs import replace
+
+from numaplace.api.state import Container, State
 from numaplace.cli.fleet.unknowns import Unknowns, gaps_of
 from numaplace.core.model.located import packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
@@ -58,8 +60,31 @@ def has_choice(state: State, view: NodeView) -> bool:
     )
 
 
+def claims_affect_placement(state: State) -> bool:
+    """Return whether a pod holds a DRA driver's device with a NUMA node or a PCI path.
+
+    The scheduler has chosen that device, and the pod's other resources follow it, so a replay would mislead.
+    Unused devices, and those without a location such as NVIDIA's compute domains, change nothing.
+    """
+    return any(
+        held.resource in state.claimed and (held.numa_nodes or held.positions)
+        for pod in state.pods
+        for container in pod.containers
+        for held in container.devices
+    )
+
+
 def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
-    _add_pods(group, name, _observed(state, view), sampled=not state.claimed and bool(group.kind.policy))
+    node = _observed(state, view)
+    now = measure(view.snapshot, node.specs(), located=view.located)
+    group.names.append(name)
+    group.now.append(now)
+    group.containers += _containers(node)
+    group.whole_gpus |= bool(packable_gpus(view.located))
+    if group.kind.policy and not claims_affect_placement(state):
+        replayed = _observed(state, _without_claimed(state, view))
+        if _containers(replayed):
+            insort(group.sample, (zlib.crc32(name.encode()), name, replayed, now))
     _add_plugins(group, state)
     _add_active(group, state)
     group.ignores_sockets |= _ignores_sockets(group.kind, state, view)
@@ -74,18 +99,27 @@ def _observed(state: State, view: NodeView) -> ObservedNode:
     return ObservedNode(view, unpinned, created, state.plugins.vendors if state.plugins else {})
 
 
-def _add_pods(group: Group, name: str, node: ObservedNode, *, sampled: bool) -> None:
-    now = measure(node.view.snapshot, node.specs(), located=node.view.located)
+def _without_claimed(state: State, view: NodeView) -> NodeView:
+    """Leave out the DRA drivers' devices, which a scenario cannot describe."""
+    if not state.claimed:
+        return view
+
+    def stripped(container: Container) -> Container:
+        kept = (held for held in container.devices if held.resource not in state.claimed)
+        return replace(container, devices=tuple(kept))
+
+    pods = (replace(pod, containers=tuple(map(stripped, pod.containers))) for pod in state.pods)
+    devices = (one for one in state.devices if one.resource not in state.claimed)
+    return replace(state, pods=tuple(pods), devices=tuple(devices)).view() or view
+
+
+def _containers(node: ObservedNode) -> int:
+    """Count the containers that hold devices or CPUs, or could have exclusive CPUs."""
     containers = {
         (pod.key, one.name) for pod in node.view.pods for one in pod.containers if one.devices or one.cpus
     }
     containers.update((key, container) for key, cpus in node.unpinned.items() for container in cpus)
-    group.names.append(name)
-    group.now.append(now)
-    group.containers += len(containers)
-    group.whole_gpus |= bool(packable_gpus(node.view.located))
-    if containers and sampled:
-        insort(group.sample, (zlib.crc32(name.encode()), name, node, now))
+    return len(containers)
 
 
 def _add_plugins(group: Group, state: State) -> None:
