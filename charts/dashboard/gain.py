@@ -45,7 +45,7 @@ GAIN = Row(
         Panel(
             "timeseries",
             "Empty GPU nodes",
-            "Nodes on which no GPU is in use, so that a large pod can start. A node is unknown if it has no "
+            "Nodes on which no GPU is in use, including drained nodes. A node is unknown if it has no "
             "healthy GPU with a NUMA node. GPUs are recognized by their resource's name.",
             {
                 "empty": f"sum({USED} == bool 0)",

@@ -35,7 +35,8 @@ class Figure:
 class GpuRoom:
     """The GPU nodes on which no GPU is in use, and the healthy ``free`` GPUs of the other nodes.
 
-    As for the scheduler, a time slice or MIG instance is a GPU. ``free_shares`` is their part of ``free``.
+    A daemon does not know cordons, so a drained node is empty. As for the scheduler, a time slice or MIG
+    instance is a GPU. ``free_shares`` is their part of ``free``.
     """
 
     empty_nodes: Figure = Figure()
