@@ -1,1 +1,1 @@
-"""How strategies fragment a node: generated traces on the simulator (docs/fragmentation.md)."""
+"""How strategies fragment a node: generated traces on the simulator (docs/internals/study.md)."""

@@ -189,7 +189,7 @@ def as_json(
     *,
     effort: Effort,
 ) -> str:
-    """Return everything, with the values of each seed; keys are described in ``docs/fragmentation.md``."""
+    """Return everything, with the values of each seed."""
     document = {
         "seeds": effort.seeds,
         "jobs": effort.jobs,

@@ -1,4 +1,4 @@
-# A DPDK pod with a VF, exclusive CPUs and hugepages (docs/dpdk.md). Needs Multus and the SR-IOV CNI plugin.
+# A DPDK pod with a VF, exclusive CPUs and hugepages (docs/steering.md). Needs Multus and the SR-IOV CNI plugin.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:

@@ -16,13 +16,13 @@ goal: pack
 #    OpenShift, Amazon Linux, Bottlerocket and Talos.
 seLinuxOptions: {type: spc_t}
 
-# The rest needs no change. The chart's defaults differ only so that older installations stay as they are.
+# The rest needs no change.
 resources:
   requests:
     cpu: 250m # with less, pods start later on nodes where jobs use every core
 config:
   cluster:
-    legacyFitLabels: false # omits Node labels that only manifests for numaplace 0.4.0 use
+    legacyFitLabels: false # omits the deprecated Node labels
 gate:
   # The webhook's pods prefer nodes without GPUs, but also run if all nodes have a usual GPU taint.
   tolerations:

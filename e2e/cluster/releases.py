@@ -1,4 +1,4 @@
-"""The releases, from their table in docs/compatibility.md. As a program, it prints their commits."""
+"""The releases, from their table in CONTRIBUTING.md. As a program, it prints their commits."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Release(NamedTuple):
 
 RELEASES = {
     version: Release(commit, reported or version)
-    for version, reported, commit in re.findall(_ROW, (_REPOSITORY / "docs/compatibility.md").read_text())
+    for version, reported, commit in re.findall(_ROW, (_REPOSITORY / "CONTRIBUTING.md").read_text())
 }
 
 

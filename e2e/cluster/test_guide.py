@@ -339,7 +339,7 @@ def install(fresh: Fresh, values: Mapping[str, object]) -> None:
 def test_pack_gpus_beside_the_gpu_operator(fresh: Fresh) -> None:
     fresh.deploy(GPU_OPERATOR)
     (running,) = fresh.run(fresh.site.node, {NVIDIA: 1})
-    (values,) = Section(fresh, "docs/gpu-operator.md", "Run beside NVIDIA's GPU operator").yaml
+    (values,) = Section(fresh, "docs/install.md", "NVIDIA's GPU operator").yaml
     fresh.shell(f"kubectl label node {fresh.site.node.name} nvidia.com/gpu.present=true")
     install(fresh, values)
     assert re.search(HEALTHY, Section(fresh, "README.md", "Verify it").run("doctor"))
@@ -403,28 +403,26 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     fresh.deploy(SRIOV_OPERATOR)
     (running,) = fresh.run(node, {"cpu": 2, VF: 1, **memory})
     assert fresh.numa_nodes(running) == {0}
-    prepare(fresh)
-    page = Section(fresh, "docs/dpdk.md", "Set it up")
-    (values,) = page.yaml
-    assert values == {"goal": "spread"}
-    add_values(fresh, values)
-    page.run("deployment/numaplace-gate")
+    fresh.shell("cp docs/examples/values.yaml .")
+    page = Section(fresh, "docs/steering.md", "Install numaplace")
+    add_values(fresh, {"goal": page.yaml[0]["goal"]})
+    page.run()
     until(lambda: node.allocatable().get(MARKER), "the marker")
-    report = page.run()
+    doctor = "kubectl numaplace doctor --all-nodes"
     assert "gate-reached" in fresh.shell(FINDINGS).out
-    assert re.search(HEALTHY, report)
+    assert re.search(HEALTHY, fresh.shell(doctor).out)
 
     (unmarked,) = fresh.run(node, {"cpu": 1, **memory})
     assert fresh.numa_nodes(unmarked) == {0}
     assert MARKER in until(lambda: node.event(unmarked, "NUMANotSteered"), "the Event")["message"]
-    assert f"default/{unmarked}" in page.repeat()
+    assert f"default/{unmarked}" in fresh.shell(doctor).out
     fresh.shell(f"kubectl delete pod {unmarked}")
     until(lambda: unmarked not in node.held(), "its CPU to be free")
 
     # The kubelet alone would put the first three on NUMA node 0. The last two get the marker from the policy.
     sizes = ({"cpu": 1, VF: 1}, {"cpu": 3}, {"cpu": 1, VF: 2}, {"cpu": 2, VF: 1}, {"cpu": 1})
     pods = fresh.run(node, *({**size, **memory, MARKER: 1} for size in sizes[:3]))
-    Section(fresh, "docs/dpdk.md", "The pods").run()
+    Section(fresh, "docs/steering.md", "Label the namespaces").run()
     until(lambda: marked(fresh, Pod.of("probe", {VF: 1})), "the label to take effect")
     pods += fresh.run(node, *({**size, **memory} for size in sizes[3:]))
     assert [fresh.numa_nodes(pod) for pod in pods] == [{1}, {1}, {0}, {1}, {0}]

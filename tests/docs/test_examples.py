@@ -160,8 +160,8 @@ def kep_rows() -> Iterator[str]:
             yield f"| {' | '.join(cells)} |"
 
 
-def test_the_worked_examples_in_concepts_are_the_keps() -> None:
-    page = (ROOT / "docs/concepts.md").read_text()
+def test_the_worked_examples_in_the_manual_are_the_keps() -> None:
+    page = (ROOT / "docs/strategies.md").read_text()
     shown = re.findall(r"^\| \S+ \| `\w+-allocated` \| \d.*$", page, re.MULTILINE)
     assert shown
     assert set(shown) <= set(kep_rows())

@@ -259,7 +259,7 @@ def recommended(
     """Return the strategy with the fewest rejected pods, then the fewest split containers.
 
     Its enforcement is the ``active`` one, else the least invasive. On a tie the active strategy stays;
-    without one, GPUs are packed and everything else is spread, as docs/fragmentation.md concludes.
+    without one, GPUs are packed and everything else is spread, as docs/gains.md concludes.
     """
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:

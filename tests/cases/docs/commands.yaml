@@ -8,6 +8,8 @@
 
 - {command: make demo, target: test}
 - {command: make test, target: test}
+- {command: make e2e-kind, target: e2e-kind}
+- {command: make e2e-guest, target: e2e-guest}
 - {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
 
 - command: ib_write_bw -d mlx5_1 --report_gbits
@@ -21,6 +23,10 @@
 
 - command: numaplace simulate docs/examples/scenario.yaml
   run: {exit: 0, prints: 2 of 3 pods admitted}
+- command: numaplace simulate docs/examples/story-4.yaml
+  run: {exit: 0, prints: "nvidia.com/gpu: gpu-1-3"}
+- command: numaplace simulate docs/examples/story-5.yaml
+  run: {exit: 0, prints: "intel.com/sriov_dpdk: sriov_dpdk-1-2"}
 - command: numaplace simulate docs/examples/scenario-plugin.yaml
   run: {exit: 0, prints: pods admitted}
 - command: numaplace simulate docs/examples/scenario-steering.yaml
@@ -83,9 +89,10 @@
 - {command: helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml --wait, test: e2e/cluster/test_guide.py}
 - {command: kubectl delete -f docs/examples/quickstart-pods.yaml, test: e2e/cluster/test_guide.py}
 - {command: helm get values numaplace --namespace numaplace --output yaml >values.yaml, test: e2e/cluster/test_guide.py}
-- {command: helm upgrade --install numaplace charts/numaplace --namespace numaplace --values values.yaml, test: e2e/cluster/test_guide.py}
 - {command: kubectl label namespace default numaplace.io/inject-marker=true, test: e2e/cluster/test_guide.py}
-- {command: kubectl -n numaplace rollout status deployment/numaplace-gate, test: e2e/cluster/test_guide.py}
+- command: kubectl numaplace scenario worker-1 -o json | jq -f docs/examples/pod-sizes.jq | numaplace simulate -
+  test: tests/docs/test_stories_page.py
+- {command: kubectl drain worker-1 --ignore-daemonsets --delete-emptydir-data, not run: It is kubectl's own command and knows nothing of numaplace.}
 - {command: install -m 0755 kubectl-plugin/kubectl-numaplace kubectl-plugin/kubectl_complete-numaplace /usr/local/bin/, test: "e2e/cluster/test_kubectl.py::test_kubectl_knows_the_plugin"}
 - {command: kubectl label node worker-1 numaplace.io/enabled=true, cluster: literally}
 - {command: kubectl -n numaplace rollout status ds/numaplace, cluster: literally}

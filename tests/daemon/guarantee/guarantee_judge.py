@@ -96,7 +96,7 @@ class Judge:
         yield "fit found no room for an aligned container"
 
     def is_split(self, holding: Holding) -> bool:
-        """As concepts.md defines it. NICs that follow their GPUs do not count."""
+        """As troubleshooting.md defines it. NICs that follow their GPUs do not count."""
         gpus = self._own_gpus(holding)
         nics = {name: some for name, some in self._devices(holding).items() if name != self._gpus.name}
         follow = all(self._follows(nic, gpus, self._pools[name]) for name in nics for nic in nics[name])

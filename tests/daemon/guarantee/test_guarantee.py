@@ -1,4 +1,4 @@
-"""The guarantee of docs/concepts.md, on drawn combinations of machines, plugins, policies and pods.
+"""The guarantee of docs/production.md, on drawn combinations of machines, plugins, policies and pods.
 
 ``drawn_cases`` draws a node, ``drawn_node`` runs the daemon on it, and ``drawn_history`` sends its pods. Each
 pod is also admitted by ``kubelet_twin``, in the same state without numaplace. ``guarantee_judge`` compares

@@ -24,7 +24,7 @@ SHARED_NICS = (
 ALL_LINKED = "NVLink or XGMI joins all these GPUs, so a split alone matters little: docs/gains.md."
 BETWEEN_NODES = (
     "This compares one node. In a cluster, pack also prefers the nodes that can align a pod, and keeps\n"
-    "whole nodes free for large pods: docs/fragmentation.md."
+    "whole nodes free for large pods: docs/gains.md."
 )
 
 

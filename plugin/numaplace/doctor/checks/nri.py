@@ -20,7 +20,7 @@ DRA_CPU_DRIVER = "dra.cpu-"
 MOST_NAMED = 5
 REMEDIES = {
     "shared": "free CPUs and restart the pod; nri.requireExclusiveCPUs makes such containers fail instead",
-    "late": "restart the container if it binds threads; docs/dpdk.md says how a pod waits for numaplace",
+    "late": "restart the container if it binds threads; docs/nri.md says how a pod waits for numaplace",
     "not-applied": "see the container runtime's log; numaplace repeats the update",
     "not-resized": "revert the resize, or recreate the pod",
     "overlap": "recreate the pod; remove any other NRI plugin that sets cpusets",

@@ -1,0 +1,109 @@
+"""docs/steering.md: each story's scenario has the page's settings, and needs them for its result."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+from typing import Any
+
+import pytest
+import yaml
+from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.simulator.document import run_document
+from numaplace.simulate.simulator.run import simulate
+from stories_page import KUBELET, PAGE, STORIES, yaml_block
+
+POLICIES = ("topologyManagerPolicy", "topologyManagerScope", "cpuManagerPolicy", "memoryManagerPolicy")
+VF = "intel.com/sriov_dpdk"
+NODE = {
+    "numaNodes": [
+        {"id": n, "cpus": f"{32 * n}-{32 * n + 31}", "memory": "64Gi", "hugepages-1Gi": "8Gi"} for n in (0, 1)
+    ],
+    "devices": [{"resource": VF, "numa": n, "count": 4} for n in (0, 1)],
+}
+
+
+def homes(*documents: Any) -> list[list[int]]:
+    """Return the NUMA nodes of each pod's CPUs; none for a rejected pod. The NUMA nodes are equally large."""
+    each = int(documents[0]["node"]["numaNodes"][1]["cpus"].partition("-")[0])
+    steps = run_document(simulate(parse_scenario(yaml.safe_dump_all(documents), source="story")))["steps"]
+    cpus = (" ".join(one["cpus"] for one in step["containers"]) for step in steps if "pod" in step)
+    return [sorted({int(cpu) // each for cpu in re.findall(r"\d+", ranges)}) for ranges in cpus]
+
+
+@pytest.mark.parametrize(
+    ("number", "expected", "alone"),
+    [
+        (1, [[0], [1], [2], [3], [4], [5]], [[0]] * 6),
+        (2, [[1], [0]], [[0], []]),
+        (3, [[0], [1], [2], [3]], [[0]] * 4),
+        (4, [[1]], [[0]]),
+        (5, [[1]], [[0]]),
+    ],
+)
+def test_a_story(number: int, expected: list[list[int]], alone: list[list[int]]) -> None:
+    story = STORIES[number]
+    scenario, *manifests = yaml.safe_load_all(story.scenario.read_text())
+    assert {"weights": ""} | scenario["placement"] == {"goal": story.goal, "weights": story.weights}
+    assert [scenario["kubelet"][key] for key in POLICIES] == [KUBELET[key] for key in POLICIES]
+    assert homes(scenario, *manifests) == expected
+    assert homes(scenario | {"placement": {"goal": story.goal, "enforcement": "off"}}, *manifests) == alone
+
+
+@pytest.mark.parametrize(("number", "weights"), [(4, ""), (5, ""), (5, "cpu=0,memory=0")])
+def test_fewer_weights_miss_the_story(number: int, weights: str) -> None:
+    scenario = yaml.safe_load(STORIES[number].scenario.read_text())
+    scenario["placement"]["weights"] = weights
+    assert homes(scenario) == [[0]]
+
+
+def test_the_values_and_the_annotation_agree_with_the_table_and_the_kubelet() -> None:
+    assert yaml_block("goal:") == STORIES[5].values
+    profile = yaml_block("kind: PerformanceProfile")
+    snippet = json.loads(profile["metadata"]["annotations"]["kubeletconfig.experimental"])
+    assert snippet == {"topologyManagerScope": KUBELET["topologyManagerScope"]}
+    assert profile["spec"]["numa"]["topologyPolicy"] == KUBELET["topologyManagerPolicy"]
+
+
+def pod(name: str, *containers: dict[str, Any], init: dict[str, Any] | None = None) -> dict[str, Any]:
+    small = {"cpu": 2, "memory": "1Gi"}
+    return {
+        "name": name,
+        "containers": [{"name": f"c{n}", **small, **one} for n, one in enumerate(containers)],
+        "initContainers": [{"name": "init", **small, **init}] if init else [],
+    }
+
+
+def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
+    config = yaml_block("nri:")["config"]
+    pods = [pod("a", {VF: 1}, {}), pod("b", {VF: 1}, {}), pod("large", {"cpu": 20}, {"cpu": 20})]
+    placement = {"goal": "spread", "nri": config["nri"], **config["placement"]}
+    steps = [{"create": one} for one in pods]
+    assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
+
+
+@pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
+@pytest.mark.parametrize(
+    "kubelet",
+    [
+        {},
+        {"kubeReserved": {"cpu": "1", "memory": "2Gi"}, "topologyManagerPolicy": "best-effort"},
+        KUBELET | {"topologyManagerScope": "container"},
+    ],
+    ids=["defaults", "no static managers", "scope container"],
+)
+def test_the_check_of_sizes_rejects_each_pod_that_is_larger_than_a_numa_node(kubelet: dict[str, Any]) -> None:
+    fitting = [pod(f"full-{n}", {"cpu": 20}, {"cpu": 11, VF: 4}, init={"cpu": 30}) for n in range(3)]
+    larger = [
+        pod("cpus", {"cpu": 20}, {"cpu": 20}),
+        pod("memory", {"memory": "30Gi"}, {"memory": "30Gi"}),
+        pod("hugepages", {"hugepages-1Gi": "5Gi"}, {"hugepages-1Gi": "5Gi"}),
+        pod("devices", {VF: 3}, {VF: 3}),
+        pod("sidecar", {"cpu": 20}, init={"cpu": 20, "restartPolicy": "Always"}) | {"namespace": "other"},
+    ]
+    scenario = {"node": NODE, "kubelet": kubelet, "placement": {}, "running": fitting + larger}
+    command = ["jq", "-f", PAGE.parent / "examples/pod-sizes.jq"]
+    checked = json.loads(subprocess.check_output(command, input=json.dumps(scenario), text=True))
+    assert homes(checked) == [[0]] * len(fitting) + [[]] * len(larger)
