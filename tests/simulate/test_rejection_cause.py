@@ -11,6 +11,7 @@ from effort import in_chunks
 from numaplace.cli.pod.explain_output import as_document
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.cause_text import summary
+from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.explain import explain
 
@@ -157,6 +158,85 @@ def test_under_nri_a_pod_without_devices_is_not_rejected():
     assert "CPUs are needed" in cause({"cpu": 15}).shared["c0"]
 
 
+def after_init(*init_containers, main):
+    """An init container has no whole CPU unless it says so."""
+    named = [
+        {"name": f"init{n}", "cpu": "100m", "memory": "1Gi", **one} for n, one in enumerate(init_containers)
+    ]
+    return pod("p", main, initContainers=named)
+
+
+THREE_CPUS_LEFT = pod("a", {"cpu": 4})
+ONE_GPU_LEFT = pod("a", {GPU: 1})
+SIDECAR = {"restartPolicy": "Always"}
+
+
+@pytest.mark.parametrize(
+    ("pods", "text"),
+    [
+        (
+            (THREE_CPUS_LEFT, after_init({"cpu": 1}, main={"cpu": 4})),
+            "container c0 must reuse the cpu of init container init0 on NUMA 0, so cpu (4) fits nowhere",
+        ),
+        (
+            (ONE_GPU_LEFT, after_init({GPU: 1}, main={GPU: 2})),
+            f"must reuse the {GPU} of init container init0 on NUMA 0, so {GPU} (2) fits nowhere",
+        ),
+        (
+            (THREE_CPUS_LEFT, after_init({GPU: 1}, main={"cpu": 4, GPU: 1})),
+            f"{GPU} of init container init0 on NUMA 0, so {GPU} (1) fits on NUMA 0, cpu (4) fits on NUMA 1",
+        ),
+        (
+            (THREE_CPUS_LEFT, after_init({}, {"cpu": 1}, {GPU: 1}, main={"cpu": 4})),
+            "must reuse the cpu of init container init1 on NUMA 0,",
+        ),
+        (
+            (THREE_CPUS_LEFT, after_init({"cpu": 1}, {GPU: 1}, main={"cpu": 4, GPU: 1})),
+            f"must reuse the cpu, {GPU} of init containers init0, init1 on NUMA 0,",
+        ),
+    ],
+)
+def test_an_init_container_that_ties_a_container_to_a_numa_node_is_named(pods, text):
+    cause = explained(scenario(*pods)).cause
+    assert text in cause.prediction.cause
+    assert text in summary(cause)
+    assert POD_SCOPE_ADVICE not in summary(cause)
+    assert POD_SCOPE_ADVICE in said(scenario(*pods))
+    assert explained(scenario(*pods, topologyManagerScope="pod")).created.admitted
+
+
+@pytest.mark.parametrize(
+    "pods",
+    [
+        (THREE_CPUS_LEFT, pod("b", {"cpu": 5}), after_init({"cpu": 1}, main={"cpu": 4})),
+        (THREE_CPUS_LEFT, after_init({"cpu": 1}, main={"cpu": 4, GPU: 3})),
+        (THREE_CPUS_LEFT, after_init({"cpu": 1}, main={"cpu": 12})),
+        (THREE_CPUS_LEFT, after_init({"cpu": 5, **SIDECAR}, main={"cpu": 4})),
+    ],
+    ids=["no NUMA node has room", "too many devices", "too many CPUs", "a sidecar"],
+)
+def test_an_init_container_is_not_blamed_for_another_cause(pods):
+    text = said(scenario(*pods))
+    assert "TopologyAffinityError: for container c0" in text
+    assert "init container" not in text
+    assert POD_SCOPE_ADVICE not in text
+
+
+def test_the_scope_pod_is_not_advised_for_a_pod_that_is_larger_than_a_numa_node():
+    large = after_init({"cpu": 1}, main={"cpu": 4})
+    large["containers"].append({"name": "c1", "cpu": 1, "memory": "1Gi", GPU: 2})
+    large["containers"][0][GPU] = 1
+    text = said(scenario(THREE_CPUS_LEFT, large))
+    assert "of init container init0" in text
+    assert POD_SCOPE_ADVICE not in text
+
+
+def test_an_init_container_that_enlarges_the_whole_pod_is_named():
+    document = scenario(after_init({"cpu": 1}, {"cpu": 10}, main={"cpu": 4}), topologyManagerScope="pod")
+    assert "It would be admitted without init container init1." in summary(explained(document).cause)
+    assert POD_SCOPE_ADVICE not in said(document)
+
+
 def generated(chance, name):
     def container():
         amounts = {"cpu": chance.choice([1, 2, 2, 3, 4, 6, 10]), "memory": f"{chance.choice([1, 1, 3, 9])}Gi"}
@@ -201,6 +281,10 @@ def test_each_advised_change_gets_the_pod_admitted(seeds):
             document = scenario(*others, last, **settings)
             document["steps"][-1:-1] = [{"delete": name} for _, name in cause.evict]
             assert explained(document).created.admitted, seed
+        if cause.without_init:
+            assert explained(scenario(*others, last | {"initContainers": []}, **settings)).created.admitted, (
+                seed
+            )
         seen.update(resize=bool(cause.resize), evict=bool(cause.evict))
     assert min(seen["resize"], seen["evict"]) >= 5
 

@@ -14,7 +14,7 @@ from math import comb
 
 from numaplace.core.explain.evictions import evictions, held_by
 from numaplace.core.explain.resize import MAX_NUMA_NODES, resized_pods
-from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
+from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.cpu.static import StaticCpuPolicy, exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.model.mask import masks_by_width
@@ -107,8 +107,9 @@ class Cause:
     """The verdict for a pod. Without a ``prediction``, ``unknown`` is a clause that says why.
 
     ``shared`` has a clause for each container without exclusive CPUs. ``doubts`` are clauses on what the
-    model cannot see; no change is advised then. Each of ``resize``, ``evict`` and ``policy`` alone gets the
-    pod admitted; ``evict`` has the holdings of each pod in the way. ``too_large``: no eviction can help.
+    model cannot see; no change is advised then. Each of ``resize``, ``without_init``, ``evict``,
+    ``policy`` and ``pod_scope`` alone gets the pod admitted. ``without_init`` names init containers, and
+    ``evict`` has the holdings of each pod in the way. ``too_large``: no eviction can help.
     Of the resources ``exceeded`` the node has too little for the sum of all requests.
     """
 
@@ -119,8 +120,10 @@ class Cause:
     doubts: tuple[str, ...] = ()
     tie: MemoryTie | None = None
     resize: tuple[NewAmount, ...] = ()
+    without_init: tuple[str, ...] = ()
     evict: Mapping[PodKey, Amounts] = field(default_factory=dict)
     policy: PolicyName | None = None
+    pod_scope: bool = False
     too_large: bool = False
     exceeded: tuple[ResourceName, ...] = ()
     node_policy: PolicyName | None = None
@@ -161,6 +164,13 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     cause = replace(cause, tie=_memory_tie(node, search.snapshot, rejection))
     if doubts:
         return cause
+    # A rejection with ``reuse`` names its init containers itself.
+    without_init = () if rejection.reuse else search.without_init(state, rejection)
+    pod_scope = (
+        bool(rejection.reuse or without_init)
+        and not (known.view.nri or cause.exceeded)
+        and search.admits(state, pod, replace(node, scope=Scope.POD))
+    )
     resized = search.resize(state, pod, rejection)
     leaving = search.evict(rejection)
     lenient = (
@@ -171,8 +181,10 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     return replace(
         cause,
         resize=() if resized is None else tuple(_differences(pod, resized)),
+        without_init=without_init,
         evict=held_by(search.snapshot, leaving or ()),
         policy=PolicyName.BEST_EFFORT if lenient else None,
+        pod_scope=pod_scope,
         too_large=leaving is None,
     )
 
@@ -228,6 +240,27 @@ class _Search:
     def _helps(self, leaving: Collection[PodKey]) -> bool:
         found = None if self._known.exceeded(self._pod, leaving) else self._after(leaving)
         return found is not None and self._verified(found, self._node)
+
+    def without_init(self, state: ManagersState, rejection: Rejection) -> tuple[str, ...]:
+        """Return init containers without which the pod is admitted, unless the rejection names one already.
+
+        For example, under the scope ``pod``, the largest init container can set the whole pod's request.
+        """
+        pod = self._pod
+        names = [one.name for one in pod.init_containers if one.kind is ContainerKind.INIT]
+
+        def helps(removed: Collection[str]) -> bool:
+            rest = tuple(one for one in pod.init_containers if one.name not in removed)
+            smaller = replace(pod, init_containers=rest)
+            return not self._known.exceeded(smaller) and self.admits(state, smaller, self._node)
+
+        if not names or rejection.container in names or not helps(names):
+            return ()
+        for name in tuple(names):
+            fewer = [other for other in names if other != name]
+            if fewer and helps(fewer):
+                names = fewer
+        return tuple(names) if self._left >= 0 else ()
 
     def resize(self, state: ManagersState, pod: Pod, rejection: Rejection) -> Pod | None:
         """Return the pod with requests that are admitted. Later containers may have to change, too."""

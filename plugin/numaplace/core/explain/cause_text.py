@@ -9,7 +9,8 @@ from numaplace.core.explain.cause import Cause, MemoryTie
 from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, MEMORY, PodKey, is_extended_resource
 from numaplace.core.model.quantity import quantity_text
-from numaplace.core.prediction.rejection import Rejection, clause, free_text, numa_text
+from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
 from numaplace.core.topology_manager.options import PolicyName
 
 MOST_PODS = 5
@@ -49,6 +50,8 @@ def would_help(cause: Cause) -> Iterator[str]:
     yield from _changes(cause, private=False)
     if cause.policy is not None:
         yield f"It would be admitted under the policy {cause.policy}."
+    if cause.pod_scope:
+        yield f"It would be admitted under the scope pod: {POD_SCOPE_ADVICE}."
 
 
 def why_shared(cause: Cause) -> Iterator[str]:
@@ -103,6 +106,8 @@ def _changes(cause: Cause, *, private: bool) -> Iterator[str]:
             ]
         )
         yield f"It would be admitted with {amounts}."
+    if cause.without_init:
+        yield f"It would be admitted without {init_containers_text(cause.without_init)}."
     if cause.evict:
         yield f"It would be admitted without {_pods(cause.evict, cause, private=private)}."
     if cause.too_large:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import lru_cache
 
 from numaplace.core.managers.admission import Merge, Outcome, admit, merge_of
@@ -18,7 +19,7 @@ from numaplace.core.managers.memory.static import MemoryState
 from numaplace.core.model.device import Device, DeviceTable
 from numaplace.core.model.mask import is_subset, mask_of, nodes_of
 from numaplace.core.model.names import CPU, DeviceId, ResourceName
-from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.prediction.harm import Prediction
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.request import Request
@@ -32,6 +33,7 @@ NOTHING_WITHHELD: Withheld = {}
 
 HOLDER = PodUid("numaplace.holder")
 """Stands for all pods that have devices."""
+_STRANGER = PodUid("numaplace.stranger")
 
 
 class LoadedKubelet:
@@ -70,6 +72,15 @@ class LoadedKubelet:
         devices, manager = self.kubelet.devices, self._topology_manager
         devices.active.add(pod.uid)
         return admit(pod, (devices, self.cpu, self.memory), merge=manager.merge, scope=manager.scope)
+
+    def aligns_without_reuse(self, pod: Pod, container: Container) -> bool:
+        """Return whether the Topology Manager would now accept the container as the first of another pod.
+
+        The init containers of ``pod`` then keep their resources, but no longer restrict the hints.
+        """
+        stranger, merge = replace(pod, uid=_STRANGER), self._topology_manager.merge
+        providers = self.kubelet.devices, self.cpu, self.memory
+        return merge is None or merge([one.container_hints(stranger, container) for one in providers]).admit
 
 
 def _merge_of(node: KubeletModel, options: PolicyOptions) -> Merge | None:

@@ -12,11 +12,12 @@ from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.cpu.refusal import CpuRefusal
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.memory.static import MemoryRefusal, StaticMemoryPolicy
-from numaplace.core.model.mask import nodes_of, union_of, width
+from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
 from numaplace.core.model.names import CPU, ResourceName, is_memory
-from numaplace.core.model.pod import Pod
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.quantity import quantity_text
 from numaplace.core.model.ranges import ranges
+from numaplace.core.model.text import listed
 from numaplace.core.prediction.predict import LoadedKubelet
 from numaplace.core.topology_manager.hint import Hint
 
@@ -64,11 +65,25 @@ class Need:
 
 
 @dataclass(frozen=True, slots=True)
+class Reuse:
+    """The ``resources`` that init ``containers`` leave to a later container, on the NUMA nodes of ``mask``.
+
+    Each hint for such CPUs or devices includes their NUMA nodes (``generateCPUTopologyHints``,
+    ``generateDeviceTopologyHints``). For example, an init container gets one of the last three CPUs of
+    NUMA 0. The app container's four CPUs then fit nowhere, although NUMA 1 is empty.
+    """
+
+    containers: tuple[str, ...]
+    resources: tuple[ResourceName, ...]
+    mask: int
+
+
+@dataclass(frozen=True, slots=True)
 class Rejection:
     """``reason`` is the kubelet's. ``container`` is empty if the pod was aligned as a whole.
 
     ``error`` is a manager's message, and ``failed`` are its resources; both are empty if the Topology Manager
-    rejected the pod.
+    rejected the pod. ``reuse`` is set only if the Topology Manager would accept the container without it.
     """
 
     reason: str
@@ -76,6 +91,7 @@ class Rejection:
     needs: tuple[Need, ...]
     error: str = ""
     failed: frozenset[ResourceName] = frozenset()
+    reuse: Reuse | None = None
 
 
 def rejection_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = None) -> Rejection:
@@ -96,8 +112,37 @@ def rejection_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = No
             fits = None if offered is None else sorted({h.mask for h in offered if h.preferred and h.mask})
             needs.append(Need(resource, amount, None if fits is None else tuple(fits), free, capacity))
     if error is None:
-        return Rejection(outcome.reason, name, tuple(needs))
+        reuse = _fatal_reuse(managers, pod, container) if managers and container else None
+        return Rejection(outcome.reason, name, tuple(needs), reuse=reuse)
     return Rejection(outcome.reason, name, tuple(needs), str(error), frozenset(_failed(error.reason, needs)))
+
+
+def _fatal_reuse(managers: LoadedKubelet, pod: Pod, container: Container) -> Reuse | None:
+    """Return what the rejected container must reuse, if that alone keeps it from being aligned."""
+    left = {
+        (one.name, resource): mask
+        for one in pod.init_containers
+        if one.kind is ContainerKind.INIT
+        for resource in sorted(amounts_of(pod, container), key=_order)
+        if (mask := _reusable_mask(managers, resource, pod, one.name))
+    }
+    if not left or not managers.aligns_without_reuse(pod, container):
+        return None
+    names = tuple(dict.fromkeys(name for name, _ in left))
+    resources = tuple(dict.fromkeys(resource for _, resource in left))
+    return Reuse(names, resources, union_of(left.values()))
+
+
+def _reusable_mask(managers: LoadedKubelet, resource: ResourceName, pod: Pod, name: str) -> int:
+    """Return the NUMA nodes of an init container's CPUs or devices that no later container has kept."""
+    cpu, devices = managers.cpu, managers.devices
+    if resource != CPU:
+        held, reusable = devices.held(pod.uid, name).get(resource, {}), devices.reusable(pod.uid, resource)
+        return union_of(mask_of(nodes) for id_, nodes in held.items() if id_ in reusable)
+    if not isinstance(cpu.policy, StaticCpuPolicy):
+        return 0
+    left = cpu.state.assigned_bits.get((pod.uid, name), 0) & cpu.state.reusable(pod.uid)
+    return mask_of(node for node, bits in cpu.policy.topology.numa.items() if bits & left)
 
 
 def _order(resource: ResourceName) -> tuple[bool, bool, str]:
@@ -167,7 +212,18 @@ def clause(rejection: Rejection) -> str:
     hinted = [need for need in rejection.needs if need.fits is not None]
     # The failing resource first: one that fits nowhere, else the one that needs the most NUMA nodes.
     hinted.sort(key=lambda need: width(need.fits[0]) if need.fits else math.inf, reverse=True)
-    return f"for {subject} " + ", ".join(f"{_requested(need)} {_fits(need)}" for need in hinted)
+    places = ", ".join(f"{_requested(need)} {_fits(need)}" for need in hinted)
+    if (reuse := rejection.reuse) is None:
+        return f"for {subject} {places}"
+    # The cause comes first, because the gate cuts a long denial.
+    return (
+        f"{subject} must reuse the {listed(reuse.resources)} of {init_containers_text(reuse.containers)}"
+        f" on NUMA {numa_text(reuse.mask)}, so {places}"
+    )
+
+
+def init_containers_text(names: Sequence[str]) -> str:
+    return f"init container{'s' if len(names) > 1 else ''} {listed(names, most=MOST_PLACES)}"
 
 
 def _requested(need: Need) -> str:
