@@ -15,7 +15,7 @@ from numaplace.core.model.names import Unit
 from numaplace.gate.waiting import Wait
 from yaml import safe_dump_all, safe_load
 
-GPU, GIB = "nvidia.com/gpu", 1 << 30
+GPU, BRIDGE, GIB = "nvidia.com/gpu", "bridge.network.kubevirt.io/br1", 1 << 30
 PLAIN = {
     "version": "0.2.0",
     "numaNodes": [{"id": 0, "cpus": "0-3"}, {"id": 1, "cpus": "4-7"}],
@@ -68,6 +68,18 @@ def test_explain_and_fit_count_the_same_nodes(run, request_, admitting):
     fit_code, out, _ = run(nodes, "fit", amounts, "-o", "json")
     assert [node["name"] for node in json.loads(out)["nodes"] if node["aligns"] == "now"] == admitting
     assert code == fit_code == (0 if admitting else 1)
+
+
+@pytest.mark.parametrize(("bridges", "gpus", "code"), [(2, 1, 0), (3, 1, 1), (2, 2, 1)])
+def test_a_resource_without_a_plugin_is_limited_only_by_its_amount(run, bridges, gpus, code):
+    nodes = {"a": WITH_GPU | {"withoutPlugin": {BRIDGE: 2}}}
+    explained = run(nodes, "explain", manifests=[pod(**{BRIDGE: bridges, GPU: gpus})])
+    fitted = run(nodes, "fit", f"br1={bridges},gpu={gpus},cpu=1")
+    assert explained[0] == fitted[0] == code
+    for _, out, _ in explained, fitted:
+        assert (f"too little {BRIDGE}" in out) == (bridges > 2)
+        assert (f"It would be admitted with {GPU}: 1" in out) == (gpus > 1)
+        assert f"no {BRIDGE}" not in out
 
 
 def test_a_missing_device_is_named_and_the_marker_is_none(run):

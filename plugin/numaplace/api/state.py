@@ -184,6 +184,7 @@ class State(Endpoint, frozen=True):
     Older daemons omit these four, and ``plugins``.
     ``pods_wait`` is true if the gate has seen a pod or namespace with the label to wait for alignment.
     ``prefers_closest`` is the setting ``preferClosestNUMANodes``; older daemons omit it.
+    ``without_plugin`` has the Node's extended resources that have no devices; older daemons omit it.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -220,6 +221,7 @@ class State(Endpoint, frozen=True):
     pods_wait: bool = False
     vendor_chooses: tuple[ResourceName, ...] = ()
     prefers_closest: bool | None = None
+    without_plugin: dict[ResourceName, int] = {}  # noqa: RUF012 - msgspec copies it
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
@@ -242,6 +244,7 @@ class State(Endpoint, frozen=True):
                 for name, size in sizes.items()
             ),
             devices=tuple(_write_groups(view, positions)),
+            without_plugin=dict(view.without_plugin),
             pods=tuple(
                 _write_pod(
                     snapshot, pod, created_seconds.get(pod.key, 0), numbers=numbers, positions=positions
@@ -280,6 +283,7 @@ class State(Endpoint, frozen=True):
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),
             machine_memory=dict(machine),
+            without_plugin=self.without_plugin,
         )
 
 

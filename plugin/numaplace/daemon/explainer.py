@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
@@ -22,10 +22,16 @@ NodeAtMoment = Callable[[], KnownNode | None]
 
 
 class Explainer:
-    """``capture`` is called on the event loop."""
+    """``capture`` is called on the event loop.
 
-    def __init__(self, capture: Callable[[], NodeAtMoment]) -> None:
+    ``prepare`` comes before it, and takes at most so many seconds to read what only that pod needs.
+    """
+
+    def __init__(
+        self, capture: Callable[[], NodeAtMoment], prepare: Callable[[Pod, float], Awaitable[None]]
+    ) -> None:
         self.capture = capture
+        self.prepare = prepare
         self._working = asyncio.Lock()
 
     async def explain(self, pod: Pod, moment: NodeAtMoment, *, search_seconds: float) -> Cause:
@@ -48,6 +54,9 @@ class Explainer:
         if seconds > 0 and not self._working.locked():
             with suppress(TimeoutError):
                 async with asyncio.timeout(seconds):
+                    await self.prepare(pod, seconds / 4)
+                    if self._working.locked():
+                        return ""
                     cause = await self.explain(pod, self.capture(), search_seconds=seconds / 2)
                     return "" if cause.rejection is None else summary(cause)
         return ""

@@ -1,11 +1,11 @@
-"""Read a node: its UID and its kubelet's version from the API server, and the kubelet's ``/configz``."""
+"""Read a node: its UID and parts of its status from the API server, and the kubelet's ``/configz``."""
 
 from __future__ import annotations
 
 import asyncio
 import re
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from ipaddress import ip_address
 from typing import Any
 from urllib.parse import quote
@@ -16,6 +16,8 @@ from numaplace import __version__
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.credentials import Credentials
 from numaplace.adapters.apiserver.decode import decode
+from numaplace.core.model.names import Amounts, ResourceName, is_extended_resource
+from numaplace.core.model.quantity import parse_quantity
 from numaplace.util.errors import PeerError
 
 MAX_BYTES = 4 << 20
@@ -24,6 +26,7 @@ MAX_BYTES = 4 << 20
 PORT_SECONDS = 4.0
 """Limit for the kubelet's own port, to which a network policy may drop packets."""
 
+_LARGEST_AMOUNT = (1 << 63) - 1
 _SECTION = "kubeletconfig"
 _FINE_GRAINED = re.compile(r"v1\.(3[3-9]|[4-9][0-9])\b")
 """Kubelets from 1.33 authorize ``/configz`` with ``nodes/configz`` (KubeletFineGrainedAuthz)."""
@@ -52,6 +55,7 @@ class _Status(msgspec.Struct, rename="camel"):
     node_info: _NodeInfo
     addresses: tuple[_Address, ...] = ()
     daemon_endpoints: _Endpoints = msgspec.field(default_factory=_Endpoints)
+    allocatable: dict[ResourceName, str | float] = {}
 
 
 class _Node(msgspec.Struct):
@@ -161,6 +165,16 @@ async def _get_configz(client: ApiClient, path: str) -> Mapping[str, Any]:
 async def fetch_kubelet_version(client: ApiClient, node_name: str) -> str:
     """Return ``status.nodeInfo.kubeletVersion`` of the node. Needs ``get`` on ``nodes``; ``PeerError``."""
     return (await _fetch_status(client, node_name)).node_info.kubelet_version
+
+
+async def fetch_extended_resources(client: ApiClient, node_name: str) -> Amounts:
+    """Return those with an amount in ``status.allocatable``. Needs ``get`` on ``nodes``; ``PeerError``."""
+    amounts = {}
+    for name, quantity in (await _fetch_status(client, node_name)).allocatable.items():
+        with suppress(ValueError):
+            if is_extended_resource(name) and (amount := int(parse_quantity(str(quantity)))) > 0:
+                amounts[name] = min(amount, _LARGEST_AMOUNT)
+    return amounts
 
 
 async def _fetch_status(client: ApiClient, node_name: str) -> _Status:

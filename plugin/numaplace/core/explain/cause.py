@@ -18,7 +18,16 @@ from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.cpu.static import StaticCpuPolicy, exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.model.mask import masks_by_width
-from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, PodKey, ResourceName, is_memory
+from numaplace.core.model.names import (
+    CPU,
+    MARKER,
+    MEMORY,
+    Amounts,
+    PodKey,
+    ResourceName,
+    is_extended_resource,
+    is_memory,
+)
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.model.podresources import PodUse, ids_by_resource
 from numaplace.core.prediction.model import KubeletModel
@@ -57,7 +66,11 @@ class KnownNode:
     def of(cls, model: KubeletModel, view: NodeView, specs: Mapping[PodKey, Pod]) -> KnownNode:
         """Add what follows from the pods' specs. Only a static manager shows what is allocatable."""
         requests = {
-            key: {name: amount for name, amount in spec.effective_requests.items() if is_compute(name)}
+            key: {
+                name: amount
+                for name, amount in spec.effective_requests.items()
+                if is_compute(name) or name in view.without_plugin
+            }
             for key, spec in specs.items()
         }
         allocatable = {
@@ -66,7 +79,7 @@ class KnownNode:
             if is_compute(name) and not view.nri
         }
         hidden = any(_hides(model, view, use, specs[use.key]) for use in view.pods if use.key in specs)
-        return cls(model, view, requests, allocatable, hidden)
+        return cls(model, view, requests, {**allocatable, **view.without_plugin}, hidden)
 
     def exceeded(self, pod: Pod, leaving: Collection[PodKey] = ()) -> tuple[ResourceName, ...]:
         """Return the resources of which all pods together would request too much."""
@@ -110,7 +123,8 @@ class Cause:
     model cannot see; no change is advised then. Each of ``resize``, ``without_init``, ``evict``,
     ``policy`` and ``pod_scope`` alone gets the pod admitted. ``without_init`` names init containers, and
     ``evict`` has the holdings of each pod in the way. ``too_large``: no eviction can help.
-    Of the resources ``exceeded`` the node has too little for the sum of all requests.
+    Of the resources ``exceeded`` the node has too little for the sum of all requests, and of those
+    that are also ``absent`` it has none.
     """
 
     pod: Pod
@@ -126,6 +140,7 @@ class Cause:
     pod_scope: bool = False
     too_large: bool = False
     exceeded: tuple[ResourceName, ...] = ()
+    absent: tuple[ResourceName, ...] = ()
     node_policy: PolicyName | None = None
 
     @property
@@ -154,8 +169,10 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     if isinstance(state, StateUnknown):
         return replace(cause, unknown=state.what)
     prediction = predict_pod(node, state, pod)
-    doubts = tuple(_doubts(search.snapshot, pod, hidden=known.hidden))
-    cause = replace(cause, prediction=prediction, doubts=doubts, exceeded=known.exceeded(pod))
+    doubts = tuple(_doubts(known, pod))
+    exceeded = known.exceeded(pod)
+    absent = tuple(name for name in exceeded if is_extended_resource(name) and not known.allocatable[name])
+    cause = replace(cause, prediction=prediction, doubts=doubts, exceeded=exceeded, absent=absent)
     if known.view.nri:
         cause = _under_nri(cause, node, state)
     rejection = cause.rejection
@@ -360,11 +377,12 @@ def _hides(node: KubeletModel, view: NodeView, use: PodUse, spec: Pod) -> bool:
     )
 
 
-def _doubts(snapshot: Snapshot, pod: Pod, *, hidden: bool) -> Iterator[str]:
+def _doubts(known: KnownNode, pod: Pod) -> Iterator[str]:
+    present = {MARKER, *known.view.snapshot.device_states, *known.view.without_plugin}
     for name, amount in sorted(pod.effective_limits.items()):
-        if amount and "/" in name and name != MARKER and name not in snapshot.device_states:
+        if amount and "/" in name and name not in present:
             yield f"the kubelet reports no healthy device of {name}"
-    if hidden:
+    if known.hidden:
         yield "init containers of running pods keep CPUs or devices that the kubelet does not report"
 
 

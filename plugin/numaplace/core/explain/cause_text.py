@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from numaplace.core.explain.cause import Cause, MemoryTie
 from numaplace.core.model.mask import width
-from numaplace.core.model.names import CPU, MEMORY, PodKey, is_extended_resource
+from numaplace.core.model.names import CPU, MEMORY, PodKey
 from numaplace.core.model.quantity import quantity_text
 from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
 from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
@@ -31,10 +31,10 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
         yield from _rule(rejection, cause.node_policy)
         if cause.tie is not None:
             yield _tie(cause.tie, cause, private=private)
-    if summed := [name for name in cause.exceeded if not is_extended_resource(name)]:
+    if summed := [name for name in cause.exceeded if name not in cause.absent]:
         yield f"The node has too little {' and '.join(summed)} for the sum of its pods' requests."
-    if lacking := [name for name in cause.exceeded if is_extended_resource(name)]:
-        yield f"The node has no {' and no '.join(lacking)}."
+    if cause.absent:
+        yield f"The node has no {' and no '.join(cause.absent)}."
     yield from caveats(cause)
 
 

@@ -72,7 +72,8 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
     model = replace(model_of(node), scope=Scope.CONTAINER)
     if model.cpu is None or model.memory is None:
         return Room(0, problem="the kubelet's managers are not known", known=False)
-    wanted = managed_part(Request.of(request), model)
+    managed = {name: amount for name, amount in request.items() if name not in node.without_plugin}
+    wanted = managed_part(Request.of(managed), model)
     total = wanted.total
     uncounted = tuple(sorted(name for name, amount in request.items() if amount and name not in total))
     now = node.without(but)
@@ -96,14 +97,14 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
 
 
 def upper_bounds(node: NodeView, request: Amounts) -> dict[ResourceName, int]:
-    """Return the machine's CPU (in thousandths) and memory, and 0 for requested devices that it lacks."""
+    """Return the node's amounts of the requested resources that are not its devices; CPU in thousandths."""
     sizes = {name: _capacity(node, name, pinned=False) for name in request}
     lacking = (
         name for name in request if is_extended_resource(name) and name not in node.snapshot.device_states
     )
     return {
-        **{name: size * (1000 if name == CPU else 1) for name, size in sizes.items() if size is not None},
         **{name: 0 for name in lacking if name != MARKER},
+        **{name: size * (1000 if name == CPU else 1) for name, size in sizes.items() if size is not None},
     }
 
 
@@ -265,6 +266,8 @@ def _capacity(node: NodeView, name: ResourceName, *, pinned: bool) -> int | None
     if pinned:
         located = node.snapshot.usage(name, node.topology.mask)
         return located.allocatable + node.snapshot.off_nodes(name).allocatable
+    if name in node.without_plugin:
+        return node.without_plugin[name]
     if name == CPU:
         return sum(map(len, node.topology.cpus.values())) or None
     if not is_memory(name) or not node.machine_memory:

@@ -46,7 +46,8 @@ class NodeView:
     ``policy`` is ``None`` if unknown. ``cpu_policy`` has the cores and options of the CPU manager, if known.
     ``machine_memory`` is each NUMA node's physical memory in bytes, empty if it was not read. ``nri`` is
     true if numaplace manages the CPUs. ``kubelet_minor`` is the kubelet's minor version; 0 if it is unknown,
-    and under ``nri``. ``located`` classifies the resources.
+    and under ``nri``. ``located`` classifies the resources. ``without_plugin`` has the extended resources
+    that are allocatable in the Node's status and have no devices. They belong to no NUMA node.
     """
 
     snapshot: Snapshot
@@ -59,6 +60,7 @@ class NodeView:
     nri: bool = False
     kubelet_minor: int = 0
     located: LocatedResources = field(default_factory=dict)
+    without_plugin: Amounts = field(default_factory=dict)
     _cache: ContributionCache = field(default_factory=ContributionCache, compare=False, repr=False)
 
     @classmethod
@@ -148,6 +150,13 @@ class NodeView:
             return self
         snapshot = replace(claims.counted_in(self.snapshot), pods=tuple(claims.joined(self.pods)))
         return replace(self, snapshot=snapshot, devices={**self.devices, **claims.devices})
+
+    def with_node_resources(self, allocatable: Amounts) -> NodeView:
+        """Add those of the Node's extended resources of which the kubelet reports no device."""
+        states = self.snapshot.device_states
+        return replace(
+            self, without_plugin={name: n for name, n in allocatable.items() if name not in states}
+        )
 
     def without(self, pods: Collection[PodKey]) -> Snapshot:
         """Return the allocation state after these pods are deleted."""

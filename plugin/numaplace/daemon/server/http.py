@@ -59,7 +59,8 @@ class Pages:
     ``documents`` are pages by path, for clients on this machine or in this pod, for they may name pods and
     devices: each takes what it needs on the event loop, and returns what makes JSON values of it in a
     thread. ``for_peers`` are those that clients elsewhere may have as well, if ``is_peer`` says so of their
-    address. ``failed`` gets the exceptions of all these, on the event loop.
+    address. A document's entry in ``preparations`` is awaited before it. ``failed`` gets the exceptions of
+    all these, on the event loop.
     """
 
     refresh: Callable[[], None]
@@ -70,6 +71,7 @@ class Pages:
     for_peers: Collection[str] = ()
     is_peer: Callable[[str], Awaitable[bool]] | None = None
     posts: Mapping[str, Post] = field(default_factory=dict)
+    preparations: Mapping[str, Callable[[], Awaitable[None]]] = field(default_factory=dict)
 
 
 class _Page(NamedTuple):
@@ -119,7 +121,7 @@ class _Site:
         self._exchange_seconds = exchange_seconds
         self._rendered = {"/metrics": Rendering(self._safely(self._metrics))}
         for path, look in pages.documents.items():
-            self._rendered[path] = Rendering(self._safely(_document(look)))
+            self._rendered[path] = Rendering(self._safely(_document(look, pages.preparations.get(path))))
 
     def close(self) -> None:
         for page in self._rendered.values():
@@ -228,8 +230,12 @@ class _Site:
         return page
 
 
-def _document(look: Callable[[], Callable[[], object]]) -> Callable[[], Awaitable[_Page]]:
+def _document(
+    look: Callable[[], Callable[[], object]], prepare: Callable[[], Awaitable[None]] | None
+) -> Callable[[], Awaitable[_Page]]:
     async def page() -> _Page:
+        if prepare is not None:
+            await prepare()
         write = look()
         body = await in_thread(lambda: encode(write()), name="page")
         return _Page(200, body + b"\n", "application/json")

@@ -8,19 +8,23 @@ import json
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
+import msgspec
 import pytest
 import yaml
 from cluster_site import NODE, connected
 from daemon_site import GPU, SOURCES, http_anywhere, pod, until
+from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.apiserver.node_resources import FRESH_SECONDS
 from numaplace.daemon.features.rejections.reporter import OWNER_BURST
 from numaplace.demo.emulator import ContainerSpec, Faults
 from steering_site import GIB, steering, steering_site
 from turn_requests import manifest, turn
 
 AFFINITY = "TopologyAffinityError"
+BRIDGE = "bridge.network.kubevirt.io/br1"
 
 
 def spec(name, gpus, *, namespace="default", cpus=1):
@@ -106,6 +110,42 @@ async def test_a_denial_has_the_cause_without_other_namespaces(root, monkeypatch
         denial = (await turn(served, spec("p", 2)))["cause"]
         assert denial.endswith("It would be admitted without 1 pod of another namespace.")
         assert "secret" not in denial
+
+
+def set_allocatable(api, served, amounts):
+    status = {"nodeInfo": {"kubeletVersion": "v1.37.2"}, "allocatable": {"cpu": "15", **amounts}}
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": status}
+    served.clock.skip(FRESH_SECONDS)
+
+
+def on_bridge(name, gpus):
+    return pod(name, containers=(ContainerSpec("main", {GPU: gpus, BRIDGE: 1}, cpus=1, memory_bytes=GIB),))
+
+
+async def test_explain_and_fit_follow_a_resource_that_the_node_has_without_a_plugin(root, api, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.apiserver.node_resources.WAIT_SECONDS", 60)
+    site = steering_site(root)
+    async with observing(site, api) as served:
+        for amounts, code in ({}, 1), ({BRIDGE: "1k"}, 0), ({BRIDGE: "0"}, 1):
+            set_allocatable(api, served, amounts)
+            explained = await explain(site, served, manifest(on_bridge("vm", 1)))
+            fitted = await command(site, served, "fit", f"{GPU}=1,{BRIDGE}=1")
+            for found, text in explained, fitted:
+                assert (found, f"has no {BRIDGE}" in text) == (code, bool(code))
+
+
+async def test_the_event_and_the_denial_keep_their_advice_beside_such_a_resource(root, api, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.apiserver.node_resources.WAIT_SECONDS", 60)
+    monkeypatch.setattr("numaplace.daemon.explainer.DENIAL_SECONDS", 60)
+    site, advice = steering_site(root), f"It would be admitted with {GPU}: 1 for container main."
+    async with observing(site, api) as served:
+        set_allocatable(api, served, {BRIDGE: "1k"})
+        assert advice in await cause_of(api, on_bridge("vm", 2))
+        set_allocatable(api, served, {})
+        await command(site, served, "nodes")
+        set_allocatable(api, served, {BRIDGE: "1k"})
+        denied = read_pod(msgspec.Raw(json.dumps(manifest(on_bridge("vm", 2))).encode()))
+        assert advice in await served.node.services.explainer.denial(denied, 60)
 
 
 async def test_a_runaway_controller_gets_a_few_events(root, api):

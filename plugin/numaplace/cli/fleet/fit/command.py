@@ -133,7 +133,8 @@ def _with_domains(request: dict[ResourceName, int], nodes: Iterable[FleetNode]) 
     """Replace each short name by the nodes' resource of that name; ``InputError`` unless it is unique."""
     if not any(map(_is_short, request)):
         return request
-    known = sorted({name for node in nodes if node.view for name in node.view.snapshot.resources})
+    views = (node.view for node in nodes if node.view)
+    known = sorted({name for view in views for name in (*view.snapshot.resources, *view.without_plugin)})
     complete: dict[ResourceName, int] = {}
     for name, number in request.items():
         matches = [full for full in known if full.endswith(f"/{name}")] if _is_short(name) else [name]

@@ -85,6 +85,8 @@ class RejectionsFeature(Feature):
             self._arrived.clear()
             waiting, unexplained, self._waiting, self._unexplained = self._waiting, self._unexplained, [], []
             self._budget = SpecBudget()
+            for refused, _ in waiting:
+                await self._explainer.prepare(refused.pod, LIST_SECONDS)
             try:
                 await self.services.poller.live_with_capacity(timeout_seconds=LIST_SECONDS)
                 await self.services.probe.read()
