@@ -1,7 +1,7 @@
 """Draws the events of a node's life. The twin gets those of the plugins, the kubelet and the machine.
 
 After each event, the node must have the twin's devices, and the next pod must be paired and follow the goal.
-Of the exceptions in docs/relay.md, only two occur: a last exit may add a stream, and a plugin's exit is
+Of the exceptions in docs/internals/relay.md, two occur: a last exit may add a stream, and a plugin's exit is
 missed until the daemon's container is back.
 """
 

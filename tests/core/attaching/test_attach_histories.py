@@ -138,7 +138,7 @@ def test_the_daemon_ends_attached_after_ordinary_trouble(falls_back):
 
 
 def test_the_manual_lists_the_exceptions():
-    page = (Path(__file__).parents[3] / "docs/relay.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/internals/relay.md").read_text()
     table = page.partition("| Exception |")[2].partition("\n\n")[0]
     assert tuple(re.findall(r"^\| (\w[\w ]*) \|", table, re.MULTILINE)) == EXCEPTIONS
 
