@@ -30,7 +30,7 @@ MAX_IN_POD_MIB = 256 - 100
 
 _WRAPPER = """#!/bin/sh
 [ "$1" = exec ] || exec "$REAL_KUBECTL" "$@"
-case "$*" in *--daemons*) cat >"$HOME/listing" ;; *--stdin*) grep '^unread' >&2 ;; esac
+case "$*" in *--daemons*) cat >"$HOME/listing" ;; *" --stdin "*) grep '^unread' >&2 ;; esac
 echo answered
 """
 # A process inherits its parent's peak memory, and this one holds the whole cluster.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import json
 import os
 import random
 import re
@@ -33,6 +34,7 @@ from harness.pages import samples_of
 from harness.plugin import SmallPlugin
 from harness.pods import Container, Pod
 from harness.waiters import until
+from kubectl_plugin.api_objects import daemon
 
 REJECTIONS = int(os.environ.get("NUMAPLACE_E2E_REJECTIONS", "6"))
 SETTINGS = [
@@ -216,10 +218,12 @@ def test_each_rejection_gets_a_cause_and_the_advice_helps(cluster) -> None:
 def test_kubectl_explains_a_rejected_pod_and_says_when_the_node_has_changed(cluster, tmp_path: Path) -> None:
     plane, (worker, *_) = cluster
     # The daemon is a process here, so this kubectl answers for its pod.
+    pods = tmp_path / "pods.json"
+    pods.write_text(json.dumps({"items": [daemon("n1", args=["--config", str(worker.daemon.config_file)])]}))
     kubectl = tmp_path / "kubectl"
     kubectl.write_text(f"""#!/bin/sh
 case "$*" in
-*--selector*) echo 'n1|numaplace|daemon|Running||true|||["--config","{worker.daemon.config_file}"]' ;;
+*labelSelector=*) cat {pods} ;;
 exec*) while [ "$1" != numaplace ] || [ "$2" != explain ]; do shift; done; shift
     NODE_NAME=n1 exec {COMMAND} "$@" ;;
 *) exec {built("kubectl")} "$@" ;;

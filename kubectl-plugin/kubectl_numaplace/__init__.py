@@ -9,6 +9,7 @@ The plugin needs only kubectl and the standard library of Python 3.9, and import
     remote                runs numaplace in a daemon's pod, or in another one if a node is down
     cluster               lists the objects that a command needs, each kind at most once
     kubectl               starts and stops all processes
+    kuberc                the options that override a user's defaults for kubectl
     lines/, decisions/    pure functions: the input for the daemons, and what to ask, report or delete
     records/              the few fields that the plugin keeps of each Kubernetes object
 """

@@ -41,7 +41,7 @@ _CONNECTION_OPTIONS = (
     *("--context", "--cluster", "--server", "--proxy-url", "--tls-server-name", "--certificate-authority"),
     *("--user", "--token", "--username", "--password", "--client-certificate", "--client-key"),
     *("--as", "--as-group", "--as-uid", "--as-user-extra"),
-    *("--request-timeout", "--cache-dir", "-v", "--v"),
+    *("--request-timeout", "--cache-dir", "--kuberc", "-v", "--v"),
 )
 _FOLLOW_FLAGS = ("-f", "-fp", "-pf", "--follow")
 _PASSED_FLAGS = (

@@ -44,8 +44,9 @@ _DATA_AGE = re.compile(r"\n+The data is up to \S+ s old\. Newer pods may be miss
 
 
 def main() -> int:
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+    for number in signal.Signals:
+        # nohup ignores SIGHUP, and Windows lacks it.
+        if number.name in ("SIGTERM", "SIGHUP") and signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler)
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The daemons' output passes unchanged in any locale.
@@ -54,7 +55,10 @@ def main() -> int:
     try:
         return run(sys.argv[1:], os.environ, console)
     except KeyboardInterrupt:
-        return _INTERRUPTED
+        # bash ends its loop or script only if the command has died of the signal.
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+        signal.raise_signal(signal.SIGINT)
+        return _INTERRUPTED  # The first process of a container survives the signal.
     except BrokenPipeError:
         # Otherwise Python reports the error again when it flushes the stream at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

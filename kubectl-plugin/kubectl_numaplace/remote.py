@@ -25,6 +25,7 @@ LOG_SECONDS = 60
 MAX_ATTEMPTS = 5
 """If this many daemons cannot be reached, the cause is probably not their nodes."""
 
+_LOGIN_FAILED = "getting credentials: "
 _HAS_RUN = re.compile(r"^(command terminated with exit code|numaplace\b)", re.MULTILINE)
 _EXIT_REMARK = re.compile(r"^command terminated with exit code [123]$\n?", re.MULTILINE)
 """It would stand among the findings. A higher code stays: it is a killed command's only message."""
@@ -94,7 +95,8 @@ class Remote:
         container = [] if self._arguments.all_containers else ["--container", self._arguments.container]
         command = ["logs", "--namespace", daemon.namespace, daemon.name, *container, *options]
         if self._arguments.follow:
-            result = Result(1 if self._kubectl.stream(*command) else 0)
+            # The user's short option, -f, would not override the default --follow=false.
+            result = Result(1 if self._kubectl.stream(*command, "--follow") else 0)
         else:
             seconds = LATE_SECONDS if daemon.node_seems_down else LOG_SECONDS
             try:
@@ -118,6 +120,8 @@ class Remote:
         return ["exec", *target, *(["--stdin"] if has_input else []), "--", "numaplace", *words]
 
     def _failure(self, daemon: Daemon, cause: str) -> CommandError:
+        if _LOGIN_FAILED in cause:
+            return CommandError(f"kubectl exec could not log in to the cluster: {cause}")
         if not self._kubectl.may("create", "exec", namespace=daemon.namespace):
             return CommandError(f"this user may not exec there; {required_permissions(daemon.namespace)}")
         text = f"the daemon of node {daemon.node} cannot be reached: {cause or 'kubectl exec has failed'}"

@@ -67,13 +67,22 @@ class FakeCluster:
     def forbid(self, *requests):
         self.errors |= dict.fromkeys(requests, FORBIDDEN)
 
-    def plugin(self, command, *more, env=None, terminal=False):
-        """Run ``kubectl numaplace``."""
-        console = self.console = Console(io.StringIO(), io.StringIO())
+    def plugin(self, command, *more, env=None, terminal=False, one_stream=False):
+        """Run ``kubectl numaplace``. With ``one_stream``, its messages go to its output, as with ``2>&1``."""
+        out = io.StringIO()
+        console = self.console = Console(out, out if one_stream else io.StringIO())
         console.err.isatty = lambda: terminal
-        with patch.object(Kubectl, "run", self._run), patch.object(maintenance, "POLICY_DELAY_SECONDS", 0):
+        with (
+            patch.multiple(Kubectl, run=self._run, tee=self._tee),
+            patch.object(maintenance, "POLICY_DELAY_SECONDS", 0),
+        ):
             code = main.run([*command.split(), *more], env or {}, console)
         return Result(code, console.out.getvalue(), console.err.getvalue())
+
+    def _tee(self, *words):
+        result = self._run(*words)
+        self.console.show(result)
+        return result
 
     def _run(self, *words, stdin=None, limit=None, live=False):
         match words:

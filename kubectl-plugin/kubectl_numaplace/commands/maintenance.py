@@ -31,6 +31,8 @@ _RESTART_ROUNDS = 2
 _DELETION_TIMEOUT = "60s"
 """Twice the default grace period. On a dead node, a deleted pod never disappears."""
 _REDIRECTION_NAME = re.compile(r".*numaplace.*-redirect|numaplace-redirect-vendor-plugins")
+_NOT_CHANGED = re.compile(r"deletion is cancelled|dry run\)")
+"""kubectl exits with 0 in both cases. It also cancels if nobody can confirm, as in a script."""
 _NOTHING_RESTARTED = "No device plugin was restarted."
 
 
@@ -80,7 +82,9 @@ def _read_before_changing(cluster: Cluster) -> None:
 
 
 def _change(session: Session, *command: str) -> bool:
-    return session.console.show(session.kubectl.run(*command, live=True)) == 0
+    """Return whether kubectl has made the change. The user's kuberc can make it ask first, or only try."""
+    result = session.kubectl.tee(*command)
+    return result.code == 0 and not _NOT_CHANGED.search(result.out)
 
 
 # Device plugins

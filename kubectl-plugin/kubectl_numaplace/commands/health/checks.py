@@ -71,6 +71,7 @@ def _stall_lines(session: Session, stall: rollout.Stall, nodes: Sequence[Node]) 
     """Advise deleting the old pods. A higher ``maxUnavailable`` would stay, and prevent later surges."""
     owner = stall.daemon_set
     yield f"problem: the rollout of DaemonSet {owner.namespace}/{owner.name} has stalled."
+    yield "Complete it first: the old daemons' advice, such as helm upgrade, could undo it."
     down = some_of(stall.down_nodes)
     yield f"Nodes that are not Ready use up its maxUnavailable of {owner.max_unavailable}: {down}"
     yield f"These nodes keep their old daemon and settings: {some_of(stall.outdated_nodes)}"

@@ -1,4 +1,4 @@
-"""``doctor``: each node's report, then the faults of the installation."""
+"""``doctor``: a stalled rollout, each node's report, and then the other faults of the installation."""
 
 from __future__ import annotations
 
@@ -29,6 +29,8 @@ def doctor(session: Session) -> int:
     console.progress("Listing the cluster's objects ")
     examination = Examination(session)
     console.progress("")
+    # A stall comes first, because the old daemons advise restoring the objects that the upgrade has removed.
+    is_not_stalled = checks.check_rollouts(session)
 
     def examine(daemon: Daemon) -> Result:
         return examination.of(daemon, *session.arguments.passed)
@@ -39,7 +41,7 @@ def doctor(session: Session) -> int:
         code = _print_groups(console, results)
     else:
         code = run_and_print(session, examine)
-    is_ok = _check_installation(session, is_judged=examination.is_judged)
+    is_ok = _check_installation(session, is_judged=examination.is_judged) and is_not_stalled
     if results:
         console.say(
             count_by_verdict(results.values()) + ("" if is_ok else "; the installation has a problem")
@@ -48,7 +50,7 @@ def doctor(session: Session) -> int:
 
 
 def _check_installation(session: Session, *, is_judged: bool) -> bool:
-    passed = [checks.check_own_pods(session), checks.check_rollouts(session)]
+    passed = [checks.check_own_pods(session)]
     checks.warn_of_missing_daemons(session)
     if not is_judged:
         passed.append(checks.check_plugins(session))
