@@ -20,6 +20,9 @@ POLICY, BINDING, SCC = (
     "MutatingAdmissionPolicyBinding",
     "SecurityContextConstraints",
 )
+ADMISSION = "--api-versions=admissionregistration.k8s.io"
+WEBHOOKS = f"{ADMISSION}/v1/MutatingWebhookConfiguration"
+"""Helm knows this kind if it has asked a cluster."""
 ALL_VENDORS = {"relay": {"vendors": list(VENDORS)}}
 
 
@@ -161,6 +164,19 @@ def test_the_defaults_of_a_release_render_the_same_daemon(released_charts):
             True,
         ),
         (("--kube-version=1.29.0",), set(), False),
+        (("--kube-version=1.36.0", *OPENSHIFT), {"admissionregistration.k8s.io/v1"}, True),
+        (
+            ("--kube-version=1.36.0", WEBHOOKS, f"{ADMISSION}/v1/{POLICY}"),
+            {"admissionregistration.k8s.io/v1"},
+            True,
+        ),
+        # These API servers emulate 1.35.
+        (("--kube-version=1.36.0", WEBHOOKS), set(), True),
+        (
+            ("--kube-version=1.37.0", WEBHOOKS, f"{ADMISSION}/v1beta1/{POLICY}"),
+            {"admissionregistration.k8s.io/v1beta1"},
+            True,
+        ),
     ],
 )
 def test_a_cluster_gets_only_what_it_supports(arguments, api, gate, tmp_path):
@@ -312,6 +328,13 @@ def test_the_notes_tell_only_what_applies(values, arguments, topics, tmp_path):
 )
 def test_the_notes_warn_of_values_without_effect(values, said, tmp_path):
     assert said in notes(values, tmp_path)
+
+
+@pytest.mark.parametrize("version", ["1.34.0", "1.37.0"])
+@pytest.mark.parametrize("goal", ["observe", "pack", "spread"])
+def test_the_example_values_cause_no_warning(goal, version, tmp_path):
+    values = yaml.safe_load((ROOT / "docs/examples/values.yaml").read_text()) | {"goal": goal}
+    assert "WARNING" not in notes(values, tmp_path, f"--kube-version={version}")
 
 
 @pytest.mark.parametrize(("version", "warned"), [("1.35.0", True), ("1.36.0", False)])

@@ -131,7 +131,7 @@ namespaceSelector:
 {{/* The label `job` that the chart's own monitor gives the gate; empty without one. */}}
 {{- define "numaplace.gate.job" -}}
 {{- if .Values.podMonitor.enabled -}}
-{{- printf "%s/%s" .Release.Namespace (include "numaplace.gate.name" .) -}}
+{{- printf "%s/%s" (include "numaplace.podMonitor.namespace" .) (include "numaplace.gate.name" .) -}}
 {{- else if .Values.serviceMonitor.enabled -}}
 {{- include "numaplace.gate.name" . }}-metrics
 {{- end -}}

@@ -88,14 +88,15 @@ type: {{ if or (include "numaplace.sriov" $config) (include "numaplace.nri" $con
 {{- end }}
 {{- end }}
 {{- if and (.Values.relay).vendors (ne (toString .Values.relay.redirect) "false") (not (include "numaplace.policyApi" .)) }}
-- relay.vendors: redirects no plugin, since Kubernetes {{ .Capabilities.KubeVersion.Version }} lacks MutatingAdmissionPolicy.
+- relay.vendors: redirects no plugin, since the API server does not serve MutatingAdmissionPolicy.
   Redirect the plugins yourself (docs/older-clusters.md), and set relay.redirect to false.
 {{- end }}
 {{- if and (has "sriov" ((.Values.relay).vendors | default list)) (not $goal) (not (include "numaplace.attach" .Values.config)) (not (include "numaplace.accept" .Values.config | fromJsonArray)) }}
 - relay.vendors: sriov relays only openshift.io/* and intel.com/*. The plugin's VFs with another prefix, such as
   nvidia.com, leave the node. Set a goal, or add the prefix to config.relay.accept.
 {{- end }}
-{{- if not $gate.enabled }}
+{{- /* One values file serves each goal, so with observe the gate's values are meant for a later goal. */}}
+{{- if and (not $gate.enabled) (ne (toString .Values.goal) "observe") }}
 {{- $defaults := include "numaplace.gate.defaults" . | fromYaml }}
 {{- range $key, $value := omit $gate "podSecurityContext" }}
 {{- if and (ne (toJson $value) (toJson (get $defaults $key))) (or $value (get $defaults $key)) }}

@@ -3,10 +3,17 @@
 {{- printf "%s-metrics" (include "numaplace.fullname" .) -}}
 {{- end -}}
 
-{{/* The label `job` that the chart's own monitor gives; empty without one. */}}
+{{- define "numaplace.podMonitor.namespace" -}}
+{{- .Values.podMonitor.namespace | default .Release.Namespace -}}
+{{- end -}}
+
+{{/*
+The label `job` that the chart's own monitor gives; empty without one. The Prometheus operator takes the namespace and
+name of a PodMonitor, and the name of a ServiceMonitor's Service.
+*/}}
 {{- define "numaplace.job" -}}
 {{- if .Values.podMonitor.enabled -}}
-{{- printf "%s/%s" .Release.Namespace (include "numaplace.fullname" .) -}}
+{{- printf "%s/%s" (include "numaplace.podMonitor.namespace" .) (include "numaplace.fullname" .) -}}
 {{- else if .Values.serviceMonitor.enabled -}}
 {{- include "numaplace.metricsName" . -}}
 {{- end -}}

@@ -9,11 +9,20 @@
 {{- $config | toJson -}}
 {{- end -}}
 
-{{/* The apiVersion of MutatingAdmissionPolicy; nothing if the cluster lacks it. */}}
+{{/*
+The apiVersion of MutatingAdmissionPolicy; nothing if the cluster lacks it.
+
+The served kinds decide, because an API server that emulates an older version still reports the version of its binary.
+The version decides only if Helm knows no kinds, as in `helm template`. Every cluster has MutatingWebhookConfiguration,
+so its absence shows that case.
+*/}}
 {{- define "numaplace.policyApi" -}}
-{{- if semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version -}}
+{{- $served := .Capabilities.APIVersions -}}
+{{- $knowsKinds := $served.Has "admissionregistration.k8s.io/v1/MutatingWebhookConfiguration" -}}
+{{- $isAssumed := and (not $knowsKinds) (semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version) -}}
+{{- if or $isAssumed ($served.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy") -}}
 admissionregistration.k8s.io/v1
-{{- else if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy" -}}
+{{- else if $served.Has "admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy" -}}
 admissionregistration.k8s.io/v1beta1
 {{- end -}}
 {{- end -}}

@@ -5,7 +5,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "numaplace.gate.name" . | quote }}
-  namespace: {{ .Values.podMonitor.namespace | default .Release.Namespace | quote }}
+  namespace: {{ include "numaplace.podMonitor.namespace" . | quote }}
   labels:
     {{- merge (dict) (.Values.podMonitor.labels | default dict) $labels | toYaml | nindent 4 }}
 spec:

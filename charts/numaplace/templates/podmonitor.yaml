@@ -3,7 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "numaplace.fullname" . | quote }}
-  namespace: {{ .Values.podMonitor.namespace | default .Release.Namespace | quote }}
+  namespace: {{ include "numaplace.podMonitor.namespace" . | quote }}
   labels:
     {{- include "numaplace.labels" . | nindent 4 }}
     {{- with .Values.podMonitor.labels }}
