@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from enum import Enum, auto
 
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.scheduling.choice import Choice
@@ -29,15 +27,6 @@ DRAIN_HOURS = 30 * SECOND
 _WHOLE_NODE = {GPU: GPUS_OF_A_NODE}
 
 
-class Remedy(Enum):
-    """The administrator's response to replicas that keep large pods waiting."""
-
-    NONE = auto()
-    SKEW_OF_ONE = auto()
-    SKEW_OF_HALF = auto()
-    DRAIN = auto()
-
-
 @dataclass(slots=True)
 class Samples:
     """Hourly shares after the first week, and the evictions of that time."""
@@ -49,19 +38,21 @@ class Samples:
 
 
 class ServiceCluster(SimulatedCluster):
-    """A pod with a ``service`` is a replica. It ends at its recorded time, even if it has never started."""
+    """A pod with a ``service`` is a replica. It ends at its recorded time, even if it has never started.
 
-    def __init__(self, setup: Setup, trace: Sequence[Job], *, remedy: Remedy, seed: int) -> None:
+    With ``follows_plans``, an administrator runs the commands of ``fit`` while a large pod waits.
+    """
+
+    def __init__(self, setup: Setup, trace: Sequence[Job], *, follows_plans: bool, seed: int) -> None:
         nodes = [node_of(setup.world, setup.arm, f"{seed} {n}") for n in range(setup.nodes)]
         super().__init__(setup, trace, nodes=nodes, seed=seed)
-        self._max_skews = _max_skews(trace, remedy)
         self._replicas_on: dict[int, Counter[int]] = defaultdict(Counter)
         self._cordoned: set[int] = set()
         self.samples = Samples()
         for hour in range(int(END_HOURS)):
             if hour >= WEEK_HOURS:
                 self._at(hour, self._sample, 0)
-            if remedy is Remedy.DRAIN:
+            if follows_plans:
                 self._at(hour, self._drain, 0)
 
     @property
@@ -75,7 +66,7 @@ class ServiceCluster(SimulatedCluster):
 
     def _choose(self, pod: int, shape: Shape) -> int | None:
         service = self._trace[pod].service
-        if service is None or service in self._max_skews:
+        if service is None:
             return super()._choose(pod, shape)
         choice = Choice.AVOID if self._setup.labels else Choice.NONE
         return self._scheduler.choose(
@@ -83,11 +74,7 @@ class ServiceCluster(SimulatedCluster):
         )
 
     def _excluded(self, pod: int) -> Collection[int]:
-        """Take ``maxSkew`` as a limit for each node, as it is while any node has no replica."""
-        service = self._trace[pod].service
-        if service is None or service not in self._max_skews:
-            return self._cordoned
-        return {node for node, pods in self._replicas_on[service].items() if pods >= self._max_skews[service]}
+        return self._cordoned
 
     def _end_time(self, job: Job) -> float:
         return super()._end_time(job) if job.service is None else job.leaves
@@ -168,16 +155,3 @@ class _Alignment:
 
     def has_room(self, node: str, request: Amounts, *, without: Collection[PodKey]) -> bool:
         return request == _WHOLE_NODE and all(pod in without for pod in self.pods_on[node])
-
-
-def _max_skews(trace: Sequence[Job], remedy: Remedy) -> dict[int, int]:
-    """Return each packed service's ``maxSkew``, from its mean number of replicas after the first week."""
-    if remedy not in (Remedy.SKEW_OF_ONE, Remedy.SKEW_OF_HALF):
-        return {}
-    usual: dict[int, float] = defaultdict(float)
-    for job in trace:
-        if job.service is not None:
-            usual[job.service] += max(0, job.leaves - max(job.arrives, WEEK_HOURS)) / (END_HOURS - WEEK_HOURS)
-    if remedy is Remedy.SKEW_OF_ONE:
-        return dict.fromkeys(usual, 1)
-    return {service: max(1, math.ceil(round(replicas) / 2)) for service, replicas in usual.items()}

@@ -17,7 +17,7 @@ from study.__main__ import positive
 from study.cluster import Setup
 from study.recorded import WEEK_HOURS, Burst, bursts_of, steady_load
 from study.replay import MEASURES, NODES, SEEDS, cell, check_size, means_of, setups
-from study.service_cluster import Remedy, ServiceCluster
+from study.service_cluster import ServiceCluster
 from study.service_trace import END_HOURS, Service, read_services, service_load
 from study.trace_file import read_trace
 from study.traces import Job
@@ -32,14 +32,12 @@ COLUMNS = {
     "evictions": "Evictions a day",
 }
 ROWS = {
-    "NVIDIA's plugin": ("NVIDIA's plugin", Remedy.NONE),
-    "with MostAllocated": ("with MostAllocated", Remedy.NONE),
-    "`goal: pack`": ("`goal: pack`", Remedy.NONE),
-    "Packed, `maxSkew: 1`": ("`goal: pack`", Remedy.SKEW_OF_ONE),
-    "Packed, `maxSkew` of half the replicas": ("`goal: pack`", Remedy.SKEW_OF_HALF),
-    "Not packed, with the plans of `fit`": ("`goal: pack`", Remedy.DRAIN),
+    "NVIDIA's plugin": ("NVIDIA's plugin", False),
+    "with MostAllocated": ("with MostAllocated", False),
+    "`goal: pack`": ("`goal: pack`", False),
+    "with the plans of `fit`": ("`goal: pack`", True),
 }
-"""By title: the row of ``replay.setups`` that has the cluster, and the remedy."""
+"""By title: the row of ``replay.setups`` that has the cluster, and whether the plans are followed."""
 
 
 def mixed_load(bursts: Sequence[Burst], services: Sequence[Service], *, nodes: int, seed: int) -> list[Job]:
@@ -48,9 +46,9 @@ def mixed_load(bursts: Sequence[Burst], services: Sequence[Service], *, nodes: i
     return sorted(jobs + replicas, key=lambda pod: pod.arrives)
 
 
-def measure(setup: Setup, pods: Sequence[Job], *, remedy: Remedy, seed: int) -> dict[str, float]:
+def measure(setup: Setup, pods: Sequence[Job], *, follows_plans: bool, seed: int) -> dict[str, float]:
     """Return the means of ``COLUMNS``, except those without pods."""
-    cluster = ServiceCluster(setup, pods, remedy=remedy, seed=seed)
+    cluster = ServiceCluster(setup, pods, follows_plans=follows_plans, seed=seed)
     cluster.run()
     samples = cluster.samples
     shares = {
@@ -70,9 +68,12 @@ def table(loads: Sequence[Sequence[Job]], *, nodes: int, processes: int) -> Iter
     yield ["Large services", *COLUMNS.values()]
     yield ["---", *["---:"] * len(COLUMNS)]
     with ProcessPoolExecutor(processes) as pool:
-        for title, (cluster, remedy) in ROWS.items():
+        for title, (cluster, follows_plans) in ROWS.items():
             setup = setups(nodes)[cluster]
-            runs = [pool.submit(measure, setup, pods, remedy=remedy, seed=n) for n, pods in enumerate(loads)]
+            runs = [
+                pool.submit(measure, setup, pods, follows_plans=follows_plans, seed=n)
+                for n, pods in enumerate(loads)
+            ]
             results = [run.result() for run in runs]
             yield [title, *(cell([one[name] for one in results if name in one]) for name in COLUMNS)]
 

@@ -1,4 +1,4 @@
-"""Large services beside Jobs: the default spreading, the packed services and the plans of ``fit``."""
+"""Large services beside Jobs: the default spreading, and the plans of ``fit``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from study.cluster import SECOND
 from study.replay import setups
-from study.service_cluster import Remedy, ServiceCluster
+from study.service_cluster import ServiceCluster
 from study.service_trace import END_HOURS, read_services
 from study.services import ROWS, main, measure
 from study.traces import Job
@@ -16,29 +16,24 @@ HEADER = "app_name,gpu_request,creation_time,deletion_time\n"
 
 
 @pytest.mark.parametrize(
-    ("remedy", "wait_hours", "fullest", "evictions"),
-    [
-        (Remedy.NONE, END_HOURS - 200.5, 25, 0),
-        (Remedy.SKEW_OF_ONE, END_HOURS - 200.5, 25, 0),
-        (Remedy.SKEW_OF_HALF, 0, 50, 0),
-        (Remedy.DRAIN, 0.5 + 30 * SECOND, 48, 1),
-    ],
+    ("follows_plans", "wait_hours", "fullest", "evictions"),
+    [(False, END_HOURS - 200.5, 25, 0), (True, 0.5 + 30 * SECOND, 48, 1)],
 )
-def test_a_large_pod_beside_four_replicas_on_four_nodes(remedy, wait_hours, fullest, evictions):
+def test_a_large_pod_beside_four_replicas_on_four_nodes(follows_plans, wait_hours, fullest, evictions):
     pods = [*(Job(n, END_HOURS, {GPU: 1}, service=0) for n in range(4)), Job(200.5, 201, {GPU: 8})]
-    found = measure(setups(4)["`goal: pack`"], pods, remedy=remedy, seed=0)
+    found = measure(setups(4)["`goal: pack`"], pods, follows_plans=follows_plans, seed=0)
     assert found["wholeNodeWaitMinutes"] == pytest.approx(60 * wait_hours)
     assert (round(found["fullest"]), round(21 * found["evictions"])) == (fullest, evictions)
 
 
 def test_the_default_spreading_outvotes_bin_packing():
     pods = [Job(n, END_HOURS, {GPU: 1}, service=0) for n in range(2)]
-    assert measure(setups(4)["with MostAllocated"], pods, remedy=Remedy.NONE, seed=0)["fullest"] == 50
+    assert measure(setups(4)["with MostAllocated"], pods, follows_plans=False, seed=0)["fullest"] == 50
 
 
 def test_a_replica_that_is_deleted_while_pending_never_starts():
     pods = [Job(0, 5, {GPU: 8}), Job(1, 2, {GPU: 1}, service=0), Job(1, 9, {GPU: 1}, service=0)]
-    cluster = ServiceCluster(setups(1)["`goal: pack`"], pods, remedy=Remedy.NONE, seed=0)
+    cluster = ServiceCluster(setups(1)["`goal: pack`"], pods, follows_plans=False, seed=0)
     cluster.run()
     assert cluster.fates.waits == {0: 0, 2: 4}
 
