@@ -9,6 +9,7 @@ import subprocess
 import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,7 @@ from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.apiserver.connect import connect_cluster
 from numaplace.daemon.kubelet_probe import KnownKubelet, find_kubelet, find_version, steering_node
+from numaplace.daemon.node_version import NodeVersion
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
@@ -191,15 +193,42 @@ async def test_a_kubelet_program_that_needs_ten_seconds_gives_its_version(site, 
 
 async def test_the_nodes_object_has_the_version(site: Site, cluster: Cluster, api: FakeApiServer) -> None:
     config = config_of(site, None)
+    node = NodeVersion(
+        cluster.kubelet_version, site.kubelet.device_plugins_dir / "kubelet.sock", time.monotonic
+    )
     assert await find_version(config, None) == ""
-    assert await find_version(config, cluster) == ""
+    assert await find_version(config, node) == ""
     api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.99.0"}}}
-    assert await find_version(config, cluster) == "v1.99.0"
+    assert await find_version(config, node) == "v1.99.0"
     api.refuse["objects"] = 403
-    assert await find_version(config, cluster) == ""
+    assert await find_version(config, node) == ""
     api.refuse["objects"] = 500
     with pytest.raises(PeerError, match="500"):
-        await find_version(config, cluster)
+        await find_version(config, node)
+
+
+async def test_an_outdated_version_is_looked_up_until_the_kubelet_has_updated_its_node(
+    site, api, monkeypatch
+):
+    def report(version, heartbeat):
+        conditions = [
+            {"type": "KernelDeadlock", "lastHeartbeatTime": datetime.now(UTC).isoformat()},
+            {"type": "Ready", "lastHeartbeatTime": heartbeat},
+        ]
+        status = {"nodeInfo": {"kubeletVersion": version}, "conditions": conditions}
+        api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": status}
+
+    monkeypatch.setattr("numaplace.daemon.node_version.PATIENCE_SECONDS", 0)
+    api.kubelets[NODE] = {"topologyManagerPolicy": "none"}
+    os.utime(site.kubelet.device_plugins_dir / "kubelet.sock", (1000, 1000))
+    report("v1.37.2", "1970-01-01T00:16:39Z")
+    async with connected(site, api) as served:
+        probe = served.node.services.probe
+        assert (await probe.read()).version == "v1.37.2"
+        report("v1.34.3", "1970-01-01T00:16:41Z")
+        served.clock.skip(60)
+        known = await probe.read()
+        assert (known.version, known.version_is_outdated) == ("v1.34.3", False)
 
 
 async def test_with_neither_it_is_not_known(site: Site) -> None:

@@ -6,8 +6,9 @@ import asyncio
 import re
 from collections.abc import Mapping
 from contextlib import closing, suppress
+from datetime import datetime
 from ipaddress import ip_address
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import msgspec
@@ -34,6 +35,13 @@ _UNKNOWN_ISSUER = (18, 19, 20, 21)
 """OpenSSL's verification errors for a certificate that no trusted authority has signed."""
 
 
+class ReportedVersion(NamedTuple):
+    """The kubelet's version in a Node's status, and the Unix time at which a kubelet wrote that status."""
+
+    version: str
+    heartbeat_seconds: int | None
+
+
 class _NodeInfo(msgspec.Struct):
     kubelet_version: str = msgspec.field(name="kubeletVersion")
 
@@ -51,10 +59,16 @@ class _Endpoints(msgspec.Struct, rename="camel"):
     kubelet_endpoint: _Port = msgspec.field(default_factory=_Port)
 
 
+class _Condition(msgspec.Struct, rename="camel"):
+    type: str = ""
+    last_heartbeat_time: datetime | None = None
+
+
 class _Status(msgspec.Struct, rename="camel"):
     node_info: _NodeInfo
     addresses: tuple[_Address, ...] = ()
     daemon_endpoints: _Endpoints = msgspec.field(default_factory=_Endpoints)
+    conditions: tuple[_Condition, ...] = ()
     allocatable: dict[ResourceName, str | float] = {}
 
 
@@ -162,9 +176,14 @@ async def _get_configz(client: ApiClient, path: str) -> Mapping[str, Any]:
     return section
 
 
-async def fetch_kubelet_version(client: ApiClient, node_name: str) -> str:
+async def fetch_kubelet_version(client: ApiClient, node_name: str) -> ReportedVersion:
     """Return ``status.nodeInfo.kubeletVersion`` of the node. Needs ``get`` on ``nodes``; ``PeerError``."""
-    return (await _fetch_status(client, node_name)).node_info.kubelet_version
+    status = await _fetch_status(client, node_name)
+    # Other conditions may be written by other programs, such as the node problem detector.
+    heartbeat = next((one.last_heartbeat_time for one in status.conditions if one.type == "Ready"), None)
+    return ReportedVersion(
+        status.node_info.kubelet_version, int(heartbeat.timestamp()) if heartbeat else None
+    )
 
 
 async def fetch_extended_resources(client: ApiClient, node_name: str) -> Amounts:

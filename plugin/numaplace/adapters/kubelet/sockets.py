@@ -7,6 +7,7 @@ import os
 import socket
 import stat
 import struct
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -30,6 +31,11 @@ class SocketIdentity(NamedTuple):
     device: int
     inode: int
     modified_ns: int
+
+    @property
+    def age_seconds(self) -> float:
+        """Never negative: a node's clock may be set back soon after its boot."""
+        return max(time.time() - self.modified_ns / 1e9, 0.0)
 
 
 def socket_identity(path: str | os.PathLike[str]) -> SocketIdentity | None:

@@ -140,5 +140,5 @@ class _Reader:
                     specs = await fetch_pods(client, name)
             if not kubelet.version:
                 with suppress(PeerError):
-                    kubelet = replace(kubelet, version=await fetch_kubelet_version(client, name))
+                    kubelet = replace(kubelet, version=(await fetch_kubelet_version(client, name)).version)
         return kubelet, specs

@@ -48,6 +48,7 @@ class KnownKubelet:
     where nobody tells it; with a ``version_problem``, a clause, it may be known later. ``differences``
     says where ``kubelet.configFile`` contradicts the settings. With settings, ``passing`` means that they are
     the file's until configz responds. ``from_configz`` is false for a file, which lacks the kubelet's flags.
+    ``version_is_outdated``: an earlier kubelet has reported the version, and the running one has not yet.
     """
 
     settings: KubeletSettings | None = None
@@ -58,6 +59,7 @@ class KnownKubelet:
     version_problem: str = ""
     differences: str = ""
     from_configz: bool = False
+    version_is_outdated: bool = False
 
     @property
     def may_list_ended_pods(self) -> bool:

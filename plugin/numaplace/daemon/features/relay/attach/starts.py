@@ -19,7 +19,6 @@ by a pod that bypasses it. So numaplace waits in these two cases, and in no othe
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -79,7 +78,7 @@ class PluginStarts:
             if self._may_follow_dead_socket(path, socket.identity):
                 waits.append(ROUND_SECONDS + LATENESS_SECONDS)
             if may_have_missed_exit:
-                waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - _age_seconds(socket.identity))
+                waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - socket.identity.age_seconds)
             socket.attach_at = self._clock() + max(waits)
             self._first_scan.pop(path, None)
         return max(socket.attach_at - self._clock(), 0.0)
@@ -88,9 +87,4 @@ class PluginStarts:
         if path not in self._first_scan:
             return False
         # A daemon that starts just after the plugin has not seen whether there was a dead socket.
-        return identity != self._first_scan[path] or _age_seconds(identity) < START_SECONDS
-
-
-def _age_seconds(socket: SocketIdentity) -> float:
-    """Return no negative age: a node's clock may be set back soon after its boot."""
-    return max(time.time() - socket.modified_ns / 1e9, 0.0)
+        return identity != self._first_scan[path] or identity.age_seconds < START_SECONDS
