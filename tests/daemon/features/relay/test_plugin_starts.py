@@ -83,6 +83,19 @@ def test_a_kubelet_that_restarts_beside_a_killed_plugin_dials_its_socket(node):
     assert node.wait() == 1.5
 
 
+@pytest.mark.parametrize("is_seen_without_socket", [False, True])
+def test_a_plugin_that_dies_before_it_has_devices_leaves_a_dead_socket(node, is_seen_without_socket):
+    node.scan()
+    node.find_socket(age_seconds=2)
+    if is_seen_without_socket:
+        node.pool.unlink()
+        node.scan()
+    node.find_socket(age_seconds=1)
+    assert node.wait() == 1.5
+    node.find_socket()
+    assert node.wait() == 0
+
+
 def test_a_plugin_that_registers_by_itself_is_not_waited_for(node):
     node.pool = node.directory / node.pool.name
     node.find_socket()

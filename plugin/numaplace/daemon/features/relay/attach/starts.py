@@ -6,10 +6,11 @@ second apart (``reconcile`` of its plugin manager). It treats a replaced socket 
 deregisters the old socket, and the second registers the new one. So healthy devices can precede the last
 registration in two ways:
 
-- **A reset** leaves a dead socket, which the next kubelet dials for 10 seconds at a time. If the plugin
-  replaces the socket meanwhile, that call reaches the plugin, but counts for the old socket. For example, the
-  devices come at 0.0 s, go in the round at 0.7 s, and return at 1.7 s. Devices that are healthy a whole round
-  after they first came are therefore final: either they never went, or they have returned.
+- **A dead socket** is left by a reset, or by a plugin that dies before the kubelet has found it. The kubelet
+  dials it for 10 seconds at a time. If the plugin replaces the socket meanwhile, that call reaches the
+  plugin, but counts for the old socket. For example, the devices come at 0.0 s, go in the round at 0.7 s, and
+  return at 1.7 s. Devices that are healthy a whole round after they first came are therefore final: either
+  they never went, or they have returned.
 - **A kubelet before 1.37 misses the exit** of an attached plugin (``core.attaching``). After a quick restart,
   it still has the devices of the old process, until two rounds have passed.
 
@@ -48,14 +49,18 @@ class PluginStarts:
         self._clock = clock
         self._kubelet: SocketIdentity | None = None
         self._sockets: dict[Path, _Socket] = {}
-        self._first_scan: dict[Path, SocketIdentity] = {}
-        """The sockets of the first scan under this kubelet, until their plugins have devices."""
+        self._maybe_dead: dict[Path, SocketIdentity] = {}
+        """The sockets that this kubelet may have dialled in vain, until their plugins have devices."""
 
     def scan(self, directory: Path, kubelet: SocketIdentity) -> list[Path]:
         """Return the other plugins' sockets, and note the new ones."""
         present = {path: found for path in plugin_sockets(directory) if (found := socket_identity(path))}
         if kubelet != self._kubelet:
-            self._kubelet, self._sockets, self._first_scan = kubelet, {}, dict(present)
+            self._kubelet, self._sockets, self._maybe_dead = kubelet, {}, dict(present)
+        for path, one in self._sockets.items():
+            has_gone_without_devices = one.attach_at is None and one.identity != present.get(path)
+            if has_gone_without_devices and path.parent.name == REGISTRY_FOLDER:
+                self._maybe_dead.setdefault(path, one.identity)
         self._sockets = {
             path: one for path, one in self._sockets.items() if one.identity == present.get(path)
         }
@@ -80,11 +85,11 @@ class PluginStarts:
             if may_have_missed_exit:
                 waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - socket.identity.age_seconds)
             socket.attach_at = self._clock() + max(waits)
-            self._first_scan.pop(path, None)
+            self._maybe_dead.pop(path, None)
         return max(socket.attach_at - self._clock(), 0.0)
 
     def _may_follow_dead_socket(self, path: Path, identity: SocketIdentity) -> bool:
-        if path not in self._first_scan:
+        if path not in self._maybe_dead:
             return False
         # A daemon that starts just after the plugin has not seen whether there was a dead socket.
-        return identity != self._first_scan[path] or identity.age_seconds < START_SECONDS
+        return identity != self._maybe_dead[path] or identity.age_seconds < START_SECONDS
