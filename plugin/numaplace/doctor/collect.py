@@ -42,6 +42,8 @@ from numaplace.api.relay import RelayStatus
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.reserved_cpus import without_reserved_cpus
 from numaplace.doctor.facts import (
     CallFact,
     DaemonFact,
@@ -99,7 +101,7 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
     topology = read_topology(sysfs)
     roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
     device_info = config.host.device_info_directory
-    pod_resources = await _pod_resources(options)
+    pod_resources = await _pod_resources(options, topology)
     kubelet, differing = await _kubelet(options, env)
     directories = (config.kubelet.device_plugin_directory, config.relay.directory)
     positions = partial(read_positions, roots, pod_resources.capacity, directories, topology=topology)
@@ -228,7 +230,7 @@ def _scan(source: Source, config: Config) -> ScanFact:
     return ScanFact(scan, raw)
 
 
-async def _pod_resources(options: ProbeOptions) -> PodResourcesFact:
+async def _pod_resources(options: ProbeOptions, topology: NumaTopology) -> PodResourcesFact:
     path = options.config.kubelet.pod_resources_socket
     socket: SocketFact = await in_thread(
         partial(look_at_socket, path, procfs=options.own_procfs), name="kubelet socket"
@@ -237,9 +239,12 @@ async def _pod_resources(options: ProbeOptions) -> PodResourcesFact:
         return PodResourcesFact(socket)
     client = connect(f"unix:{path}", observe=lambda _method, _code: None)
     try:
-        return await _calls(client, socket, options)
+        fact = await _calls(client, socket, options)
     finally:
         await client.close()
+    if fact.pods is None or fact.capacity is None:
+        return fact
+    return replace(fact, pods=without_reserved_cpus(fact.pods, fact.capacity, topology=topology))
 
 
 async def _pods_api(options: ProbeOptions) -> PodsApiFact | None:

@@ -26,6 +26,7 @@ from numaplace.config.load import load_config
 from numaplace.config.schema import Config
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.core.state.claims import NO_CLAIMS
+from numaplace.core.state.reserved_cpus import without_reserved_cpus
 from numaplace.core.state.view import NodeView
 from numaplace.util.errors import InputError, PeerError
 
@@ -154,7 +155,9 @@ async def read_node(
             raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /steering")
         client = None
     allocatable, pods = await _read_kubelet(address)
-    view = NodeView.of(read_topology(sysfs), with_withheld_topology(allocatable, steering), pods)
+    topology = read_topology(sysfs)
+    pods = without_reserved_cpus(pods, allocatable, topology=topology)
+    view = NodeView.of(topology, with_withheld_topology(allocatable, steering), pods)
     if client is not None and not view.manages_compute and (state := await client.read(State)):
         with suppress(ValueError, InputError):
             if (daemon_view := state.view()) is not None and daemon_view.manages_compute:

@@ -30,6 +30,7 @@ from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.pod_logs import PodLogs
 from numaplace.core.state.pod_totals import ContributionCache
 from numaplace.core.state.question import Question, Requester
+from numaplace.core.state.reserved_cpus import without_reserved_cpus
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
 from numaplace.core.state.suspects import narrowed
 
@@ -74,6 +75,11 @@ class NodeState:
     def observed(self, observation: Observation, specs: Callable[[], Specs] | None = None) -> NodeState:
         """Note a List. ``specs`` is a function, because few Lists need them; ``None`` without a source."""
         before = self.listed.observation
+        pods = without_reserved_cpus(
+            observation.pods, observation.allocatable, topology=self.topology, known=self.listed.entries
+        )
+        if pods is not observation.pods:
+            observation = replace(observation, pods=pods)
         change = self.listed.then(observation, cache=self._memo.contributions)
         judged = narrowed(self.ledger, change, specs) if specs else self.ledger
         ledger = judged.after_list(change)

@@ -1,0 +1,50 @@
+"""Removes the CPUs that PodResources lists for a container although they are not exclusive.
+
+StarlingX's kubelet runs each platform container on the reserved CPUs, and a container that requests isolated
+CPUs on other reserved ones. Its CPU manager records these sets as assignments, so List shows them. They take
+nothing from the pool of exclusive CPUs, and many containers share them. For example, with the reserved CPUs
+0-1, every container of ``kube-system`` is listed with 0-1.
+
+Two similar entries contradict the kubelet's configuration, and stay for ``core.prediction.state`` to report:
+CPUs that the machine lacks, and reserved CPUs beside allocatable ones (kubernetes/kubernetes#140495).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from numaplace.core.model.names import PodKey
+from numaplace.core.model.podresources import Allocatable, PodUse
+from numaplace.core.model.topology import NumaTopology
+
+
+def without_reserved_cpus(
+    pods: tuple[PodUse, ...],
+    allocatable: Allocatable,
+    *,
+    topology: NumaTopology,
+    known: Mapping[PodKey, Sequence[PodUse]] | None = None,
+) -> tuple[PodUse, ...]:
+    """Return a List in which the containers that have only reserved CPUs have none.
+
+    ``known`` has the previous result. An unchanged pod stays the same object, on which the caches rely.
+    """
+    exclusive = allocatable.cpus
+    if not exclusive or not any(
+        one.cpus and one.cpus.isdisjoint(exclusive) for pod in pods for one in pod.containers
+    ):
+        return pods
+    reserved = frozenset[int]().union(*topology.cpus.values()) - exclusive
+    return tuple(_without(pod, reserved, known or {}) for pod in pods)
+
+
+def _without(pod: PodUse, reserved: frozenset[int], known: Mapping[PodKey, Sequence[PodUse]]) -> PodUse:
+    shared = {one.cpus for one in pod.containers if one.cpus and one.cpus <= reserved}
+    if not shared:
+        return pod
+    containers = tuple(
+        replace(one, cpus=frozenset()) if one.cpus in shared else one for one in pod.containers
+    )
+    changed = replace(pod, containers=containers, cpus=pod.cpus.difference(*shared))
+    return next((earlier for earlier in known.get(pod.key, ()) if earlier == changed), changed)
