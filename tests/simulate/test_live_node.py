@@ -103,7 +103,7 @@ def test_the_kubelets_gates():
     found = scenario_of(replace(NODE, kubelet=kubelet))
     assert found.document["kubelet"] == {
         "topologyManagerPolicy": "restricted",
-        "featureGates": {"CPUManagerPolicyAlphaOptions": True},
+        "featureGates": {"CPUManagerPolicyAlphaOptions": True, "PodLevelResourceManagers": True},
     }
     assert "PodLevelResourceManagers=true" in found.notes["kubelet"][1]
 

@@ -213,6 +213,7 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
     view = node.view
     specs = {pod.key: pod for pod in node.specs()}
     pods = {key: PodUse(*key, ()) for key in specs} | {pod.key: pod for pod in view.pods}
+    version = f"1.{view.kubelet_minor}" if view.kubelet_minor else ""
     live = LiveNode(
         view=replace(view, snapshot=replace(view.snapshot, pods=tuple(pods.values()))),
         cpu_topology=view.cpu_policy.topology if view.cpu_policy else None,
@@ -221,7 +222,9 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
             name: {one.id: Place(one.pci_path, one.kind, one.hive) for one in known.values()}
             for name, known in view.devices.items()
         },
-        kubelet=KubeletFacts(policy=kind.policy, scope=str(view.policy.scope) if view.policy else ""),
+        kubelet=KubeletFacts(
+            policy=kind.policy, scope=str(view.policy.scope) if view.policy else "", version=version
+        ),
     )
     scenario = scenario_of(live).parsed()
     options = view.cpu_policy.options.names if kind.static_cpus and view.cpu_policy else ()
@@ -229,6 +232,8 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         scenario,
         machine=_as_classified(scenario.machine, node),
         kubelet=replace(scenario.kubelet, cpu_options=dict.fromkeys(options, "true")),
+        # /state lacks the daemon's steering.kubeletVersions, so an untested kubelet is taken to be allowed.
+        kubelet_versions=(version,),
         running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
     )
 

@@ -127,10 +127,9 @@ def _steered(steered: Steered, container: ContainerResult) -> str:
         if stock is not None and stock.mask != container.affinity:
             return f"steered: NUMA {ranges(hidden)} withheld, else NUMA {numa(stock.mask)}"
         return f"steered: NUMA {ranges(hidden)} withheld"
-    reasons = [
-        one for one in decision.refusals if not one.resources or one.resources & container.devices.keys()
-    ]
-    if not container.devices or not reasons:
+    requested = container.devices.keys() | ({MARKER} if MARKER in steered.resources else set())
+    reasons = [one for one in decision.refusals if not one.resources or one.resources & requested]
+    if not requested or not reasons:
         return ""
     return f"not steered: {refusal_text(replace(reasons[0], resources=frozenset()))}"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from numaplace.adapters.kubelet.config.model import NOT_PREDICTED_GATES
 from numaplace.adapters.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.model.quantity import binary_text
@@ -39,7 +40,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         return
     policies = _of(known, POLICY_KEYS)
     settings = settings_of(known)
-    if gates := _option_gates(settings):
+    if gates := _option_gates(settings) | dict.fromkeys(filter(settings.enables, NOT_PREDICTED_GATES), True):
         policies["featureGates"] = gates
     notes = [f"From {facts.source}."]
     if facts.problem:

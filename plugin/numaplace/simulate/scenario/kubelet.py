@@ -16,6 +16,7 @@ from typing import Any
 
 from numaplace.adapters.kubelet.config.flags import FLAGS
 from numaplace.adapters.kubelet.config.gates import KNOWN_GATES, is_openshift, is_unknown
+from numaplace.adapters.kubelet.config.model import NOT_PREDICTED_GATES
 from numaplace.adapters.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.adapters.kubelet.config.reservation import reservation_of
 from numaplace.adapters.kubelet.config.validation import locked_gates, refusals, reserved_cpus
@@ -196,7 +197,9 @@ def _source_notes(found: Found, settings: KubeletSettings, where: str, *, line: 
 
 def _gate_notes(settings: KubeletSettings, keys: Keys, *, minor: int) -> Iterator[str]:
     place = f"{keys.place('featureGates')}: {keys.path('featureGates')}"
-    others = [name for name in settings.gates if name not in (*GATES, "AllAlpha", "AllBeta")]
+    if unpredicted := list(filter(settings.enables, NOT_PREDICTED_GATES)):
+        yield f"{place}: numaplace does not steer with {listed(unpredicted)}, whose effect is not simulated"
+    others = [name for name in settings.gates if name not in (*GATES, *unpredicted, "AllAlpha", "AllBeta")]
     unknown = [name for name in others if is_unknown(name, minor) and not is_openshift(settings.gates)]
     if known := [name for name in others if name not in unknown]:
         yield f"{place}: no effect on placement: {listed(known, most=_MOST_NAMED)}"

@@ -90,13 +90,13 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
     steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
     keys.refuse_rest()
     pods = [entry.pod for entry in (*running, *steps) if isinstance(entry, Running | Create)]
-    if (gate := pod_level_gate(settings)) and (pod := next((pod for pod in pods if pod.pod_level), None)):
+    arriving = [step.pod for step in steps if isinstance(step, Create)]
+    if (gate := pod_level_gate(settings)) and (pod := next((pod for pod in arriving if pod.pod_level), None)):
         keys.problems.append(
             f"{settings.places.get('featureGates', keys.where)}: kubelet.featureGates: "
             f"{gate} is not modelled, and pod {pod.name} has pod-level resources"
         )
     placement = scenario.placement
-    arriving = [step.pod for step in steps if isinstance(step, Create)]
     ignored = dict.fromkeys(
         f"ignoring annotation {reason}"
         for pod in arriving

@@ -76,6 +76,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         placement=placement_settings(config),
         variables=config.variables,
         states_closest=states_closest,
+        kubelet_versions=config.steering.kubelet_versions,
         enforcement=enforcement,
         enforcement_place=keys.place("enforcement"),
         attached=frozenset(attached).intersection(devices),

@@ -17,7 +17,7 @@ from numaplace.core.managers.node_fit import DEFAULT_MAX_PODS
 from numaplace.core.model.device import Device
 from numaplace.core.model.known_plugin import Choice, KnownPlugin
 from numaplace.core.model.located import Located, LocatedResources, locate
-from numaplace.core.model.names import NO_IDS, Amounts, DeviceId, Ids, ResourceName, Unit
+from numaplace.core.model.names import NO_IDS, Amounts, DeviceId, Ids, ResourceName, Strategy, Unit
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.placement.settings import PlacementSettings
@@ -187,6 +187,7 @@ class Scenario:
     ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
     ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
     ``variables`` is the setting of that name. ``states_closest``: the file sets ``preferClosestNUMANodes``.
+    ``kubelet_versions`` is ``steering.kubeletVersions``.
 
     numaplace serves its ``own`` resources without a vendor's plugin. The other resources' plugins choose
     their devices, but only break ties for those in ``numaplace_first``.
@@ -206,3 +207,8 @@ class Scenario:
     own: frozenset[ResourceName] = frozenset()
     numaplace_first: frozenset[ResourceName] = frozenset()
     states_closest: bool = False
+    kubelet_versions: tuple[str, ...] = ()
+
+    @property
+    def has_strategy(self) -> bool:
+        return {self.placement.strategy, *self.placement.strategies.values()} != {Strategy.NONE}

@@ -1,19 +1,25 @@
 """Steering in the simulator: publishes device topology before each admission, as the daemon does.
 
-The state is rebuilt from a simulated PodResources List and the pods' specs, so it is unknown wherever it is
-unknown to the daemon. The topology is renewed before each container under scope ``container``, and before
-each pod under scope ``pod``. Guessing uses the declared requests, or else those of the pods admitted so far.
+The daemon's own functions build the kubelet's model from its settings, and the state from a simulated
+PodResources List and the pods' specs. So both are unknown wherever they are unknown to the daemon. The
+topology is renewed before each container under scope ``container``, and before each pod under scope ``pod``.
+Guessing uses the declared requests, or else those of the pods admitted so far.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from dataclasses import replace
 
+from numaplace.adapters.kubelet.config.model import KnownKubelet, steering_node
+from numaplace.adapters.kubelet.versions import untested_text
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.model.located import shared_resources
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.podresources import Allocatable
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import request_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, predict
@@ -25,11 +31,36 @@ from numaplace.core.steering.guess.choose import choose
 from numaplace.core.steering.guess.learned_requests import REMEMBERED_REQUESTS
 from numaplace.core.steering.guess.triggers import state_for_guessing
 from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.preconditions import node_refusal
 from numaplace.core.steering.turn import Turn, plan_turn
 from numaplace.simulate.scenario.records import Scenario
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.results import Steered
+
+DEFAULT_MINOR = 37
+"""The minor version whose rules apply to a scenario without ``kubeletVersion``."""
+
+
+def _model_of(scenario: Scenario, managers: Managers, steerable: frozenset[ResourceName]) -> KubeletModel:
+    """Return the model that a daemon builds of the scenario's kubelet."""
+    cpu = managers.cpu
+    model = steering_node(
+        KnownKubelet(scenario.kubelet, version=_version_of(scenario)),
+        allocatable=Allocatable(cpus=cpu.allocatable, memory=managers.memory.allocatable()),
+        topology=managers.topology,
+        cpu_topology=cpu.topology if isinstance(cpu, StaticCpuPolicy) else None,
+        steerable=steerable,
+    )
+    return replace(
+        model,
+        minor=model.minor or DEFAULT_MINOR,
+        shared=shared_resources(scenario.machine.located),
+    )
+
+
+def _version_of(scenario: Scenario) -> str:
+    return f"1.{scenario.kubelet.minor}" if scenario.kubelet.minor else ""
 
 
 class Publisher(ABC):
@@ -41,16 +72,12 @@ class Publisher(ABC):
         self.steered: tuple[Steered, ...] = ()
         self._node = node
         self._settings = scenario.placement
-        self._known = KubeletModel(
-            managers.topology,
-            scenario.kubelet.policy,
-            scenario.kubelet.scope,
-            managers.options,
-            managers.cpu,
-            managers.memory,
-            self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached,
-            shared=shared_resources(node.located),
-        )
+        steerable = self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached
+        self._known = _model_of(scenario, managers, steerable)
+        # As in the daemon, the kubelet's own reasons come first.
+        untested = untested_text(_version_of(scenario), allowed=scenario.kubelet_versions)
+        is_off = untested and node_refusal(self._known) is None
+        self._off = Refusal(Reason.KUBELET_UNTESTED, what=untested) if is_off else None
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
@@ -88,13 +115,7 @@ class Steering(Publisher):
         state = state_for_guessing(
             self._known, self._node.snapshot(pod), specs=self._specs(pod), unlisted={}, admitting={pod.key}
         )
-        decision = choose(
-            self._known,
-            state if isinstance(state, StateUnknown) else [state],
-            self._settings.requests or self._seen,
-            settings=self._settings,
-            certain=bool(self._settings.requests) and self._settings.trusted,
-        )
+        decision = self._decision(state)
         self._node.publish(decision.withheld)
         unit = request_of(pod, Scope.POD) if container is None else Request.of(amounts_of(pod, container))
         stock = None
@@ -103,6 +124,17 @@ class Steering(Publisher):
             stock = next(known, None) or predict(self._known, state, unit)
         name = "" if container is None else container.name
         self.steered = (*self.steered, Steered(name, decision, tuple(unit.total), stock))
+
+    def _decision(self, state: ManagersState | StateUnknown) -> SteeringDecision:
+        if self._off is not None:
+            return SteeringDecision(refusals=(self._off,))
+        return choose(
+            self._known,
+            state if isinstance(state, StateUnknown) else [state],
+            self._settings.requests or self._seen,
+            settings=self._settings,
+            certain=bool(self._settings.requests) and self._settings.trusted,
+        )
 
 
 class Turns(Publisher):
@@ -120,7 +152,7 @@ class Turns(Publisher):
             admitting={pod.key},
             started_seconds=-1,
         )
-        self._turn = plan_turn(self._known, state, pod, settings=self._settings)
+        self._turn = plan_turn(self._known, state, pod, settings=self._settings, off=self._off)
         super().begin(pod)
 
     def admitted(self, pod: Pod) -> None:
@@ -130,7 +162,10 @@ class Turns(Publisher):
         name = "" if container is None else container.name
         decision = next((step.decision for step in self._turn.steps if step.container == name), None)
         if decision is None:
-            decision = SteeringDecision(refusals=(self._turn.refusal or Refusal(Reason.NOTHING_STEERABLE),))
+            decision = SteeringDecision(refusals=(Refusal(Reason.NOTHING_STEERABLE),))
+        if self._turn.refusal is not None:
+            # The daemon reports one reason for the whole pod.
+            decision = replace(decision, refusals=(self._turn.refusal,))
         self._node.publish(decision.withheld)
         stock = decision.requests[0].stock if decision.steers else None
         self.steered = (*self.steered, Steered(name, decision, tuple(amounts_of(pod, container)), stock))
