@@ -44,6 +44,8 @@ doctor's tests:
     [pod-resources slow-response, pods-api slow-response]
   tests/doctor/test_doctor_remedies_on_the_host.py::test_removing_a_doubtful_feature_gate:
     [kubelet-config setting-may-be-invalid]
+  tests/doctor/test_doctor_hugepages.py::test_each_remedy_removes_the_warning:
+    [numa hugepages-missing]
   tests/doctor/test_doctor_configz.py::test_a_file_that_a_flag_overrides_is_reported:
     [kubelet-config file-differs]
   tests/doctor/test_doctor_plugins_daemon.py::test_something_else_at_the_address:

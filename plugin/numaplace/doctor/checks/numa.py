@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.config.accept import accepted
+from numaplace.config.schema import NriMode
 from numaplace.core.model.device import Device
+from numaplace.core.model.hugepages import missing_hugepages
 from numaplace.core.model.located import locate, packable_gpus
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.text import counted, listed, numbers
 from numaplace.core.topology_manager.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
 from numaplace.doctor.facts import Facts
@@ -25,6 +27,7 @@ def numa(facts: Facts) -> Iterator[Finding]:
         if len(facts.topology.nodes) > 1 and any(device.nodes for device in devices):
             yield _spread(facts, resource, devices)
     yield from _unpublished(facts)
+    yield from _hugepages(facts)
 
 
 def _nodes(facts: Facts) -> Finding:
@@ -170,6 +173,26 @@ def _unpublished(facts: Facts) -> Iterator[Finding]:
             "the ids lead to NUMA nodes of this host" if rule else "the ids lead to no NUMA node",
             f"{advice}. To leave the resource alone, {how_to_exclude(facts, name)}",
         )
+
+
+def _hugepages(facts: Facts) -> Iterator[Finding]:
+    if facts.config.strategies <= {Strategy.NONE} or _is_memory_pinned(facts):
+        return
+    aligns = facts.policy not in ("", PolicyName.NONE)
+    exclusive = facts.config.nri.mode is NriMode.EXCLUSIVE
+    for missing in missing_hugepages(facts.topology, facts.memory):
+        advice = missing.advice(kubelet_aligns=aligns, nri_exclusive=exclusive)
+        yield Finding.warning("hugepages-missing", missing.summary, missing.detail, advice)
+
+
+def _is_memory_pinned(facts: Facts) -> bool:
+    """``nri.mode: follow`` does not count: it binds memory only after the devices were chosen."""
+    nri, capacity, settings = facts.config.nri, facts.pod_resources.capacity, facts.kubelet.settings
+    if nri.mode is NriMode.EXCLUSIVE and nri.memory:
+        return True
+    if capacity is not None:
+        return bool(capacity.memory)
+    return settings is not None and settings.memory_policy == "Static"
 
 
 def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -> Finding:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,7 +10,9 @@ from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.config.yamlfile.document import Node, Section, items_at, kind_name, parse_documents, read_text
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import Kind
-from numaplace.core.topology_manager.options import V1_38
+from numaplace.core.model.hugepages import missing_hugepages
+from numaplace.core.model.topology import NumaTopology
+from numaplace.core.topology_manager.options import V1_38, PolicyName
 from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gate, read_kubelet
 from numaplace.simulate.scenario.manifests import objects_of, unlisted
@@ -18,7 +20,7 @@ from numaplace.simulate.scenario.no_effect import attached_notes, no_effect_note
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.not_applied import claim_notes, missing_resource_notes
 from numaplace.simulate.scenario.placement import read_shares, with_placement
-from numaplace.simulate.scenario.records import Create, Machine, Running, Scenario
+from numaplace.simulate.scenario.records import Create, Enforcement, Machine, Running, Scenario
 from numaplace.simulate.scenario.running import read_running
 from numaplace.simulate.scenario.steps import read_steps
 from numaplace.util.errors import ConfigError, ScenarioError
@@ -112,10 +114,23 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *claim_notes(pods),
         *missing_resource_notes(arriving, machine),
         *attached_notes(scenario, arriving),
+        *_hugepage_notes(scenario),
     )
     if placement.closeness.stated is None:  # Stated pairs need no kind.
         notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)
+
+
+def _hugepage_notes(scenario: Scenario) -> Iterator[str]:
+    kubelet, machine = scenario.kubelet, scenario.machine
+    exclusive = scenario.enforcement is Enforcement.NRI
+    is_pinned = scenario.placement.pin_memory if exclusive else kubelet.memory_policy == "Static"
+    if is_pinned or scenario.enforcement is Enforcement.OFF or not scenario.has_strategy:
+        return
+    topology = NumaTopology(machine.ids, {node.id: node.cpus for node in machine.numa_nodes})
+    for missing in missing_hugepages(topology, {node.id: node.sizes for node in machine.numa_nodes}):
+        advice = missing.advice(kubelet_aligns=kubelet.policy is not PolicyName.NONE, nri_exclusive=exclusive)
+        yield f"{missing.summary} ({missing.detail}); {advice}"
 
 
 def _version_notes(minor: int) -> tuple[str, ...]:

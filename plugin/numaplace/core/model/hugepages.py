@@ -1,0 +1,61 @@
+"""Hugepages that only some NUMA nodes have, of which ``doctor`` and ``simulate`` warn.
+
+The kubelet alone fills the lowest NUMA node first, which hides that another has no hugepages. A strategy also
+uses that other NUMA node, because only a memory manager considers hugepages. DPDK then fails to allocate its
+memory beside its VF.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from numaplace.core.model.names import HUGEPAGES_PREFIX, Amounts, ResourceName
+from numaplace.core.model.text import numbers
+from numaplace.core.model.topology import NumaTopology
+
+
+@dataclass(frozen=True, slots=True)
+class MissingHugepages:
+    """The NUMA nodes ``lacking`` have no pages of the size ``resource``, unlike those in ``having``."""
+
+    resource: ResourceName
+    lacking: tuple[int, ...]
+    having: tuple[int, ...]
+
+    @property
+    def summary(self) -> str:
+        return (
+            f"{self.resource} is missing on NUMA {numbers(self.lacking)}: the goal may place pods there, "
+            "far from their hugepages"
+        )
+
+    @property
+    def detail(self) -> str:
+        return f"such pages are only on NUMA {numbers(self.having)}, and memory is not pinned"
+
+    def advice(self, *, kubelet_aligns: bool, nri_exclusive: bool) -> str:
+        """Return the remedies. Pinned memory attracts CPUs and devices only if they are aligned with it."""
+        add = f"allocate {self.resource} on NUMA {numbers(self.lacking)} too, and restart the kubelet"
+        if kubelet_aligns:
+            return (
+                f"{add}. Or, for Guaranteed pods, drain the node, set memoryManagerPolicy: Static with "
+                "reservedMemory, and delete the kubelet's memory_manager_state"
+            )
+        return f"{add}. Or, for Guaranteed pods, set nri.memory: true" if nri_exclusive else add
+
+
+def missing_hugepages(topology: NumaTopology, memory: Mapping[int, Amounts]) -> Iterator[MissingHugepages]:
+    """Yield each size that some NUMA nodes lack. ``memory`` has each NUMA node's bytes by type.
+
+    Only NUMA nodes with both CPUs and memory count. The others, such as CXL or GPU memory, either run no pod
+    or cannot have hugepages.
+    """
+    nodes = [
+        node for node in topology.nodes if topology.cpus.get(node) and any(memory.get(node, {}).values())
+    ]
+    sizes = {name for node in nodes for name in memory[node] if name.startswith(HUGEPAGES_PREFIX)}
+    for size in sorted(sizes):
+        having = tuple(node for node in nodes if memory[node].get(size))
+        if 0 < len(having) < len(nodes):
+            yield MissingHugepages(size, tuple(node for node in nodes if node not in having), having)
