@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 import pytest
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
+from telco_scenarios import container, printed, result, scenario
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples"
 
@@ -141,3 +143,51 @@ def test_the_table_says_why_pods_were_not_steered(tmp_path):
     file.write_text((EXAMPLES / "scenario-steering.yaml").read_text().replace("mode: always", "mode: auto"))
     assert main(["simulate", str(file), "--compare", "--runs", "1"], Console(out=out, env={})) == 0
     assert "spread: not steered: several-sizes (3 pods); see " in out.getvalue()
+
+
+def imbalances(directory: Path, document: dict[str, Any]) -> dict[str, str]:
+    """Return the last column of each row of the table of measures."""
+    table = printed(directory, document, "--compare", "--runs=1")[0].partition("after the last step\n")[2]
+    rows = (re.split(r"\s{2,}", line) for line in table.partition("\n\n")[0].splitlines())
+    return {cells[0]: cells[-1] for cells in rows if cells[-1].endswith("%")}
+
+
+@pytest.mark.parametrize(
+    ("placement", "own_row"),
+    [
+        ({"goal": "spread"}, {}),
+        ({"goal": "pack"}, {}),
+        ({}, {}),
+        ({"goal": "spread", "steering": {"mode": "off"}}, {"no steering, spread": "100 %"}),
+        ({"strategy": "least-allocated"}, {"no gate, spread": "0 %"}),
+        ({"strategy": "least-allocated", "enforcement": "kubelet"}, {"KEP-6007, spread": "0 %"}),
+    ],
+    ids=str,
+)
+def test_the_row_of_a_goal_shows_what_that_goal_does(tmp_path, placement, own_row):
+    rows = imbalances(tmp_path, scenario([[container("upf", 2, 1, marked=False)]] * 4, placement=placement))
+    assert rows.popitem()[0].startswith("nri, ")
+    assert rows == {"without numaplace": "100 %", "pack": "100 %", "spread": "0 %", **own_row}
+
+
+def test_a_goal_also_spreads_pods_without_devices_or_markers(tmp_path):
+    played = scenario([[container("db", 4, marked=False)]] * 2, placement={"goal": "spread"})
+    del played["node"]["devices"]
+    found = result(tmp_path, played, "--compare", "--runs=1")["settings"]
+    [spread] = (one for one in found if (one["enforcement"], one["strategy"]) == ("gate", "least-allocated"))
+    assert [one["numa"][0]["nodes"] for one in spread["containers"]] == [[0], [1]]
+
+
+def test_the_document_keeps_its_released_settings_in_their_order(tmp_path):
+    found = result(tmp_path, scenario([], placement={"goal": "spread"}), "--compare")["settings"]
+    assert [(one["enforcement"], one["strategy"].partition("-")[0]) for one in found] == [
+        ("off", "none"),
+        ("preferred", "none"),
+        ("preferred", "most"),
+        ("preferred", "least"),
+        ("steering", "least"),
+        ("steering", "least"),
+        ("gate", "least"),
+        ("nri", "least"),
+        ("gate", "most"),
+    ]

@@ -9,14 +9,14 @@ from numaplace.cli.output.measures import LEGEND, measures_document, measures_ta
 from numaplace.cli.output.table import BOLD, NOTHING, YELLOW, amount, filled, paint, render_table
 from numaplace.cli.simulation.outcome import percent
 from numaplace.core.model.located import kinds_of
-from numaplace.core.model.names import CPU
+from numaplace.core.model.names import CPU, MARKER
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.state.measures import Measures
 from numaplace.simulate.plugins.choice import baseline_text
-from numaplace.simulate.scenario.records import Create, Scenario
+from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.comparison import Compared
 from numaplace.simulate.simulator.document import spread_document
@@ -25,6 +25,7 @@ from numaplace.util.manual import with_installed_paths
 MOST_OUTCOMES = 3
 REFUSED = "rejected"
 REPLAYED = "No step creates a pod, so the running pods are replayed on the empty node. This is an estimate."
+MARKED = f"pack and spread assume the gate, and a namespace whose pods get {MARKER}: docs/gate.md."
 
 
 def comparison_tables(
@@ -32,6 +33,7 @@ def comparison_tables(
 ) -> str:
     """Return the tables. ``now`` describes the running pods if the steps replay them."""
     shown = [one for one in found if not one.problems]
+    gated = any(one.setting.enforcement is Enforcement.GATE for one in shown)
     parts = [] if now is None else [REPLAYED]
     if any(isinstance(step, Create) for step in scenario.steps):
         rows = ({} if now is None else {"now": now}) | {one.setting.title: one.measures for one in shown}
@@ -43,6 +45,7 @@ def comparison_tables(
             f"{measures_table(rows, colour=colour)}",
             LEGEND,
             filled(baseline_text(scenario.machine.located)),
+            with_installed_paths(MARKED) if gated else "",
             *(_not_steered(one) for one in shown if one.not_steered),
         ]
     else:
@@ -55,7 +58,8 @@ def comparison_tables(
 
 def _not_steered(compared: Compared) -> str:
     reasons = ", ".join(f"{reason} ({counted(pods, 'pod')})" for reason, pods in compared.not_steered.items())
-    return f"{compared.setting.title}: not steered: {reasons}; see {with_installed_paths('docs/steering.md')}"
+    page = with_installed_paths("docs/troubleshooting.md")
+    return f"{compared.setting.title}: not steered: {reasons}; see {page}"
 
 
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,11 +22,19 @@ from numaplace.simulate.plugins.choice import baseline_text
 from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.records import Create, Scenario
 from numaplace.simulate.simulator.chance import spreads
-from numaplace.simulate.simulator.comparison import Compared, Setting, affordable_runs, compare, settings_for
+from numaplace.simulate.simulator.comparison import (
+    Compared,
+    Setting,
+    affordable_runs,
+    all_settings_for,
+    compare,
+    settings_for,
+)
 from numaplace.simulate.simulator.document import run_document, spreads_document
 from numaplace.simulate.simulator.replay import replayed
 from numaplace.simulate.simulator.results import Created
-from numaplace.simulate.simulator.run import simulate
+from numaplace.simulate.simulator.run import Run, simulate
+from numaplace.simulate.simulator.separation import compared_separation_notes, separation_notes
 from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
@@ -58,7 +66,7 @@ def parser() -> ArgumentParser:
     made.add_argument(
         "--compare",
         action="store_true",
-        help="run it under several settings (without numaplace, each strategy, steering, the gate, NRI) and "
+        help="run it under several settings (without numaplace, each goal, the file's own, NRI) and "
         "compare the placements; if no step creates a pod, replay the running pods",
     )
     made.add_argument(
@@ -131,8 +139,11 @@ def main(argv: Sequence[str], console: Console) -> int:
         return _many(scenario, arguments, console)
     with closing(Progress(console, len(scenario.steps))) as progress:
         run = simulate(scenario, progress=progress, seed=arguments.seed)
+    notes = _with_notes(
+        scenario, separation_notes(scenario, run.separated, seed=arguments.seed or 0), console
+    )
     if arguments.output != "table":
-        console.say_result(run_document(run) | {"notes": scenario.notes}, arguments.output)
+        console.say_result(run_document(run) | {"notes": notes}, arguments.output)
         return 0
     if run.steps:
         console.say(steps_table(run.steps, colour=console.colour))
@@ -145,6 +156,14 @@ def main(argv: Sequence[str], console: Console) -> int:
     if run.reserved_in_use:
         console.say(f"\n{reserved_text(run.reserved_in_use)}")
     return 0
+
+
+def _with_notes(scenario: Scenario, of_results: Iterable[str], console: Console) -> tuple[str, ...]:
+    """Print the notes about the results, and return them after the file's, which are printed already."""
+    added = tuple(of_results)
+    for note in added:
+        console.warn(f"note: {note}")
+    return scenario.notes + added
 
 
 def _from_node(arguments: Namespace, console: Console) -> int:
@@ -186,7 +205,9 @@ def _from_topology(arguments: Namespace, console: Console) -> int:
 def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -> None:
     scenario, needed = made.parsed, settings_of(made.goal)
     is_brief = arguments.output == "table" and not arguments.verbose
-    found = _run_settings(scenario, needed if is_brief else settings_for(scenario), arguments, console)
+    found = _run_settings(
+        scenario, needed if is_brief else _settings(scenario, arguments), arguments, console
+    )
     if problems := [problem for one in found if one.setting in needed[:2] for problem in one.problems]:
         raise ScenarioError(tuple(dict.fromkeys(problems)))
     without_nics = (
@@ -215,15 +236,20 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     now = None
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
-    found = _run_settings(scenario, settings_for(scenario), arguments, console)
+    found = _run_settings(scenario, _settings(scenario, arguments), arguments, console)
+    notes = _with_notes(scenario, compared_separation_notes(scenario, found), console)
     if arguments.output != "table":
         document = comparison_document(found, seed=arguments.seed or 0, now=now)
-        console.say_result({**document, "notes": scenario.notes}, arguments.output)
+        console.say_result({**document, "notes": notes}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
         if note := split_note(scenario.machine, found):
             console.say(f"\n{note}")
     return 0
+
+
+def _settings(scenario: Scenario, arguments: Namespace) -> tuple[Setting, ...]:
+    return settings_for(scenario) if arguments.output == "table" else all_settings_for(scenario)
 
 
 def _run_settings(
@@ -238,12 +264,17 @@ def _run_settings(
 
 def _many(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     runs, seed = arguments.runs, arguments.seed or 0
+    separated: list[int] = []
+
+    def finished(run: Run) -> None:
+        separated.append(run.separated)
+        progress.advance()
+
     with closing(Progress(console, runs)) as progress:
-        found = spreads(scenario, runs=runs, seed=seed, finished=lambda _: progress.advance())
+        found = spreads(scenario, runs=runs, seed=seed, finished=finished)
+    notes = _with_notes(scenario, separation_notes(scenario, sum(separated) / runs, seed=seed), console)
     if arguments.output != "table":
-        console.say_result(
-            spreads_document(found, runs=runs, seed=seed) | {"notes": scenario.notes}, arguments.output
-        )
+        console.say_result(spreads_document(found, runs=runs, seed=seed) | {"notes": notes}, arguments.output)
     else:
         console.say(f"{runs} runs, seeds {seed} to {seed + runs - 1}\n")
         console.say(spread_table(found, runs, colour=console.colour))

@@ -1,4 +1,4 @@
-"""The same steps under several settings: without numaplace, with each strategy, steering, NRI.
+"""The same steps under several settings: without numaplace, with each goal, with NRI.
 
 What the settings do not differ in is as the scenario says: the machine, the kubelet's configuration, weights,
 what is in use from the start.
@@ -11,7 +11,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from numaplace.core.model.names import CPU, GOALS, MARKER, Strategy, is_memory
+from numaplace.core.model.pod import Container
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason
 from numaplace.core.topology_manager.options import PolicyName
@@ -28,6 +30,8 @@ from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Run
 from numaplace.util.errors import InputError, ScenarioError
 
+_WAYS = {Enforcement.STEERING: "no gate", Enforcement.KUBELET: "KEP-6007", Enforcement.NRI: "nri"}
+
 MAX_RUN_WORK = 100_000
 """Containers times the sets of NUMA nodes that they get hints for; a run of it takes a few seconds."""
 
@@ -36,12 +40,14 @@ MAX_RUN_WORK = 100_000
 class Setting:
     """One way to run the steps. ``by_chance``: a kubelet picks devices at random, so it is run many times.
 
-    ``always`` sets ``steering.mode: always``.
+    ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title: the kubelet aligns, so a
+    goal would do more than ``preferred``.
     """
 
     enforcement: Enforcement
     strategy: Strategy = Strategy.NONE
     always: bool = False
+    unsteered: bool = field(default=False, compare=False)
 
     @property
     def by_chance(self) -> bool:
@@ -49,22 +55,20 @@ class Setting:
 
     @property
     def title(self) -> str:
+        """The name in tables. A goal's name alone stands for the way in which the chart applies that goal."""
         if self.by_chance:
             return "without numaplace"
         goal = next((goal for goal, strategy in GOALS.items() if strategy is self.strategy), "no strategy")
-        if self.enforcement is Enforcement.PREFERRED:
-            return goal
-        if self.enforcement is Enforcement.KUBELET:
-            return f"KEP-6007, {goal}"
-        return f"{self.enforcement}{' always' if self.always else ''}, {goal}"
+        way = "no steering" if self.unsteered else _WAYS.get(self.enforcement)
+        return f"{way}, {goal}" if way else goal
 
 
 @dataclass(frozen=True, slots=True)
 class Compared:
     """The result of a setting. ``problems`` say why the node does not allow it.
 
-    ``measures`` and ``poorly_linked`` are means of the runs, and ``typical_seed`` gives the median run.
-    ``not_steered`` counts pods by the reason why steering did not act.
+    ``measures``, ``poorly_linked`` and ``separated`` are means of the runs, and ``typical_seed`` gives the
+    median run. ``not_steered`` counts pods by the reason why steering did not act.
     """
 
     setting: Setting
@@ -75,16 +79,27 @@ class Compared:
     not_steered: Mapping[Reason, int] = field(default_factory=dict)
     poorly_linked: float = 0
     typical_seed: int = 0
+    separated: float = 0
 
 
 def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
-    """Return the settings worth comparing. Without a strategy in the file, steering and NRI spread pods.
+    """Return the operator's choices: no numaplace, each goal, the file's own setting, and NRI.
 
-    Under the Topology Manager's policy ``none`` there is nothing to steer.
+    A goal acts through the gate. Under the Topology Manager's policy ``none`` there is nothing to steer.
     """
-    wanted = scenario.placement.strategy
-    if wanted is Strategy.NONE:
-        wanted = Strategy.LEAST_ALLOCATED
+    aligns = scenario.kubelet.policy is not PolicyName.NONE
+    of_goals = Enforcement.GATE if aligns else Enforcement.PREFERRED
+    settings = [Setting(Enforcement.OFF), *(Setting(of_goals, strategy) for strategy in GOALS.values())]
+    own, strategy = scenario.enforcement, scenario.placement.strategy
+    others = (Enforcement.PREFERRED, Enforcement.STEERING, Enforcement.KUBELET)
+    if aligns and own in others and strategy is not Strategy.NONE:
+        settings.append(Setting(own, strategy, unsteered=own is Enforcement.PREFERRED))
+    return (*settings, Setting(Enforcement.NRI, _wanted(scenario)))
+
+
+def all_settings_for(scenario: Scenario) -> tuple[Setting, ...]:
+    """Return the settings of the JSON document, in which scripts may rely on each entry and its position."""
+    wanted = _wanted(scenario)
     settings = [Setting(Enforcement.OFF), *(Setting(Enforcement.PREFERRED, one) for one in Strategy)]
     if scenario.enforcement is Enforcement.KUBELET:
         settings.append(Setting(Enforcement.KUBELET, wanted))
@@ -93,7 +108,13 @@ def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
         if not scenario.placement.always:
             settings.append(Setting(Enforcement.STEERING, wanted, always=True))
         settings.append(Setting(Enforcement.GATE, wanted))
-    return (*settings, Setting(Enforcement.NRI, wanted))
+    return tuple(dict.fromkeys((*settings, Setting(Enforcement.NRI, wanted), *settings_for(scenario))))
+
+
+def _wanted(scenario: Scenario) -> Strategy:
+    """Return the file's strategy, or else that of the goal ``spread``."""
+    strategy = scenario.placement.strategy
+    return Strategy.LEAST_ALLOCATED if strategy is Strategy.NONE else strategy
 
 
 def affordable_runs(scenario: Scenario) -> int:
@@ -135,11 +156,13 @@ def _compared(
 ) -> Compared:
     measures: list[Measures] = []
     poorly_linked: list[int] = []
+    separated: list[int] = []
     not_steered = Counter[Reason]()
 
     def finished(run: Run) -> None:
         measures.append(run.measures)
         poorly_linked.append(run.poorly_linked)
+        separated.append(run.separated)
         for step in run.steps:
             if isinstance(step, Created):
                 reasons = {refusal.reason for one in step.steering for refusal in one.decision.refusals}
@@ -163,6 +186,7 @@ def _compared(
         not_steered=not_steered,
         poorly_linked=sum(poorly_linked) / runs,
         typical_seed=seed + sorted(range(runs), key=faults)[runs // 2],
+        separated=sum(separated) / runs,
     )
 
 
@@ -172,14 +196,16 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     gains_goal = scenario.placement.strategy is Strategy.NONE and setting.strategy is not Strategy.NONE
     if gains_goal and not scenario.states_closest:
         placement = replace(placement, prefer_closest=True)
-    if setting.enforcement is Enforcement.PREFERRED:
+    if setting.enforcement in (Enforcement.PREFERRED, Enforcement.GATE):
         # These columns compare strategies, so each has one for all resources.
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)
-    lacks_markers = scenario.enforcement is not Enforcement.GATE or scenario.attached
-    if setting.enforcement is Enforcement.GATE and lacks_markers:
+    if setting.enforcement is Enforcement.GATE:
         scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
+        if gains_goal and scenario.enforcement is Enforcement.OFF and not scenario.attached:
+            # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
+            scenario = replace(scenario, attached=frozenset(scenario.machine.devices) - scenario.own)
     kubelet = scenario.kubelet
     pins = setting.enforcement is Enforcement.NRI
     if pins and scenario.enforcement is not Enforcement.NRI:
@@ -201,14 +227,18 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
 
 
 def _with_marker(step: Step) -> Step:
-    """Return the step with the marker in each app container, so that the gate also steers CPU-only pods."""
+    """Return the step with the markers that a pod gets in a labelled namespace."""
     if not isinstance(step, Create):
         return step
-    containers = tuple(
-        replace(one, requests={**one.requests, MARKER: 1}, limits={**one.limits, MARKER: 1})
-        for one in step.pod.containers
-    )
-    return Create(replace(step.pod, containers=containers))
+    pod = step.pod
+
+    def marked(one: Container) -> Container:
+        if not needs_marker(pod, one, ignored=()):
+            return one
+        return replace(one, requests={**one.requests, MARKER: 1}, limits={**one.limits, MARKER: 1})
+
+    containers, init_containers = tuple(map(marked, pod.containers)), tuple(map(marked, pod.init_containers))
+    return Create(replace(pod, containers=containers, init_containers=init_containers))
 
 
 def _with_policies_of(kubelet: ScenarioKubelet, placement: PlacementSettings) -> PlacementSettings:

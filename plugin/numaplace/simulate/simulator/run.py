@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import combinations
 
 from numaplace.core.managers.admission import Decision, Outcome
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.kubelet import Answer
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.plan import PodPlan
 from numaplace.core.placement.pairs import Pair, pairs_of
 from numaplace.core.state.measures import Measures, measure
@@ -45,6 +46,7 @@ class Run:
     """The results of all steps, and the node in the end, with the reserved CPUs that containers hold.
 
     ``poorly_linked`` counts the containers whose GPUs have fewer linked pairs than the machine allows.
+    ``separated`` counts the admitted pods of which two containers share no NUMA node.
     """
 
     steps: tuple[StepResult, ...]
@@ -52,6 +54,7 @@ class Run:
     reserved_in_use: frozenset[int]
     measures: Measures
     poorly_linked: int
+    separated: int
 
 
 class Simulator:
@@ -304,4 +307,14 @@ def simulate(
         for block in container.devices
         if block.resource in scenario.machine.links
     )
-    return Run(tuple(results), node.use(), node.reserved_in_use, measures, poorly_linked)
+    separated = sum(map(_is_separated, scenario.steps, results))
+    return Run(tuple(results), node.use(), node.reserved_in_use, measures, poorly_linked, separated)
+
+
+def _is_separated(step: Step, result: StepResult) -> bool:
+    """Only containers that run at the same time count: sidecars do, and other init containers do not."""
+    if not (isinstance(step, Create) and isinstance(result, Created)) or len(result.containers) < 2:
+        return False
+    lasting = {one.name for one in step.pod.in_order if one.kind is not ContainerKind.INIT}
+    homes = {frozenset(one.numa_nodes) for one in result.containers if one.name in lasting} - {frozenset()}
+    return any(first.isdisjoint(second) for first, second in combinations(homes, 2))

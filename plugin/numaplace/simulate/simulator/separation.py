@@ -1,0 +1,63 @@
+"""The note about pods whose containers a strategy puts on different NUMA nodes.
+
+Under the scope ``container``, KEP-6007 scores each container separately. A pod's first container raises the
+score of its NUMA node, so ``spread`` sends the second one elsewhere, although the two may share hugepages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from numaplace.core.managers.admission import Scope
+from numaplace.core.model.names import Strategy
+from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.simulate.scenario.records import Enforcement, Scenario
+from numaplace.simulate.simulator.comparison import Compared, Setting, compare, settings_for, with_setting
+from numaplace.util.manual import with_installed_paths
+
+BASELINE_RUNS = 10
+"""Under the policy ``none``, the kubelet alone takes random devices, so one run says little."""
+
+
+def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iterator[str]:
+    """Yield a note if ``separated``, the scenario's own count of such pods, exceeds the kubelet's."""
+    if not separated or scenario.enforcement is Enforcement.OFF:
+        return
+    runs = BASELINE_RUNS if scenario.kubelet.policy is PolicyName.NONE else 1
+    (alone,) = compare(scenario, [Setting(Enforcement.OFF)], runs=runs, seed=seed)
+    if separated > alone.separated and (remedy := _remedy(scenario)):
+        yield _note("the goal", separated, alone=alone.separated, remedy=remedy)
+
+
+def compared_separation_notes(scenario: Scenario, found: Sequence[Compared]) -> Iterator[str]:
+    """Yield one note for each remedy, about the first setting of the tables that needs it.
+
+    If the scenario has a strategy, the settings with another are ignored.
+    """
+    separated = {one.setting: one.separated for one in found}
+    alone = separated[Setting(Enforcement.OFF)]
+    notes: dict[str, str] = {}
+    for setting in settings_for(scenario):
+        is_wanted = scenario.placement.strategy in (Strategy.NONE, setting.strategy)
+        if is_wanted and separated[setting] > alone and (remedy := _remedy(with_setting(scenario, setting))):
+            subject = f'the setting "{setting.title}"'
+            notes.setdefault(remedy, _note(subject, separated[setting], alone=alone, remedy=remedy))
+    yield from notes.values()
+
+
+def _note(subject: str, separated: float, *, alone: float, remedy: str) -> str:
+    pods = f"{round(separated, 2):g} {'pod' if separated == 1 else 'pods'}"
+    return with_installed_paths(
+        f"{subject} puts the containers of {pods} on different NUMA nodes, against {round(alone, 2):g} "
+        f"without numaplace. To keep them together, {remedy}"
+    )
+
+
+def _remedy(scenario: Scenario) -> str:
+    """Return how to align whole pods; empty if they are, so that only their size can separate containers."""
+    if scenario.enforcement is Enforcement.NRI:
+        return "" if scenario.placement.scope is Scope.POD else "set placement.scope: pod"
+    if scenario.kubelet.policy is PolicyName.NONE:
+        return f"{POD_SCOPE_ADVICE}, with an aligning topologyManagerPolicy"
+    return "" if scenario.kubelet.scope is Scope.POD else POD_SCOPE_ADVICE
