@@ -15,6 +15,7 @@ import pytest
 import yaml
 from chart_tools import CASES, Rendered, render, template
 from numaplace.metrics.gate import GateMetrics
+from prometheus_operator import targets
 from prometheus_tools import ask, promtool, unknown
 from yaml_text import read_yaml
 
@@ -36,9 +37,11 @@ def alerts() -> dict[str, dict[str, Any]]:
     return {one["alert"]: one for group in rules()["groups"] for one in group["rules"]}
 
 
-def run(folder: Path, tests: Mapping[str, dict[str, Any]]) -> dict[str, str]:
+def run(
+    folder: Path, tests: Mapping[str, dict[str, Any]], groups: dict[str, Any] | None = None
+) -> dict[str, str]:
     """Run all tests in one promtool, and return what it says of those that fail."""
-    (folder / "rules.yaml").write_text(yaml.safe_dump(rules()))
+    (folder / "rules.yaml").write_text(yaml.safe_dump(groups or rules()))
     files = []
     for number, (name, test) in enumerate(tests.items()):
         group = {"name": name, "interval": "1m", **test}
@@ -57,15 +60,13 @@ def inputs(series: Mapping[str, str]) -> list[dict[str, str]]:
     return [{"series": name, "values": values} for name, values in series.items()]
 
 
+def series_of(metric: str, labels: Mapping[str, str]) -> str:
+    return f"{metric}{{{','.join(f'{name}={json.dumps(text)}' for name, text in labels.items())}}}"
+
+
 def firing(at: str, samples: list[dict[str, Any]]) -> dict[str, Any]:
     """Return a test that exactly these alerts fire."""
-    expected = [
-        {
-            "labels": f"ALERTS{{{','.join(f'{name}={json.dumps(text)}' for name, text in one.items())}}}",
-            "value": 1,
-        }
-        for one in samples
-    ]
+    expected = [{"labels": series_of("ALERTS", one), "value": 1} for one in samples]
     return {"expr": 'ALERTS{alertstate="firing"}', "eval_time": at, "exp_samples": expected}
 
 
@@ -187,26 +188,63 @@ def test_a_healthy_node_has_no_alert_and_a_sick_one_has_them_all(tmp_path: Path)
     assert run(tmp_path, tests) == {}
 
 
-@pytest.mark.parametrize(
-    ("monitor", "job"),
-    [("podMonitor", "numa/np-numaplace"), ("serviceMonitor", "np-numaplace-metrics"), (None, None)],
-)
-def test_a_daemon_that_is_gone_is_looked_for_where_the_monitor_looks(
-    monitor: str | None, job: str | None, tmp_path: Path
-) -> None:
-    minimal = read_yaml((CASES / "values/minimal.yaml").read_text())
-    over = {monitor: {"enabled": True}} if monitor else {}
-    chart = render({**minimal, "prometheusRule": {"enabled": True}, **over}, tmp_path)
-    (group,) = chart.one("PrometheusRule")["spec"]["groups"]
-    found = {one["alert"]: one["expr"] for one in group["rules"] if "up{" in one["expr"]}
-    assert found == (
-        {
-            "NumaplaceDown": f'max by (node) (up{{job="{job}"}}) == 0',
-            "NumaplaceAbsent": f'absent(up{{job="{job}"}})',
-        }
-        if job
-        else {}
-    )
+MONITORS = {
+    "PodMonitor": {"podMonitor": {"enabled": True}},
+    "PodMonitor in another namespace": {"podMonitor": {"enabled": True, "namespace": "monitoring"}},
+    "ServiceMonitor": {"serviceMonitor": {"enabled": True}},
+    "ServiceMonitor beside an unused namespace": {
+        "serviceMonitor": {"enabled": True},
+        "podMonitor": {"namespace": "monitoring"},
+    },
+}
+NAMES = {
+    "the release's": {},
+    "nameOverride": {"nameOverride": "other", "commonLabels": {"job": "own"}},
+    "a long fullnameOverride": {"fullnameOverride": "n" * 39 + "-cut"},
+    "nodeConfigs": {
+        "nodeConfigs": [
+            {"name": "edge", "nodeLabel": {"site": "edge"}, "config": {"http": {"address": ":9500"}}}
+        ]
+    },
+}
+ALERTING = {"image": {"repository": "example.com/x"}, "goal": "pack", "prometheusRule": {"enabled": True}}
+
+
+@pytest.mark.parametrize("names", NAMES)
+@pytest.mark.parametrize("monitor", MONITORS)
+def test_the_alerts_find_the_targets_as_the_operator_labels_them(monitor, names, tmp_path):
+    chart = render(ALERTING | MONITORS[monitor] | NAMES[names], tmp_path)
+
+    def up(workload, node):
+        (labels,) = targets(chart, workload, node=node)
+        return series_of(UP, labels)
+
+    def only(expected, series):
+        query = 'count by (alertname, node) (ALERTS{alertstate="firing"})'
+        samples = [{"labels": series_of("", one), "value": 1} for one in expected]
+        check = {"expr": query, "eval_time": "20m", "exp_samples": samples}
+        return {"input_series": inputs(series), "promql_expr_test": [check]}
+
+    daemons = {
+        f"n{number}": up(one, f"n{number}")
+        for number, one in enumerate([*chart.of("DaemonSet").values()] * 2)
+    }
+    gate = up(chart.one("Deployment"), "other")
+    healthy = dict.fromkeys([*daemons.values(), gate], "1x20")
+    tests = {
+        "healthy": only([], healthy),
+        "no daemon": only([{"alertname": "NumaplaceAbsent"}], {gate: "1x20"}),
+        "the gate is down": only([{"alertname": "NumaplaceGateDown"}], healthy | {gate: "0x20"}),
+    }
+    for node, series in daemons.items():
+        down = {"alertname": "NumaplaceDown", "node": node}
+        tests[f"{node} is down"] = only([down], healthy | {series: "0x20"})
+    assert run(tmp_path, tests, chart.one("PrometheusRule")["spec"]) == {}
+
+
+def test_without_a_monitor_no_alert_guesses_the_job(tmp_path: Path) -> None:
+    (group,) = render(ALERTING, tmp_path).one("PrometheusRule")["spec"]["groups"]
+    assert [one["alert"] for one in group["rules"] if "up{" in one["expr"]] == []
 
 
 def test_alerts_can_be_left_out(tmp_path: Path) -> None:
