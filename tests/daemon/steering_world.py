@@ -160,7 +160,7 @@ class World:
             case "delete" if self.pods:
                 del self.pods[sorted(self.pods)[number % len(self.pods)]]
             case "refused":
-                self.steerer.pod_refused(("default", f"p{number}"), (resource,))
+                self.steerer.pod_rejected(replace(Request.of({resource: 1}).pod(), name=f"p{number}"))
             case "lost":
                 self.checkpoint.written = {GPU: ids} if number % 3 else None
                 self.node_state.kubelet_restarted()

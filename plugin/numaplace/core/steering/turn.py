@@ -77,6 +77,11 @@ class Turn:
     harmed_by_stale: bool = False
 
     @property
+    def is_certain(self) -> bool:
+        """Whether the model knows if the kubelet admits the pod."""
+        return self.prediction is not None and self.prediction.certain
+
+    @property
     def rejected(self) -> bool:
         """Whether the kubelet is certain to reject the pod."""
         return self.prediction is not None and self.prediction.certain and not self.prediction.admitted

@@ -15,7 +15,8 @@ import asyncio
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, cast
 
-from numaplace.core.model.names import MARKER, DeviceId, PodKey, ResourceName
+from numaplace.core.model.names import MARKER, DeviceId, ResourceName
+from numaplace.core.model.pod import Pod
 from numaplace.core.steering.decision import Decided, Reason, SteeringDecision, WithoutSteering, refused
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.guess.guessing import Guessing
@@ -130,17 +131,18 @@ class SteeringController:
         self.suspension.kubelet_returned()
         self._wake.set()
 
-    def pod_refused(self, pod: PodKey, resources: Collection[ResourceName]) -> None:
-        """Open the circuit breaker if steering may be the cause. The pod requests ``resources``."""
+    def pod_rejected(self, pod: Pod) -> None:
+        """Note a ``TopologyAffinityError``, and open the circuit breaker if steering may be its cause."""
         backoff_seconds = self.settings.backoff_seconds
         if (
             not self.settings.on
-            or not self.publisher.lately_withheld(resources)
-            or self.mode.is_unaffected(pod)
+            or not self.publisher.lately_withheld(pod.effective_limits.keys())
+            or self.mode.is_unaffected(pod.key)
         ):
+            self.mode.pod_rejected(pod)
             return
-        held_off = self.suspension.trip(pod, backoff_seconds=backoff_seconds)
-        self.context.report.tripped(pod, self.mode.decided.decision, backoff_seconds=backoff_seconds)
+        held_off = self.suspension.trip(pod.key, backoff_seconds=backoff_seconds)
+        self.context.report.tripped(pod.key, self.mode.decided.decision, backoff_seconds=backoff_seconds)
         self.publish_true_topology(held_off)
 
     @property

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from numaplace.api.steering import GateUse
 from numaplace.core.model.names import PodKey, ResourceName
+from numaplace.core.model.pod import Pod
 from numaplace.core.steering.decision import Decided, WithoutSteering
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.effects import Granted
@@ -107,6 +108,9 @@ class Mode(ABC):
 
     async def before_grant(self, granted: Granted) -> None:  # noqa: B027 - optional
         """Delay an Allocate call, for a part of its deadline, if that gains the next pod a plan."""
+
+    def pod_rejected(self, pod: Pod) -> None:  # noqa: B027 - optional
+        """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
 
     def listed(self) -> None:  # noqa: B027 - optional
         """Note a PodResources List."""

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import count
 
 from numaplace.api.turn import TurnResponse, Verdict
-from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
+from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import MARKER, NO_IDS, IdsByResource
 from numaplace.core.model.pod import Pod, PodUid
@@ -26,6 +26,7 @@ from numaplace.core.steering.turn import Turn, grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.mode import Controller
 from numaplace.daemon.features.steering.turns.contradiction import Contradiction
+from numaplace.daemon.features.steering.turns.precedents import Precedents
 from numaplace.util.threads import in_thread
 
 ON_LOOP_CPU_SECONDS = 0.005
@@ -41,6 +42,7 @@ class Planner:
         self._planning = asyncio.Lock()
         self._numbers = count()
         self.contradiction = Contradiction(controller)
+        self.precedents = Precedents(controller.context.clock)
 
     @property
     def model(self) -> KubeletModel:
@@ -121,14 +123,23 @@ class Planner:
             return Turn(refusal=Refusal(Reason.CONTRADICTED))
         return turn
 
-    def denial(self, pod: Pod, turn: Turn) -> m.Denial | None:
-        """Return the reason and the cause if the pod is certain to be rejected."""
+    def denial(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> m.Denial | None:
+        """Return the reason and the cause if the pod will be rejected. ``turn`` was planned on ``state``."""
         if turn.rejected and turn.prediction is not None:
             return turn.prediction.reason, turn.prediction.cause
+        if cause := self._precedent_for(pod, turn, state):
+            return TOPOLOGY_AFFINITY_ERROR, cause
         # A strict placement.policy rejects in GetPreferredAllocation, so only pods with our devices.
         if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
             return UNEXPECTED_ADMISSION_ERROR, cause
         return None
+
+    def _precedent_for(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> str:
+        if isinstance(state, StateUnknown):
+            return ""
+        cause = self.precedents.cause_for(pod, turn, state)
+        # A model that is wrong about the kubelet may also miss a change of its state.
+        return "" if cause and self.contradiction.check() else cause
 
 
 def _merges_quickly(model: KubeletModel) -> bool:

@@ -144,10 +144,10 @@ class Shell:
     async def _plan(self, job: MakePlan) -> m.Planned:
         planner, pod = self._planner, job.entry.pod
         turn = await planner.plan(pod, job.state, until_seconds=job.entry.until, stale=job.stale)
+        planner.precedents.planned(pod, turn)
         name_conflict = pod.key in self._context.state.listed.entries
-        return m.Planned(
-            turn, grants_of(pod.in_order, planner.model), planner.denial(pod, turn), name_conflict
-        )
+        denial = planner.denial(pod, turn, job.state)
+        return m.Planned(turn, grants_of(pod.in_order, planner.model), denial, name_conflict)
 
     async def _read(self) -> m.StateRead | m.StateUnavailable:
         context, planner = self._context, self._planner
@@ -163,7 +163,8 @@ class Shell:
             state = StateUnknown("the kubelet has not admitted earlier pods yet")
         if not isinstance(state, StateUnknown):
             return m.StateRead(state)
-        denials = {one.pod.uid: no for one in self.queue.waiting if (no := planner.denial(one.pod, Turn()))}
+        waiting = (one.pod for one in self.queue.waiting)
+        denials = {pod.uid: denial for pod in waiting if (denial := planner.denial(pod, Turn(), state))}
         return m.StateUnavailable(planner.off() or Refusal(Reason.STATE_UNKNOWN, what=state.what), denials)
 
     async def _look_up(self) -> m.LookedUp:

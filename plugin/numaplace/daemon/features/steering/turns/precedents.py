@@ -1,0 +1,45 @@
+"""Remembers the kubelet's rejections of pods with an uncertain verdict (``core.steering.precedent``)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.prediction.state import ManagersState, StateUnknown
+from numaplace.core.steering.precedent import PRECEDENT_SECONDS, Precedent
+from numaplace.core.steering.turn import Turn, same_shape
+from numaplace.util.recent import Recent
+
+MAX_PRECEDENTS = 32
+"""Each has another shape. A pod with an uncertain verdict is compared with all of them."""
+
+
+class Precedents:
+    """Ignores other pods' rejections, which have transient causes such as a plugin's restart."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._uncertain = Recent[PodUid, Pod](limit=128)
+        self._precedents: deque[Precedent] = deque(maxlen=MAX_PRECEDENTS)
+
+    def planned(self, pod: Pod, turn: Turn) -> None:
+        """Note a pod's latest verdict."""
+        if turn.is_certain:
+            self._uncertain.pop(pod.uid, None)
+        else:
+            self._uncertain.put(pod.uid, pod)
+
+    def rejected(self, uid: PodUid, read_state: Callable[[], ManagersState | StateUnknown]) -> None:
+        """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
+        if (pod := self._uncertain.pop(uid, None)) is None:
+            return
+        for older in [one for one in self._precedents if same_shape(one.pod, pod)]:
+            self._precedents.remove(older)
+        self._precedents.append(Precedent(pod, read_state(), self._clock() + PRECEDENT_SECONDS))
+
+    def cause_for(self, pod: Pod, turn: Turn, state: ManagersState) -> str:
+        """Return why the kubelet would reject the pod as it did an earlier one; empty without a precedent."""
+        now = self._clock()
+        causes = (one.cause_for(pod, turn, state, now_seconds=now) for one in self._precedents)
+        return next(filter(None, causes), "")

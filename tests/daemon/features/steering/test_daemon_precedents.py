@@ -1,0 +1,45 @@
+"""The daemon denies the replacements of a pod that it allowed in doubt, and that the kubelet rejected."""
+
+from __future__ import annotations
+
+from cluster_site import env_of, known
+from daemon_site import until
+from gated_site import bound, box, ended, gated, spec
+from numaplace.core.model.names import MARKER
+from numaplace.core.steering.precedent import PRECEDENT_SECONDS
+from steering_site import gpu_site, quiet
+from turn_requests import manifest, turn
+
+
+def replica(name):
+    """Three of these leave one of the seven CPUs of NUMA node 0, or none if an init container has kept it."""
+    return spec(name, box(cpus=2, devices={MARKER: 1}), init=(box("prepare", devices={}),))
+
+
+async def bound_and_admitted(site, api, served, pod):
+    assert (await turn(served, pod))["verdict"] == "allow"
+    document = manifest(pod) | bound(manifest(pod))
+    api.put(document)
+    await known(served, pod.name)
+    admission = await site.kubelet.admit(pod)
+    if not admission.admitted:
+        api.put(document | {"status": {"phase": "Failed", "reason": admission.reason}})
+        await until(lambda: not served.knows(pod.name))
+    return admission.admitted
+
+
+async def test_one_replica_is_rejected_and_its_replacements_are_denied_for_a_while(root, api):
+    site = gpu_site(root)
+    async with gated(site, marker=True, env=env_of(site, api)) as served:
+        admitted = [await bound_and_admitted(site, api, served, replica(name)) for name in "abcd"]
+        assert admitted == [True, True, True, False]
+        await ended(served, "gone")
+        for name in "ef":
+            response = await turn(served, replica(name))
+            assert (response["verdict"], response["reason"]) == ("reject", "TopologyAffinityError")
+            assert "1 on NUMA 0" in response["cause"]
+        assert (await turn(served, replica("g"), check=True))["verdict"] == "reject"
+        served.clock.skip(PRECEDENT_SECONDS)
+        await quiet(served)
+        assert (await turn(served, replica("e")))["verdict"] == "allow"
+        assert served.steerer.suspension.trips == 0
