@@ -43,7 +43,6 @@ class Metrics:
     def __init__(self, *, version: str, clock: Callable[[], float]) -> None:
         self._families = families = Families()
         self._registry = families.registry
-        self.steering = SteeringMetrics(families)
         self.nri = NriMetrics(families)
         self._live = SnapshotCollector(clock)
         self._registry.register(self._live)
@@ -79,6 +78,7 @@ class Metrics:
             "Decisions whose NUMA nodes differ from the choice without scores (KEP-6007).",
             "numa_allocation_strategy",
         )
+        self.steering = SteeringMetrics(families, score_selections=self._score_selections)
         self._vendor_choices = families.counter(
             "vendor_choices",
             "Decisions for which the preference of a vendor plugin was requested, by result.",

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from prometheus_client import Counter
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.steering.decision import SteeringDecision
-from numaplace.metrics.family import PREFIX, Families
+from numaplace.metrics.family import PREFIX, Families, Family
 from numaplace.metrics.labels import SteeredEffect, SteeringFailure, TurnEnd, TurnOutcome
 
 STEERS = "withheld"
@@ -20,9 +21,10 @@ DeviceCounts = Mapping[ResourceName, Mapping[int, int]]
 
 
 class SteeringMetrics:
-    """Methods are called on the event loop."""
+    """Methods are called on the event loop. GetPreferredAllocation also adds to ``score_selections``."""
 
-    def __init__(self, families: Families) -> None:
+    def __init__(self, families: Families, *, score_selections: Family[Counter]) -> None:
+        self._score_selections = score_selections
         self._live = _WithheldCollector()
         families.registry.register(self._live)
         self._decisions = families.counter(
@@ -73,6 +75,10 @@ class SteeringMetrics:
 
     def count_grant(self, resource: ResourceName, effect: SteeredEffect) -> None:
         self._grants.at(resource, effect).inc()
+
+    def count_score_selection(self, strategy: Strategy) -> None:
+        """Count a decision of the Topology Manager that steering has changed, as KEP-6007 would."""
+        self._score_selections.at(strategy).inc()
 
     def count_failure(self, reason: SteeringFailure) -> None:
         self._failures.at(reason).inc()

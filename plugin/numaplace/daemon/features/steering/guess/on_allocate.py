@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.podresources.poller import LIVE_SHARE
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import predict
@@ -65,6 +66,7 @@ class NextAdmission:
         self._requests = requests
         self._publisher = publisher
         self._container_basis: InForce | None = None
+        self._is_counted = False
         self.steered = SteeredGrants()
 
     async def decide(
@@ -123,6 +125,8 @@ class NextAdmission:
         if len(found[0].held) > 1:
             # The Topology Manager decided on the container before its first resource was granted.
             basis = self._container_basis
+        elif not self._is_decided_with_pod(grant):
+            self._is_counted = False
         self._container_basis = basis
         if basis is None or grant.resource not in basis.decision.withheld:
             return
@@ -131,11 +135,20 @@ class NextAdmission:
         def compare() -> None:
             otherwise = _without_steering(grant.resource, len(grant.ids), mask=mask, basis=used)
             self.steered.put((grant.resource, grant.ids), otherwise)
+            if otherwise is not None and not self._is_counted:
+                self._is_counted = True
+                self._context.report.metrics.count_score_selection(strategy)
             self._context.report.grant(
                 grant.resource, grant.ids, mask=mask, otherwise=otherwise, strategy=strategy
             )
 
         asyncio.get_running_loop().call_soon(compare)
+
+    def _is_decided_with_pod(self, grant: GrantSeen) -> bool:
+        """Return whether the Topology Manager has placed this container together with an earlier one."""
+        pod = grant.attribution.admission.pod
+        has_devices = pod is not None and any(container.devices for container in pod.containers)
+        return has_devices and self._probe.model.scope is Scope.POD
 
 
 def _without_steering(

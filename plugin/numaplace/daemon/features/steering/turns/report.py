@@ -103,6 +103,10 @@ class TurnReport:
         pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
         refusal = entry.interrupted or turn.refusal
         if refusal is None or refusal.reason is Reason.NOTHING_TO_GAIN:
+            for step in turn.steps:
+                planned = step.decision.requests[0].steered.mask or 0
+                if _otherwise(step, _mask_of(step, pod, snapshot) or planned):
+                    self._context.report.metrics.count_score_selection(step.strategy)
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)
         elif refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask:
@@ -133,13 +137,18 @@ def _otherwise(step: Step, mask: int) -> WithoutSteering | None:
     return WithoutSteering(stock, forecast.scores, step.strategy)
 
 
+def _mask_of(step: Step, pod: Pod, snapshot: Snapshot) -> int:
+    """Return the NUMA nodes of a step's container or pod; 0 for an init container, which is never listed."""
+    listed = (one for use in snapshot.pods if use.key == pod.key for one in use.containers)
+    return union_of(snapshot.container_mask(one) for one in listed if step.container in ("", one.name))
+
+
 def _marker_notes(pod: Pod, turn: Turn, snapshot: Snapshot) -> Iterator[Note]:
     """Yield an Event for each container that has no device of numaplace, and so no placement Event."""
-    listed = [one for use in snapshot.pods if use.key == pod.key for one in use.containers]
     for step in turn.steps:
         if any(resource != MARKER for resource, _ in step.grants):
             continue
-        mask = union_of(snapshot.container_mask(one) for one in listed if step.container in ("", one.name))
+        mask = _mask_of(step, pod, snapshot)
         if otherwise := _otherwise(step, mask):
             text = steered_text(mask, instead_of=otherwise, strategy=step.strategy)
         elif mask and mask == step.decision.requests[0].wanted.mask:
