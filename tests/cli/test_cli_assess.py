@@ -429,13 +429,22 @@ def test_an_active_setting_is_not_advised_again(assess, running, node, title):
         {**PACKING, "strategies": {GPU: "of-a-later-version"}},
         {**GATED, "gated": False},
         {**GATED, "strategy": Strategy.NONE},
-        {**GATED, "off": (InactiveFeature("steering", "the circuit breaker is open"),)},
     ],
 )
 def test_a_strategy_that_cannot_act_is_not_active(assess, node):
     text = assess({"gpu-1": state(SCATTERED[:2], **node)})
     assert "already active" not in text
     assert "chart values" in text
+
+
+def test_a_goal_that_steering_does_not_reach_leads_to_doctor_and_not_to_the_same_values(assess):
+    off = (InactiveFeature("steering", "the circuit breaker is open"),)
+    text = assess({"gpu-1": state(SCATTERED[:2], **GATED, off=off)})
+    assert text.startswith("Node gpu-1: the goal does not reach all pods.\n")
+    assert "\n  kubectl numaplace doctor gpu-1\n" in text
+    assert "gpu-1: steering is off: the circuit breaker is open" in text
+    assert "already active" not in text
+    assert "chart values" not in text
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,10 @@ from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.schema import SteeringMode
 from numaplace.core.steering.decision import Reason, SteeringDecision
+from numaplace.core.steering.remedies import NO_ACTION, REMEDIES
 from numaplace.daemon.features.steering.endpoint import SteeringView, steering_response
 from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.kubelet_probe import KnownKubelet
-from numaplace.doctor.checks.steering import LASTING
 from yaml_text import read_yaml
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -49,7 +49,8 @@ def test_every_mode_is_explained() -> None:
 
 
 def test_doctor_says_what_to_do_where_the_document_does() -> None:
-    assert first_cells("Reasons for not steering", TROUBLESHOOTING) == {reason.value for reason in LASTING}
+    with_remedy = {reason.value for reason, remedy in REMEDIES.items() if remedy != NO_ACTION}
+    assert first_cells("Reasons for not steering", TROUBLESHOOTING) == with_remedy
 
 
 def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
@@ -71,4 +72,5 @@ def test_every_key_of_the_page_is_explained() -> None:
     status = SteeringStatus(KnownKubelet(), SteeringDecision(), None, 0, "declared")
     written = to_builtins(steering_response(SteeringView(SteeringMode.AUTO, status, gate=GateUse())))
     documented = first_cells("`/steering`", (DOCS / "internals/http-api.md").read_text())
-    assert {key.removesuffix("[]") for key in documented} == written.keys() - {"shapes", "shapesSource"}
+    omitted_if_empty, first_names = {"separatedPods"}, {"shapes", "shapesSource"}
+    assert {key.removesuffix("[]") for key in documented} == (written.keys() | omitted_if_empty) - first_names

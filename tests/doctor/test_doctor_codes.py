@@ -5,8 +5,9 @@ import re
 from pathlib import Path
 
 from doctor_site import CODES
+from numaplace.core.steering.remedies import NO_ACTION
+from numaplace.core.steering.remedies import REMEDIES as STEERING_REMEDIES
 from numaplace.doctor import checks
-from numaplace.doctor.checks.steering import LASTING
 from numaplace.doctor.checks.table import CHECKS
 from yaml_text import read_yaml
 
@@ -57,7 +58,10 @@ def codes_in_source(*, skipped_levels=()):
         for name, check in CHECKS.items()
         for code in literal_codes(check, *names, skipped_levels=skipped_levels)
     }
-    return codes | {f"steering {reason}" for reason in LASTING}
+    # The other reasons that need an action are reported with their own code.
+    with_another_code = {"steering-off", "held-off-after-a-refusal"}
+    reasons = {reason for reason, remedy in STEERING_REMEDIES.items() if remedy != NO_ACTION}
+    return codes | {f"steering {reason}" for reason in reasons - with_another_code}
 
 
 def test_the_remedy_of_each_warning_and_problem_is_listed():

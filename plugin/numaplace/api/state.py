@@ -48,6 +48,9 @@ MAX_DEVICES = 1 << 16
 DRA = "dra"
 """The ``InactiveFeature.part`` of claimed devices that are missing from the response."""
 
+STEERING = "steering"
+"""The ``InactiveFeature.part`` of a reason for not steering that an operator has to remove."""
+
 _NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
 _Position = Annotated[str, msgspec.Meta(pattern=r"^([0-9]{1,6}(/[0-9]{1,6}){4}\.[0-7])?$")]

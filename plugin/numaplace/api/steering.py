@@ -74,13 +74,21 @@ class Breaker(Record, frozen=True):
     trips: int = 0
 
 
+class UnsteeredPods(Record, frozen=True):
+    """Running pods that were not steered. ``reason`` is a stable code for ``text``, and needs an action."""
+
+    reason: str = ""
+    text: str = ""
+    pods: tuple[str, ...] = ()
+
+
 class GateUse(Record, frozen=True):
     """Requests for turns since the daemon's start: those of the gate, and ``forbidden`` ones.
 
     ``unannounced`` Allocate calls and ``overdue`` turns count only as long as they follow each other.
     ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
     ``denied_pods`` names those that the scheduler keeps sending although they do not fit.
-    ``unmarked`` names the running pods that did not follow the strategy because they lack the marker.
+    ``unmarked`` repeats those of the ``unsteered`` pods that lack the marker.
     ``contradiction`` is the evidence that the model is wrong about the kubelet; no pod is denied meanwhile.
     ``ignored_waits`` names the node's pods that could not wait for alignment, each with the cause.
     """
@@ -94,12 +102,14 @@ class GateUse(Record, frozen=True):
     unmarked: tuple[str, ...] = ()
     contradiction: str = ""
     ignored_waits: tuple[str, ...] = ()
+    unsteered: tuple[UnsteeredPods, ...] = ()
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):
     """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted.
 
     ``shapes`` and ``shapes_source`` are the first release's names of ``requests`` and ``requests_source``.
+    ``separated_pods`` are on several NUMA nodes only because each container was placed by itself.
     """
 
     PATH: ClassVar[str] = "/steering"
@@ -114,6 +124,7 @@ class Steering(Endpoint, frozen=True, omit_defaults=True):
     gate: GateUse | None = None
     shapes_source: str = field(default_factory=lambda: "none")
     shapes: tuple[RequestOutcomes, ...] = field(default_factory=lambda: ())
+    separated_pods: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         requests = self.requests or self.shapes

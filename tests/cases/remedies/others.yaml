@@ -28,7 +28,7 @@ commands and Events:
   "NUMASplit: evict pods": tests/daemon/remedies/test_split_remedies.py::test_evicting_the_listed_pods_makes_room
   "fit, NUMARejected: another request or policy, or evictions":
     tests/simulate/test_rejection_cause.py::test_each_advised_change_gets_the_pod_admitted
-  "NUMANotSteered: request the marker": tests/daemon/remedies/test_doctor_remedies.py
+  "NUMANotSteered: each remedy": tests/daemon/remedies/test_doctor_remedies.py
 
 # Other tests that apply a remedy of doctor, each with its findings. Advice may have alternatives that no test applies,
 # such as a mount instead of a key.

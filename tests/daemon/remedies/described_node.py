@@ -19,6 +19,7 @@ from doubles.runtime import FakeRuntime
 from dra_objects import NUMA, entry, resource_slice
 from gated_site import TIMES, bound
 from nri_site import PATIENT_RUNTIME
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import MARKER
 from numaplace.core.topology_manager.options import PolicyName
@@ -57,12 +58,15 @@ RECOMMENDED = {
     "numaNodes": 2,
     # How often the gate, which runs as infra/gate, asks whether a pod would fit.
     "gateChecks": 0,
-    # The limits of each pod, by name. The key ``init`` has those of an init container.
+    # The limits of each pod, by name. The key ``init`` has those of an init container, and ``others`` lists
+    # those of further app containers.
     "pods": {},
     # The pods that have the label to wait for alignment.
     "waiting": [],
     # The pods that are deleted after all have started.
     "deleted": [],
+    # Like ``pods``, but created after those deletions.
+    "laterPods": {},
 }
 POD_MEMORY_BYTES = 1 << 30
 # The daemon accepts 127.0.0.1 without asking whose address it is.
@@ -132,6 +136,8 @@ class DescribedNode(VendorServer):
             await self.create(name, limits)
         for name in self._description["deleted"]:
             await self.delete(name)
+        for name, limits in self._description["laterPods"].items():
+            await self.create(name, limits)
         await self._let_steering_decide()
 
     def _fill_cluster(self):
@@ -334,10 +340,20 @@ def _topology_of_another_producer(age):
 
 
 def _pod(name, limits):
+    main = dict(limits)
+    init, others = main.pop("init", None), main.pop("others", ())
+    containers = [_container(f"other-{number}", one) for number, one in enumerate(others)]
+    return pod(
+        name,
+        containers=(_container("main", main), *containers),
+        init_containers=(_container("init", init),) if init else (),
+    )
+
+
+def _container(name, limits):
     devices = dict(limits)
-    cpus, init = devices.pop("cpu", 0), devices.pop("init", None)
-    main = ContainerSpec("main", devices, cpus=cpus, memory_bytes=POD_MEMORY_BYTES if cpus else 0)
-    return pod(name, containers=(main,), init_containers=(ContainerSpec("init", init),) if init else ())
+    cpus = devices.pop("cpu", 0)
+    return ContainerSpec(name, devices, cpus=cpus, memory_bytes=POD_MEMORY_BYTES if cpus else 0)
 
 
 @asynccontextmanager
@@ -354,6 +370,7 @@ async def described_node(root, *patches):
         static_cpus=kubelet.get("cpuManagerPolicy") == "static",
         static_memory=kubelet.get("memoryManagerPolicy") == "Static",
         topology_policy=PolicyName(policy) if policy in list(PolicyName) else PolicyName.NONE,
+        scope=Scope(kubelet.get("topologyManagerScope", "container")),
     )
     # A socket's path has at most 107 bytes, so the directory gets a short name.
     directory = root / str(len(list(root.iterdir())))

@@ -11,6 +11,7 @@ from numaplace.core.model.names import CPU, MARKER, ResourceName
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.placement.text import pairs_text, why
+from numaplace.core.steering.remedies import NO_ACTION, REMEDIES
 from numaplace.core.steering.text import refusal_text
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.score import utilization_score
@@ -24,6 +25,7 @@ from numaplace.simulate.simulator.results import (
     Steered,
     StepResult,
 )
+from numaplace.util.manual import with_installed_paths
 
 MOST_SETS = 4
 _HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
@@ -131,7 +133,9 @@ def _steered(steered: Steered, container: ContainerResult) -> str:
     reasons = [one for one in decision.refusals if not one.resources or one.resources & requested]
     if not requested or not reasons:
         return ""
-    return f"not steered: {refusal_text(replace(reasons[0], resources=frozenset()))}"
+    text = f"not steered: {refusal_text(replace(reasons[0], resources=frozenset()))}"
+    has_remedy = REMEDIES[reasons[0].reason] != NO_ACTION
+    return with_installed_paths(f"{text}; see docs/troubleshooting.md") if has_remedy else text
 
 
 def _by_plugin(container: ContainerResult) -> str:

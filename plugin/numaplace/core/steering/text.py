@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Mapping
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import MARKER, Strategy
 from numaplace.core.model.quantity import quantity_text
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
 from numaplace.core.placement.text import numa_text, scores_text
 from numaplace.core.prediction.harm import Harm, Prediction
 from numaplace.core.prediction.request import Request
@@ -135,8 +134,9 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.UNUSED_TURNS: lambda _: "earlier pods of the namespace had a turn and were not bound",
     Reason.CONTRADICTED: lambda _: "the model rejects the pod, but has been wrong about this kubelet",
     Reason.INIT_CONTAINER: lambda one: (
-        f"the kubelet places an init container with exclusive CPUs by itself, not on {_node(one)}, and later "
-        f"containers follow it. To avoid that, {POD_SCOPE_ADVICE}"
+        f"the kubelet places init container {one.what} by itself, "
+        f"{f'not on {numa_text(one.mask)}, ' if one.mask else ''}"
+        "and the containers that reuse its CPUs or devices follow it"
     ),
     Reason.UNSEEN: lambda one: f"init containers of other pods may hold the room on {_node(one)}",
     Reason.TOO_MANY_HINTS: lambda _: (

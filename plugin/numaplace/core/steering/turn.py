@@ -16,7 +16,7 @@ from numaplace.core.managers.admission import Hints, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import CPU, MARKER, ResourceName, Strategy
-from numaplace.core.model.pod import Container, ContainerKind, Pod
+from numaplace.core.model.pod import Container, Pod
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.harm import REJECTED, Harm, Prediction, harm
 from numaplace.core.prediction.model import KubeletModel
@@ -33,6 +33,7 @@ from numaplace.core.prediction.whole_pod import (
     state_after,
 )
 from numaplace.core.steering.decision import Reason, Refusal, RequestForecast, SteeringDecision
+from numaplace.core.steering.init_containers import deciding_init_container
 from numaplace.core.steering.preconditions import node_refusal, shares_refusal
 from numaplace.core.steering.published_topology import affordable_marker, published_devices, with_marker
 from numaplace.core.steering.search import Search
@@ -215,11 +216,11 @@ class _Planning:
         refusals = (one for step in steps for one in step.decision.refusals)
         if notable := next((one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN), None):
             return notable
-        # The kubelet places such a container without a call to us, and later ones may reuse its CPUs.
-        inits = (one for one in self.pod.init_containers if one.kind is ContainerKind.INIT)
-        tied = any(CPU in amounts_of(self.pod, one) and not grants_of((one,), self.node) for one in inits)
-        missed = self._missed(stock) if tied and self.node.scope is Scope.CONTAINER else 0
-        return Refusal(Reason.INIT_CONTAINER if missed else Reason.NOTHING_TO_GAIN, mask=missed)
+        located = [name for name, groups in self.state.devices.items() if any(one.mask for one in groups)]
+        init = deciding_init_container(self.node, self.pod, devices=located)
+        if init is not None and (missed := self._missed(stock)):
+            return Refusal(Reason.INIT_CONTAINER, mask=missed, what=init.name)
+        return Refusal(Reason.NOTHING_TO_GAIN)
 
     def _missed(self, stock: PodPrediction) -> int:
         """Return the NUMA nodes that the strategy prefers for CPUs or devices; 0 if the pod gets them."""

@@ -16,17 +16,15 @@ from numaplace.core.model.names import Strategy
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.ranges import ranges
 from numaplace.core.steering.decision import Reason
+from numaplace.core.steering.remedies import REMEDIES, remedy_of
 from numaplace.core.topology_manager.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.doctor.checks.declared_requests import too_large
+from numaplace.doctor.checks.scope import separated_pods
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 
-_DECLARE = (
-    "name the requests of this node's pods in steering.requests, memory beside the CPUs included; see "
-    "docs/steering.md"
-)
 _NOT_PREDICTED = (
     "restart the kubelet if its configuration was changed; otherwise nothing needs to be done: "
     "numaplace decides inside the NUMA nodes that the kubelet chooses"
@@ -39,28 +37,6 @@ _REJECTED_WITHOUT_GATE = (
     "name all requests in steering.requests (with steering.mode: always if their sizes differ), or keep "
     "steering.headroom free"
 )
-LASTING = {
-    Reason.POLICY_UNKNOWN: "allow the daemon get on nodes/configz and connections to the kubelet's port "
-    "(kubelet 1.33 or newer); or set kubelet.configFile to the file that the kubelet runs with, and in a "
-    "container also mount it",
-    Reason.KUBELET_UNTESTED: "use a numaplace release that was tested with this kubelet; or allow steering "
-    "on it: add its minor version, in quotes, to steering.kubeletVersions, on one node first",
-    Reason.STATE_UNKNOWN: "see the checks pod-resources and kubelet-config; if it persists, the daemon's log "
-    "says when it began",
-    Reason.NOTHING_STEERABLE: "add to steering.requests the requests of this node's pods for numaplace's "
-    "resources",
-    Reason.MIXED_STRATEGIES: "give the resources that pods request together the same strategy",
-    Reason.SHARED_CARDS: "if the strategy matters more than the load of the cards, set the resource's "
-    "relay.chooser to numaplace",
-    Reason.SEVERAL_SIZES: "name in steering.requests only requests that occur; or set steering.mode: "
-    "always, if spreading or packing matters more than room for large requests",
-    Reason.REQUESTS_UNKNOWN: f"{_DECLARE}. Without it the pods seen on the node count: under restricted "
-    "and single-numa-node only while the daemon watches the API server",
-    Reason.OTHERS_MAY_COME: _DECLARE,
-    Reason.TOO_MANY: "name fewer requests in steering.requests",
-    Reason.FAILED: "see the steering error in the daemon's log, and report it if it looks like a bug",
-}
-"""Reasons that persist until something is changed, and what to do. The others are temporary."""
 
 _OF_SETTINGS = (Reason.SEVERAL_SIZES, Reason.REQUESTS_UNKNOWN, Reason.OTHERS_MAY_COME)
 
@@ -73,7 +49,7 @@ def steering(facts: Facts) -> Iterator[Finding]:
     needed = facts.config.strategies - {Strategy.NONE} and facts.policy != PolicyName.NONE
     # Under an unknown policy, only the gate shows that steering is expected.
     expected = needed and (facts.policy or facts.config.gate.service_account)
-    for finding in (*turns(facts), *_steering(facts)):
+    for finding in (*turns(facts), *_steering(facts), *separated_pods(facts)):
         disables = expected and finding.level is Level.WARNING and finding.code in _DISABLING
         yield dataclasses.replace(finding, level=Level.PROBLEM) if disables else finding
 
@@ -197,7 +173,7 @@ def judged(facts: Facts) -> Finding | None:
         )
     untested = untested_text(facts.kubelet_version, allowed=facts.config.steering.kubelet_versions)
     if untested:
-        what, remedy = f"steering stays off: {untested}", LASTING[Reason.KUBELET_UNTESTED]
+        what, remedy = f"steering stays off: {untested}", REMEDIES[Reason.KUBELET_UNTESTED].for_node
         return Finding.warning(
             "kubelet-not-tested", what, "steering must predict the kubelet's decisions", remedy
         )
@@ -266,7 +242,7 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
             "circuit-breaker-open",
             f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
             f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
-            f"kubectl describe that pod; if this recurs, {remedy}",
+            f"{REMEDIES[Reason.HELD_OFF].for_node}; if this recurs, {remedy}",
         )
         return
     yield from _now(seen, config)
@@ -285,7 +261,7 @@ def _now(seen: Steering, config: Config) -> Iterator[Finding]:
     passing = []
     less = "nothing more is withheld" if seen.withheld else "nothing is withheld"
     for code, text in seen.reasons():
-        if code in LASTING:
+        if remedy_of(code).for_node:
             why = "; ".join((code, *details))
             yield Finding.warning(code, f"{less}: {text}", why, _advice(code, seen, config))
         else:
@@ -299,13 +275,13 @@ def _advice(code: str, seen: Steering, config: Config) -> str:
     if code == Reason.POLICY_UNKNOWN and policy:
         return _NOT_PREDICTED
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
-        return f"{LASTING[Reason.POLICY_UNKNOWN]}. Unless the policy is none, also {more}"
+        return f"{REMEDIES[Reason.POLICY_UNKNOWN].for_node}. Unless the policy is none, also {more}"
     # Under best-effort the missing settings have no requests, because steering can learn those from pods.
     if code == Reason.REQUESTS_UNKNOWN and policy == PolicyName.BEST_EFFORT:
-        return _DECLARE
+        return REMEDIES[Reason.REQUESTS_UNKNOWN].for_node
     if code in _OF_SETTINGS and (missing := advice(config, policy)):
         return missing
-    return LASTING[Reason(code)]
+    return REMEDIES[Reason(code)].for_node
 
 
 def _times(number: int) -> str:

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import combinations
 
 from numaplace.core.managers.admission import Decision, Outcome
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.kubelet import Answer
+from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.plan import PodPlan
 from numaplace.core.placement.pairs import Pair, pairs_of
 from numaplace.core.state.measures import Measures, measure
+from numaplace.core.state.separated import are_separated
 from numaplace.core.steering.published_topology import with_marker
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
@@ -316,5 +317,4 @@ def _is_separated(step: Step, result: StepResult) -> bool:
     if not (isinstance(step, Create) and isinstance(result, Created)) or len(result.containers) < 2:
         return False
     lasting = {one.name for one in step.pod.in_order if one.kind is not ContainerKind.INIT}
-    homes = {frozenset(one.numa_nodes) for one in result.containers if one.name in lasting} - {frozenset()}
-    return any(first.isdisjoint(second) for first, second in combinations(homes, 2))
+    return are_separated(mask_of(one.numa_nodes) for one in result.containers if one.name in lasting)

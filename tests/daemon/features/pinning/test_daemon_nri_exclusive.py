@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -65,6 +66,16 @@ async def resized(node: Node, container: Container, cores: int) -> frozenset[int
     limits = Resources(cpu_shares=cores * 1024, cpu_quota=cores * 100_000, cpu_period=100_000)
     await node.runtime.update_container(container.id, limits)
     return cpus(node, container)
+
+
+@pytest.mark.parametrize(("scope", "separated"), [("container", ["default/two"]), ("pod", [])])
+async def test_the_daemon_names_the_pods_that_its_scope_has_separated(node: Node, scope, separated) -> None:
+    node.site.pods_api = True
+    containers = tuple(ContainerSpec(name, cpus=2, memory_bytes=1 << 30) for name in "ab")
+    async with node.serving("exclusive", placement={"scope": scope}) as served:
+        made = await node.run_whole(pod("two", containers=containers), 2)
+        assert len({min(cpus(node, one)) // 8 for one in made}) == 1 + len(separated)
+        assert json.loads((await served.page("/steering"))[1]).get("separatedPods", []) == separated
 
 
 async def test_a_reversed_resize_returns_to_the_first_cpus_after_a_restart(node: Node) -> None:

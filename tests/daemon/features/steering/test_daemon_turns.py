@@ -223,7 +223,7 @@ async def test_a_pod_whose_init_container_decides_its_numa_node_is_told(root, ap
     async with gated(site, env=env_of(site, api)) as served:
         await bind(site, served, spec("first"))
         assert set(await bind(site, served, spec("tied", init=(box("init", devices={}),)))) == {0}
-        await until(lambda: "with exclusive CPUs by itself, not on NUMA 1" in str(list(api.events.values())))
+        await until(lambda: "init container init by itself, not on NUMA 1" in str(list(api.events.values())))
 
 
 async def test_the_placement_event_says_that_the_pod_was_steered(root, api):

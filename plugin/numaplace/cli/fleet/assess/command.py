@@ -10,7 +10,13 @@ from collections.abc import Sequence
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.assess.batch_schedulers import recipes_text
 from numaplace.cli.fleet.assess.document import group_document
-from numaplace.cli.fleet.assess.groups import Group, add_node, claims_affect_placement, has_choice
+from numaplace.cli.fleet.assess.groups import (
+    Group,
+    add_node,
+    claims_affect_placement,
+    has_choice,
+    steering_problems,
+)
 from numaplace.cli.fleet.assess.replay import Pace, Redirection, assess_group
 from numaplace.cli.fleet.assess.replicas import ReplicaNodes
 from numaplace.cli.fleet.assess.upgrade_command import upgrade_lines
@@ -115,6 +121,7 @@ def main(argv: Sequence[str], console: Console) -> int:
                 skipped.append(
                     FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
                 )
+            skipped += (FleetNode(node.name, problem=one) for one in steering_problems(node.state))
             del group.sample[arguments.sample :]
     named = arguments.strategy
     strategies = (GOALS.get(named) or Strategy(named),) if named else STRATEGIES

@@ -10,7 +10,7 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
-from numaplace.api.state import Container, State
+from numaplace.api.state import STEERING, Container, State
 from numaplace.cli.fleet.unknowns import Unknowns, gaps_of
 from numaplace.core.model.located import packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
@@ -33,7 +33,8 @@ class Group:
     and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
     is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
     ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
-    ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU.
+    ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU. ``unsteered`` has the nodes
+    on which an operator has to act, because steering is off there for some pods or for all.
     """
 
     kind: NodeKind
@@ -47,6 +48,7 @@ class Group:
     active: Counter[Setting] = field(default_factory=Counter)
     unserved: set[ResourceName] = field(default_factory=set)
     vendors: set[str] = field(default_factory=set)
+    unsteered: list[str] = field(default_factory=list)
     unknowns: Unknowns = field(default_factory=Unknowns)
 
 
@@ -74,6 +76,10 @@ def claims_affect_placement(state: State) -> bool:
     )
 
 
+def steering_problems(state: State) -> list[str]:
+    return [f"steering is off: {feature.why}" for feature in state.off if feature.part == STEERING]
+
+
 def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
     node = _observed(state, view)
     now = measure(view.snapshot, node.specs(), located=view.located)
@@ -89,6 +95,8 @@ def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
     _add_active(group, state)
     group.ignores_sockets |= _ignores_sockets(group.kind, state, view)
     group.flat_bus |= state.flat_bus
+    if steering_problems(state):
+        group.unsteered.append(name)
     group.unknowns.add(name, state=state, view=view)
 
 
@@ -134,11 +142,10 @@ def _add_active(group: Group, state: State) -> None:
     kind = group.kind
     served = [name for name in kind.resources if name in state.served]
     strategies = {state.strategies.get(name, state.strategy) for name in served} or {state.strategy}
-    off = {feature.part for feature in state.off}
     if state.nri:
         enforcement = Enforcement.NRI
     elif kind.goal_enforcement is Enforcement.GATE:
-        if not (state.gated and state.served) or "steering" in off:
+        if not (state.gated and state.served):
             return
         enforcement = Enforcement.GATE
         strategies.discard(Strategy.NONE)

@@ -25,6 +25,9 @@ POLICY_UNKNOWN = (
     "The Topology Manager policy is unknown, and the right values depend on it. To find out why, run:\n"
     "  kubectl numaplace doctor {node}"
 )
+UNSTEERED = (
+    "Steering is off for some or all pods on {nodes}. For the remedy, run:\n  kubectl numaplace doctor {node}"
+)
 CLAIMED_GPUS = (
     "The scheduler chooses the GPUs of a DRA driver, so the goal only chooses their node. Pods with a claim "
     "template need the affinity of kubectl numaplace affinity: docs/dra.md."
@@ -84,18 +87,18 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         first, *others = gain_lines(assessed, advice)
         yield f'use "{setting_title(advice)}". {first}'
         yield from others
+    elif group.unsteered:
+        yield "the goal does not reach all pods."
     elif group.unknowns:
         yield "the placement is partly unknown."
     elif kind.foreign and not kind.aligns:
         yield "numaplace chooses only some of the devices."
     else:
         yield "change nothing."
-    for setting, nodes in group.active.items():
-        where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
-        but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved and not where else ""
-        yield f'"{setting_title(setting)}" is already active{where}{but}.'
-        if assessed.is_active(setting):
-            yield from active_gain_lines(assessed, setting)
+    if group.unsteered:
+        yield UNSTEERED.format(nodes=listed(group.unsteered), node=group.unsteered[0])
+    else:
+        yield from _active_settings(assessed)
     if not settled:
         switches = not group.unserved and any(
             one.enforcement is advice.enforcement and nodes == len(group.names)
@@ -110,6 +113,16 @@ def _advice(assessed: Assessed) -> Iterator[str]:
             yield with_installed_paths(SPLIT_ALONE)
     if kind.claimed_gpus:
         yield with_installed_paths(CLAIMED_GPUS)
+
+
+def _active_settings(assessed: Assessed) -> Iterator[str]:
+    group = assessed.group
+    for setting, nodes in group.active.items():
+        where = "" if nodes == len(group.names) else f" on {nodes} of {len(group.names)} nodes"
+        but = f", except for {', '.join(sorted(group.unserved))}" if group.unserved and not where else ""
+        yield f'"{setting_title(setting)}" is already active{where}{but}.'
+        if assessed.is_active(setting):
+            yield from active_gain_lines(assessed, setting)
 
 
 def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:

@@ -10,12 +10,16 @@ from numaplace.adapters.kubelet.config.model import KnownKubelet
 from numaplace.adapters.kubelet.plugin.devicelist import DeviceList
 from numaplace.api import steering as api
 from numaplace.config.schema import SteeringMode
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.device import Device, natural_key
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import ResourceName
+from numaplace.core.state.separated import separated_pods
+from numaplace.core.state.view import NodeView
 from numaplace.core.steering.decision import RequestForecast
 from numaplace.core.steering.published_topology import HiddenNodes
 from numaplace.core.steering.text import forecast_text, refusal_clause
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.status import SteeringStatus
 
 
@@ -24,13 +28,14 @@ class SteeringView:
     """The inputs of the response. Immutable, so that a thread can render it.
 
     ``hidden`` has the devices whose topology is withheld from the kubelet now. Without a ``status``,
-    the ``gate`` still denies pods.
+    the ``gate`` still denies pods. ``node`` is ``None`` before the kubelet's first List.
     """
 
     mode: SteeringMode
     status: SteeringStatus | None = None
     hidden: Mapping[ResourceName, HiddenNodes] = field(default_factory=dict)
     gate: api.GateUse | None = None
+    node: NodeView | None = None
 
 
 def hidden_nodes(devices: Iterable[Device], published: Iterable[Device]) -> HiddenNodes:
@@ -59,7 +64,7 @@ def steering_view(
 def steering_response(view: SteeringView) -> api.Steering:
     status = view.status
     if status is None:
-        return api.Steering(view.mode.value, gate=view.gate)
+        return api.Steering(view.mode.value, gate=view.gate, separated_pods=_separated(view.node))
     decision, seconds_left = status.decision, status.held_off_seconds
     return api.Steering(
         mode=view.mode.value,
@@ -80,7 +85,15 @@ def steering_response(view: SteeringView) -> api.Steering:
         requests=tuple(map(_outcomes, decision.requests)),
         breaker=api.Breaker(seconds_left is not None, seconds_left and round(seconds_left, 1), status.trips),
         gate=view.gate,
+        separated_pods=_separated(view.node),
     )
+
+
+def _separated(node: NodeView | None) -> tuple[str, ...]:
+    policy = None if node is None else node.policy
+    if node is None or policy is None or policy.name is PolicyName.NONE or policy.scope is Scope.POD:
+        return ()
+    return tuple(sorted(map("/".join, separated_pods(node.snapshot))))
 
 
 def _kubelet(known: KnownKubelet) -> api.Kubelet:

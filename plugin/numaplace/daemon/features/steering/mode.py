@@ -30,6 +30,10 @@ class Controller(Protocol):
     suspension: Suspension
     publisher: Publisher
 
+    @property
+    def acts(self) -> bool:
+        """Whether topology may be withheld at all."""
+
     def publish_true_topology(self, decided: Decided) -> None:
         """Withhold nothing, and call the mode's ``interrupt``."""
 

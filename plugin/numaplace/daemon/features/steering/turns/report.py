@@ -6,19 +6,21 @@ from collections import Counter
 from collections.abc import Iterator
 
 from numaplace.adapters.apiserver.events import Note
-from numaplace.api.steering import GateUse
+from numaplace.api.steering import GateUse, UnsteeredPods
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import MARKER, PodKey
+from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import ContainerKind, Pod, PodUid
 from numaplace.core.placement.text import numa_text
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
 from numaplace.core.steering.queue.value import Entry
-from numaplace.core.steering.text import steered_text, turn_clause
+from numaplace.core.steering.remedies import with_remedy
+from numaplace.core.steering.text import steered_text
 from numaplace.core.steering.turn import Step, Turn
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
+from numaplace.daemon.features.steering.turns.unsteered import Unsteered
 from numaplace.metrics.labels import TurnEnd, TurnOutcome
 from numaplace.util.pacing import TokenBuckets
 from numaplace.util.recent import Recent
@@ -38,21 +40,21 @@ class TurnReport:
 
     def __init__(self, context: SteeringContext) -> None:
         self.grants = SteeredGrants()
+        self.unsteered = Unsteered(context)
         self._context = context
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
         # By UID: the time of the last rejection, and from the second on the pod's name.
         self._rejected = Recent[PodUid, tuple[float, str]]()
-        self._unmarked = Recent[PodKey, PodUid]()
         self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
-    def use(self, *, contradiction: str) -> GateUse:
+    def use(self, *, contradiction: str, unsteered: tuple[UnsteeredPods, ...]) -> GateUse:
         pods, forbidden = self._context.specs.pods, self._requests[TurnOutcome.FORBIDDEN]
         marked = (key for key, pod in pods.items() if _has_marked_init_container(pod))
         since = self._context.clock() - DENIED_SECONDS
         denied = tuple(sorted(name for at, name in self._rejected.values() if name and at > since))
-        unmarked = (key for key, uid in self._unmarked.items() if key in pods and pods[key].uid == uid)
+        unmarked = (pod for one in unsteered if one.reason == Reason.NOTHING_STEERABLE for pod in one.pods)
         return GateUse(
             self._requests.total() - forbidden,
             forbidden,
@@ -60,8 +62,9 @@ class TurnReport:
             self._overdue,
             marked_init_containers=tuple(sorted(map("/".join, marked))),
             denied_pods=denied,
-            unmarked=tuple(sorted(map("/".join, unmarked))),
+            unmarked=tuple(unmarked),
             contradiction=contradiction,
+            unsteered=unsteered,
         )
 
     def count(self, outcome: TurnOutcome, reason: str = "") -> None:
@@ -102,6 +105,7 @@ class TurnReport:
             return
         pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
         refusal = entry.interrupted or turn.refusal
+        self.unsteered.admitted(pod, refusal, snapshot)
         if refusal is None or refusal.reason is Reason.NOTHING_TO_GAIN:
             for step in turn.steps:
                 planned = step.decision.requests[0].steered.mask or 0
@@ -110,14 +114,13 @@ class TurnReport:
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)
         elif refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask:
-            self._unmarked.put(pod.key, pod.uid)
             text = (
                 f"The pod does not follow the strategy, which prefers {numa_text(refusal.mask)}. "
                 f"Add {MARKER}: 1 to the limits of its containers"
             )
             self._not_steered(pod, refusal, text)
         elif refusal.reason not in NOTHING_TO_DO:
-            self._not_steered(pod, refusal, f"The pod may not follow the strategy: {turn_clause(refusal)}")
+            self._not_steered(pod, refusal, f"The pod may not follow the strategy: {with_remedy(refusal)}")
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
         if not self._reminders.take(pod.namespace, self._context.clock()):

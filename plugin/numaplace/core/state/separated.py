@@ -1,0 +1,50 @@
+"""Finds the pods whose containers the scope ``container`` has put on different NUMA nodes.
+
+KEP-6007 defines this behaviour: the first container changes its NUMA node's score, so ``least-allocated``
+sends the second one elsewhere. Containers that share hugepages or memory then work across NUMA nodes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from itertools import combinations
+
+from numaplace.core.model.names import MEMORY, PodKey, ResourceName
+from numaplace.core.model.podresources import PodUse
+from numaplace.core.state.snapshot import Snapshot
+
+
+def are_separated(masks: Iterable[int]) -> bool:
+    """Return whether two containers share no NUMA node. A container with the mask 0 is on none."""
+    return any(not one & other for one, other in combinations(set(masks) - {0}, 2))
+
+
+def separated_pods(snapshot: Snapshot) -> Iterator[PodKey]:
+    """Yield the separated pods that the scope ``pod`` could keep together, because one NUMA node holds them.
+
+    A container that has only memory, such as a small sidecar, does not count: it runs on the shared CPUs of
+    all NUMA nodes.
+    """
+    for pod in snapshot.pods:
+        if len(pod.containers) < 2:
+            continue
+        masks = (
+            snapshot.container_mask(container)
+            for container in pod.containers
+            if any(mask and resource != MEMORY for resource, mask, _ in snapshot.held(container))
+        )
+        if are_separated(masks) and _fits_an_empty_numa_node(pod, snapshot):
+            yield pod.key
+
+
+def _fits_an_empty_numa_node(pod: PodUse, snapshot: Snapshot) -> bool:
+    amounts: Counter[ResourceName] = Counter()
+    for container in pod.containers:
+        for resource, mask, amount in snapshot.held(container):
+            if mask:
+                amounts[resource] += amount
+    return any(
+        all(snapshot.usage(resource, 1 << numa).allocatable >= amount for resource, amount in amounts.items())
+        for numa in snapshot.topology.nodes
+    )

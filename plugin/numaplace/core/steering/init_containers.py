@@ -1,0 +1,38 @@
+"""Finds an init container that decides the NUMA node of its pod, and that steering cannot reach.
+
+Under the scope ``container``, the Topology Manager places each init container by itself. A later container
+must then be where it can reuse that container's exclusive CPUs and devices (``generateCPUTopologyHints``,
+``generateDeviceTopologyHints``). Ordinary init containers get no marker, so the kubelet puts them on the
+lowest NUMA node with room, and the later container follows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from numaplace.core.managers.admission import Scope
+from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.managers.cpu.static import StaticCpuPolicy
+from numaplace.core.model.names import CPU, ResourceName
+from numaplace.core.model.pod import Container, ContainerKind, Pod
+from numaplace.core.prediction.model import KubeletModel
+
+
+def deciding_init_container(
+    node: KubeletModel, pod: Pod, *, devices: Collection[ResourceName]
+) -> Container | None:
+    """Return the first such container. ``devices`` are the device resources that have NUMA nodes."""
+    if node.scope is Scope.POD:
+        return None
+    reusable = {*devices, CPU} if isinstance(node.cpu, StaticCpuPolicy) else set(devices)
+    containers = pod.in_order
+    for position, container in enumerate(containers):
+        if container.kind is not ContainerKind.INIT:
+            continue
+        requested = amounts_of(pod, container).keys()
+        if not requested.isdisjoint(node.steerable):
+            continue
+        later = (one for one in containers[position + 1 :] if one.kind is not ContainerKind.INIT)
+        if any(requested & reusable & amounts_of(pod, one).keys() for one in later):
+            return container
+    return None

@@ -1,0 +1,123 @@
+"""Says for each reason of not steering whether an operator has to act, and how.
+
+``doctor`` warns of exactly the reasons that have a remedy here, and ``nodes`` and ``assess`` report the same
+ones. A reason can hold for the whole node, or for the pod of one turn, and some have a remedy for each.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from numaplace.core.model.names import MARKER
+from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.text import turn_clause
+from numaplace.core.steering.turn import MAX_CONTAINERS
+
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """Both fields are imperative clauses, or empty if nothing has to be done.
+
+    ``for_node`` is reported for as long as the reason holds for the node. ``for_pod`` is reported for as long
+    as a pod runs that was not steered for this reason, because its replacement would not be steered either.
+    """
+
+    for_node: str = ""
+    for_pod: str = ""
+
+
+NO_ACTION = Remedy()
+
+_DECLARE = (
+    "name the requests of this node's pods in steering.requests, memory beside the CPUs included; see "
+    "docs/older-clusters.md"
+)
+_OWN_CHOOSER = (
+    "if the strategy matters more than the load of the cards, set the resource's relay.chooser to numaplace"
+)
+
+REMEDIES: Mapping[Reason, Remedy] = {
+    # Steering is not needed, or it is working.
+    Reason.POLICY_NONE: NO_ACTION,
+    Reason.NO_STRATEGY: NO_ACTION,
+    Reason.NO_RESOURCE: NO_ACTION,
+    Reason.KUBELET_STRATEGY: NO_ACTION,
+    Reason.ONE_NODE: NO_ACTION,
+    Reason.NOTHING_TO_GAIN: NO_ACTION,
+    Reason.GATE: NO_ACTION,
+    # The present allocations leave no safe way to the preferred NUMA node.
+    Reason.CONFLICT: NO_ACTION,
+    Reason.UNSAFE: NO_ACTION,
+    Reason.HEADROOM: NO_ACTION,
+    # These end by themselves. doctor has its own warnings for turns that keep failing.
+    Reason.UNDER_ADMISSION: NO_ACTION,
+    Reason.KUBELET_STARTED: NO_ACTION,
+    Reason.OUT_OF_TIME: NO_ACTION,
+    Reason.UNANNOUNCED: NO_ACTION,
+    Reason.OFF_PLAN: NO_ACTION,
+    Reason.UNUSED_TURNS: NO_ACTION,
+    # Steering is off on the node.
+    Reason.OFF: Remedy(for_node="set steering.mode: auto"),
+    Reason.POLICY_UNKNOWN: Remedy(
+        for_node="allow the daemon get on nodes/configz and connections to the kubelet's port (kubelet 1.33 "
+        "or newer); or set kubelet.configFile to the file that the kubelet runs with, and in a container "
+        "also mount it"
+    ),
+    Reason.KUBELET_UNTESTED: Remedy(
+        for_node="use a numaplace release that was tested with this kubelet; or allow steering on it: add "
+        "its minor version, in quotes, to steering.kubeletVersions, on one node first"
+    ),
+    Reason.STATE_UNKNOWN: Remedy(
+        for_node="see the checks pod-resources and kubelet-config; if it persists, the daemon's log says "
+        "when it began"
+    ),
+    Reason.CONTRADICTED: Remedy(
+        for_node="compare the kubelet's flags and drop-in files with the configuration that numaplace reads"
+    ),
+    Reason.HELD_OFF: Remedy(for_node="kubectl describe that pod"),
+    Reason.FAILED: Remedy(
+        for_node="see the steering error in the daemon's log, and report it if it looks like a bug"
+    ),
+    # Without the gate, steering depends on the known requests.
+    Reason.REQUESTS_UNKNOWN: Remedy(for_node=_DECLARE),
+    Reason.OTHERS_MAY_COME: Remedy(for_node=_DECLARE),
+    Reason.MIXED_STRATEGIES: Remedy(
+        for_node="give the resources that pods request together the same strategy"
+    ),
+    Reason.SEVERAL_SIZES: Remedy(
+        for_node="name in steering.requests only requests that occur; or set steering.mode: always, if "
+        "spreading or packing matters more than room for large requests"
+    ),
+    # These hold for the node without the gate, and for one pod with it.
+    Reason.NOTHING_STEERABLE: Remedy(
+        for_node="add to steering.requests the requests of this node's pods for numaplace's resources",
+        for_pod=f"add {MARKER}: 1 to the containers' limits, or with the chart's gate.injectMarker label the "
+        "namespace numaplace.io/inject-marker=true",
+    ),
+    Reason.SHARED_CARDS: Remedy(for_node=_OWN_CHOOSER, for_pod=_OWN_CHOOSER),
+    Reason.TOO_MANY: Remedy(
+        for_node="name fewer requests in steering.requests",
+        for_pod=f"use at most {MAX_CONTAINERS} containers in a pod, including init containers",
+    ),
+    # These hold for one pod.
+    Reason.INIT_CONTAINER: Remedy(
+        for_pod=f"give the init container a fraction of a CPU and no device; or {POD_SCOPE_ADVICE}"
+    ),
+    Reason.UNSEEN: Remedy(
+        for_pod="give the init containers on this node a fraction of a CPU, no device and little memory"
+    ),
+    Reason.TOO_MANY_HINTS: Remedy(for_pod="upgrade the kubelet to 1.36 or newer"),
+}
+
+
+def remedy_of(code: str) -> Remedy:
+    """Return the remedy for a code in a daemon's response. A later release may have further codes."""
+    return next((remedy for reason, remedy in REMEDIES.items() if reason == code), NO_ACTION)
+
+
+def with_remedy(refusal: Refusal) -> str:
+    """Return why a pod was not steered in its turn, followed by the remedy if there is one."""
+    clause, remedy = turn_clause(refusal), REMEDIES[refusal.reason].for_pod
+    return f"{clause}. To avoid that, {remedy}" if remedy else clause

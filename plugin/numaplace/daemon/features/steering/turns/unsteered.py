@@ -1,0 +1,77 @@
+"""Remembers the running pods that were not steered for a reason that an operator has to remove."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from numaplace.api.steering import UnsteeredPods
+from numaplace.core.model.mask import union_of
+from numaplace.core.model.names import PodKey
+from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.init_containers import deciding_init_container
+from numaplace.core.steering.remedies import REMEDIES
+from numaplace.core.steering.text import turn_clause
+from numaplace.core.steering.turn import grants_of
+from numaplace.daemon.features.steering.context import SteeringContext
+from numaplace.util.recent import Recent
+
+
+class Unsteered:
+    """The results of turns are lost at a restart. Only a deciding init container shows in the pod's spec."""
+
+    def __init__(self, context: SteeringContext) -> None:
+        self._context = context
+        # The value has no refusal if the pod has followed the strategy.
+        self._results = Recent[PodKey, tuple[PodUid, Refusal | None]]()
+
+    def admitted(self, pod: Pod, refusal: Refusal | None, snapshot: Snapshot) -> None:
+        """Note the result of a pod's turn. ``snapshot`` lists the pod."""
+        if refusal is None or _follows_strategy(pod, refusal, snapshot):
+            self._results.put(pod.key, (pod.uid, None))
+        elif REMEDIES[refusal.reason].for_pod:
+            self._results.put(pod.key, (pod.uid, refusal))
+
+    def running(self, model: KubeletModel, *, is_in_turn: Callable[[Pod], bool]) -> tuple[UnsteeredPods, ...]:
+        """Return the pods by their reason."""
+        groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+        for pod, refusal in self._refusals(model):
+            if not is_in_turn(pod):
+                # Without its NUMA nodes, the text is the same for all replicas.
+                text = turn_clause(replace(refusal, mask=0))
+                groups[refusal.reason.value, text].append("/".join(pod.key))
+        return tuple(UnsteeredPods(*key, tuple(sorted(names))) for key, names in sorted(groups.items()))
+
+    def _refusals(self, model: KubeletModel) -> Iterator[tuple[Pod, Refusal]]:
+        snapshot, specs = self._context.snapshot, self._context.specs.pods
+        if snapshot is None:
+            return
+        devices = [
+            name for name in snapshot.device_states if snapshot.usage(name, model.topology.mask).allocatable
+        ]
+        for listed in snapshot.pods:
+            if (pod := specs.get(listed.key)) is None:
+                continue
+            uid, refusal = self._results.get(pod.key, (None, None))
+            if uid == pod.uid:
+                if refusal is not None:
+                    yield pod, refusal
+            elif (init := deciding_init_container(model, pod, devices=devices)) and grants_of(
+                pod.in_order, model
+            ):
+                yield pod, Refusal(Reason.INIT_CONTAINER, what=init.name)
+
+
+def _follows_strategy(pod: Pod, refusal: Refusal, snapshot: Snapshot) -> bool:
+    """Return whether the pod is known to be on the NUMA nodes that the strategy prefers."""
+    if refusal.reason is Reason.NOTHING_TO_GAIN:
+        return True
+    if refusal.reason is Reason.NOTHING_STEERABLE:
+        return not refusal.mask
+    containers = (one for listed in snapshot.pods if listed.key == pod.key for one in listed.containers)
+    mask = union_of(map(snapshot.container_mask, containers))
+    return refusal.reason is Reason.UNSEEN and mask == refusal.mask

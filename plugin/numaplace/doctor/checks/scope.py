@@ -1,0 +1,29 @@
+"""Whether the scope ``container`` has put the containers of running pods on different NUMA nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from numaplace.core.model.names import Strategy
+from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.model.text import counted, listed
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.doctor.facts import Facts
+from numaplace.doctor.findings import Finding
+
+
+def separated_pods(facts: Facts) -> Iterator[Finding]:
+    steering = facts.daemon.steering if facts.daemon else None
+    if steering is None or not steering.separated_pods or facts.config.strategies <= {Strategy.NONE}:
+        return
+    # Without an aligning kubelet, the scope is that of numaplace's own placement through NRI.
+    by_kubelet = facts.policy not in ("", PolicyName.NONE)
+    pods = counted(len(steering.separated_pods), "running pod")
+    yield Finding.warning(
+        "pods-separated",
+        f"the scope container has put the containers of {pods} on different NUMA nodes",
+        listed(steering.separated_pods, most=5),
+        "if they share memory or hugepages, "
+        + (POD_SCOPE_ADVICE if by_kubelet else "set placement.scope: pod, and recreate the pods"),
+        sets_kubelet=by_kubelet,
+    )
