@@ -101,7 +101,11 @@ class CpuOptionsReader:
         """Return the options as the kubelet's configuration has them; raises ``Refused``."""
         if not isinstance(node, Section):
             raise refuse_kind(node, key=key, allowed=self.allowed)
-        options = {name: one.text for name, one in node.entries.items() if isinstance(one, Scalar)}
+        options = {}
+        for name, value in node.entries.items():
+            if not isinstance(value, Scalar):
+                raise refuse_kind(value, key=f"{key}.{name}", allowed="true or false")
+            options[name] = value.text
         try:
             parse_cpu_options(options, alpha=True, beta=True)
         except OptionError as error:

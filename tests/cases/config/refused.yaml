@@ -373,6 +373,11 @@
     - 'FILE:3: nri.reservedCPUs: invalid value "3-1": must be CPUs such as "0-1,8", or empty'
     - 'FILE:4: nri.sharedMin: invalid value "65": must be a whole number from 0 to 64'
     - "FILE:5: nri.policyOptions: unknown CPU Manager policy option 'full-pcpus' (known: align-by-socket, distribute-cpus-across-cores, distribute-cpus-across-numa, full-pcpus-only, prefer-align-cpus-by-uncorecache, strict-cpu-reservation)"
+- id: an nri option with a list as its value
+  text: |
+    nri: {policyOptions: {full-pcpus-only: [true]}}
+  problems:
+    - "FILE:1: nri.policyOptions.full-pcpus-only: expected true or false, got a list"
 - id: nri options that exclude each other
   text: |
     nri: {policyOptions: {full-pcpus-only: true, distribute-cpus-across-cores: true}}
