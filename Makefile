@@ -82,18 +82,19 @@ e2e: $(STAMP)
 	e2e/run.sh -n $(NODES_AT_ONCE) --dist loadfile --no-loadscope-reorder
 	$(MAKE) --no-print-directory e2e-short
 
-# The short forms of four cluster suites, as arguments of e2e/cluster/run.sh.
+# Five cluster suites, or their short forms, as arguments of e2e/cluster/run.sh.
 SHORT_gate  := test_gate_twin.py test_fit_labels.py test_gate.py
 SHORT_chaos := test_chaos.py
 SHORT_twin  := test_twin.py -k generated
 SHORT_cause := test_cause.py -k each_rejection
+SHORT_shell := test_workstation.py
 
 # All programs are built first: two suites must not build the same one, and a build would starve a running suite.
 # The gate's suite runs alone, because its bursts need every core.
 CLUSTERS_AT_ONCE ?= 2
 e2e-short: $(STAMP)
-	e2e/cluster/run.sh --prepare $(filter %.py,$(SHORT_gate) $(SHORT_chaos) $(SHORT_twin) $(SHORT_cause))
-	$(MAKE) --no-print-directory --keep-going --jobs $(CLUSTERS_AT_ONCE) --output-sync $(addprefix e2e-short-,chaos twin cause)
+	e2e/cluster/run.sh --prepare $(filter %.py,$(SHORT_gate) $(SHORT_chaos) $(SHORT_twin) $(SHORT_cause) $(SHORT_shell))
+	$(MAKE) --no-print-directory --keep-going --jobs $(CLUSTERS_AT_ONCE) --output-sync $(addprefix e2e-short-,chaos twin cause shell)
 	$(MAKE) --no-print-directory e2e-short-gate
 
 e2e-short-%: $(STAMP)

@@ -23,6 +23,8 @@ mount_cgroups "$scratch/cgroup"
 share_out "$scratch/cgroup"
 mount -t tmpfs -o mode=755 tmpfs /run
 mount --bind /dev /dev
+# That hides the mounts below /dev, and some tests need terminals.
+mount -t devpts -o ptmxmode=666 devpts /dev/pts
 for point in / /dev /home /root /tmp /usr /var /opt; do
     if mountpoint --quiet "$point"; then mount -o remount,bind,ro "$point"; fi
 done

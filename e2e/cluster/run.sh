@@ -53,6 +53,7 @@ declare -A needs=(
     [test_resets.py]=$gated
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
+    [test_workstation.py]=controlplane
 )
 # Command and Debian package.
 needed="runc runc

@@ -111,9 +111,6 @@ async def _exec(request):
     if request.query.get("stdin") == "true":
         while not (await socket.receive_bytes()).startswith(_CLOSE):
             pass
-    else:
-        # kubectl drops output that arrives before it has set up its streams. Its first ping comes later.
-        await asyncio.sleep(0.2)
     await socket.send_bytes(_STDOUT + f"output of {request.query.getall('command')[1]}\n".encode())
     await socket.send_bytes(_STATUS + json.dumps({"status": "Success"}).encode())
     await socket.close()

@@ -59,7 +59,8 @@ class Workstation:
         self._home = home
         self._server = server
         programs = [built("kubectl").parent, REPOSITORY / "kubectl-plugin", Path(sys.executable).parent]
-        self.env = {"HOME": str(home), "PATH": os.pathsep.join([*map(str, programs), os.environ["PATH"]])}
+        path = os.pathsep.join([*map(str, programs), os.environ["PATH"]])
+        self.env = {"HOME": str(home), "TMPDIR": str(home), "PATH": path}
         (home / ".kube").mkdir()
         self._write_kubeconfig({"token": "test"})
 
