@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import heapq
 import math
-from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 
@@ -41,9 +41,8 @@ BACKOFF_SECONDS = (1, 2, 4, 8, 10)
 class Setup:
     """A cluster of the world's nodes.
 
-    With ``labels``, the nodes have fit labels, and the pods have the affinity of ``choice``. With
-    ``distinct_nodes``, the pods of a service never share a node. Until ``wait_hours`` after a pod's arrival,
-    the gate denies a binding that would split the pod.
+    With ``labels``, the nodes have fit labels, and the pods have the affinity of ``choice``. Until
+    ``wait_hours`` after a pod's arrival, the gate denies a binding that would split the pod.
     """
 
     world: World
@@ -52,7 +51,6 @@ class Setup:
     arm: Arm
     labels: bool = False
     choice: Choice = Choice.PACK
-    distinct_nodes: bool = False
     wait_hours: float = 0.0
 
 
@@ -94,7 +92,7 @@ class SimulatedCluster:
         self._first_denial: dict[int, float] = {}
         self._last_denial: dict[int, float] = {}
         self._running: dict[int, tuple[int, Held]] = {}
-        self._nodes_of_service: dict[int | None, set[int]] = defaultdict(set)
+        self._cordoned: set[int] = set()
         self._labels: list[Labels] = [frozenset()] * len(nodes)
         self._written_at = [-math.inf] * len(nodes)
         self.fates = Fates()
@@ -128,11 +126,7 @@ class SimulatedCluster:
             self._start(pod, node)
 
     def _choose(self, pod: int, shape: Shape) -> int | None:
-        return self._scheduler.choose(shape, self._choice, excluded=self._excluded(pod), siblings={})
-
-    def _excluded(self, pod: int) -> Collection[int]:
-        """Return the nodes that the pod may not use, although they may have room."""
-        return self._nodes_of_service.get(self._trace[pod].service, ())
+        return self._scheduler.choose(shape, self._choice, excluded=self._cordoned, siblings={})
 
     def _end_time(self, job: Job) -> float:
         return self._now + job.leaves - job.arrives
@@ -172,8 +166,6 @@ class SimulatedCluster:
         held = self._nodes[node].admit(pod, job.amounts)
         self._last_denial.pop(pod, None)
         self._running[pod] = node, held
-        if self._setup.distinct_nodes and job.service is not None:
-            self._nodes_of_service[job.service].add(node)
         self._changed(node)
         if self._can_split(job) and len(nodes_of(held, self._device)) > 1:
             self.fates.split.add(pod)
@@ -183,15 +175,15 @@ class SimulatedCluster:
     def _end(self, pod: int) -> None:
         node, held = self._running.pop(pod)
         self._nodes[node].delete(pod, held)
-        if taken := self._nodes_of_service.get(self._trace[pod].service):
-            taken.remove(node)
         self._changed(node)
         if self._unschedulable:
             self._retry(node)
 
     def _retry(self, node: int) -> None:
         """Try the unschedulable pods that fit this node's sums, oldest first. No other node has new room."""
-        books, queues, excluded = self._nodes[node].books, self._unschedulable, []
+        if node in self._cordoned:
+            return
+        books, queues = self._nodes[node].books, self._unschedulable
         while fitting := [
             (queue[0], shape) for shape, queue in queues.items() if books.room_in_total(dict(shape))
         ]:
@@ -199,12 +191,7 @@ class SimulatedCluster:
             heapq.heappop(queues[shape])
             if not queues[shape]:
                 del queues[shape]
-            if node in self._excluded(pod):
-                excluded.append((pod, shape))
-            else:
-                self._schedule(pod)
-        for pod, shape in excluded:
-            heapq.heappush(queues.setdefault(shape, []), pod)
+            self._schedule(pod)
 
     def _changed(self, node: int) -> None:
         """Show the scheduler the new sums at once, and the new labels after the daemon's next write."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import random
-from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from study.trace_file import RecordedJob
@@ -17,7 +16,6 @@ WEEKS = 4
 GPUS_OF_A_NODE = 8
 BURST_GAP_SECONDS = 1.0
 """The labels' lag: a job that follows another within this time can meet stale labels."""
-MAX_REPLICAS = 3
 
 Burst = Sequence[RecordedJob]
 
@@ -53,7 +51,7 @@ def steady_load(bursts: Sequence[Burst], *, nodes: int, load: float, seed: int) 
     while left > 0:
         burst = chance.choice(bursts)
         left -= _gpu_hours(burst)
-        pods += _pods(burst, begins=chance.uniform(0, WEEKS * WEEK_HOURS), first_number=len(pods))
+        pods += _pods(burst, begins=chance.uniform(0, WEEKS * WEEK_HOURS))
     return sorted(pods, key=lambda pod: pod.arrives)
 
 
@@ -65,22 +63,15 @@ def _offered_gpu_hours(nodes: int, load: float) -> float:
     return load * nodes * GPUS_OF_A_NODE * WEEKS * WEEK_HOURS
 
 
-def _pods(burst: Burst, *, begins: float, first_number: int) -> Iterator[Job]:
-    """Yield a pod for each whole node of a job, and one for the rest.
-
-    Traces record no services, so a burst's smaller pods of one size stand for the replicas of services.
-    """
-    seen, service_of_size = Counter[int](), {}
-    for number, job in enumerate(burst, first_number):
+def _pods(burst: Burst, *, begins: float) -> Iterator[Job]:
+    """Yield a pod for each whole node of a job, and one for the rest."""
+    for job in burst:
         arrives = begins + (_arrival(job) - _arrival(burst[0])) / 3600
         whole, rest = divmod(job.gpus, GPUS_OF_A_NODE)
         for _ in range(whole):
             yield Job(arrives, arrives + _hours(job), {GPU: GPUS_OF_A_NODE})
         if rest:
-            if seen[rest] % MAX_REPLICAS == 0:
-                service_of_size[rest] = number
-            seen[rest] += 1
-            yield Job(arrives, arrives + _hours(job), {GPU: rest}, service_of_size[rest])
+            yield Job(arrives, arrives + _hours(job), {GPU: rest})
 
 
 def _arrival(job: RecordedJob) -> float:

@@ -50,7 +50,6 @@ def setups(nodes: int) -> dict[str, Setup]:
         "Jobs that wait": replace(jobs, wait_hours=1.0),
         "Jobs that wait a day": replace(jobs, wait_hours=24.0),
         "Deployments": replace(jobs, choice=Choice.AVOID),
-        "Deployments, packed": replace(jobs, distinct_nodes=True),
         "No affinity": replace(jobs, labels=False),
         "No affinity, bin packing": replace(jobs, labels=False, scoring=Scoring.MOST_ALLOCATED),
     }

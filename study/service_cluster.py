@@ -47,7 +47,6 @@ class ServiceCluster(SimulatedCluster):
         nodes = [node_of(setup.world, setup.arm, f"{seed} {n}") for n in range(setup.nodes)]
         super().__init__(setup, trace, nodes=nodes, seed=seed)
         self._replicas_on: dict[int, Counter[int]] = defaultdict(Counter)
-        self._cordoned: set[int] = set()
         self.samples = Samples()
         for hour in range(int(END_HOURS)):
             if hour >= WEEK_HOURS:
@@ -72,9 +71,6 @@ class ServiceCluster(SimulatedCluster):
         return self._scheduler.choose(
             shape, choice, excluded=self._cordoned, siblings=self._replicas_on[service]
         )
-
-    def _excluded(self, pod: int) -> Collection[int]:
-        return self._cordoned
 
     def _end_time(self, job: Job) -> float:
         return super()._end_time(job) if job.service is None else job.leaves

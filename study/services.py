@@ -7,7 +7,6 @@ import os
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import replace
 from pathlib import Path
 from statistics import fmean
 
@@ -41,7 +40,7 @@ ROWS = {
 
 
 def mixed_load(bursts: Sequence[Burst], services: Sequence[Service], *, nodes: int, seed: int) -> list[Job]:
-    jobs = [replace(job, service=None) for job in steady_load(bursts, nodes=nodes, load=JOB_LOAD, seed=seed)]
+    jobs = steady_load(bursts, nodes=nodes, load=JOB_LOAD, seed=seed)
     replicas = service_load(services, nodes=nodes, load=SERVICE_LOAD, seed=seed)
     return sorted(jobs + replicas, key=lambda pod: pod.arrives)
 

@@ -78,18 +78,11 @@ def test_a_pod_beyond_the_gates_limit_does_not_wait():
     assert (len(fates.denied), fates.waits[len(trace) - 1]) == (MAX_WAITING_PODS, 0)
 
 
-@pytest.mark.parametrize(
-    ("options", "empty"), [({}, 3), ({"choice": Choice.AVOID}, 0), ({"distinct_nodes": True}, 2)]
-)
-def test_the_nodes_that_two_services_leave_empty(options, empty):
-    replicas = [Job(number / 100, 9.0, {GPU: 1}, service=number // 2) for number in range(4)]
-    waits = play_packed([*replicas, *[Job(1.0, 9.0, {GPU: 8})] * 4], 4, **options).waits
+@pytest.mark.parametrize(("choice", "empty"), [(Choice.PACK, 3), (Choice.AVOID, 0)])
+def test_the_nodes_that_four_small_pods_leave_empty(choice, empty):
+    small = [Job(number / 100, 9.0, {GPU: 1}) for number in range(4)]
+    waits = play_packed([*small, *[Job(1.0, 9.0, {GPU: 8})] * 4], 4, choice=choice).waits
     assert sum(waits[number] == 0 for number in range(4, 8)) == empty
-
-
-def test_a_replica_waits_for_a_node_without_its_sibling():
-    trace = [Job(0.0, 1.0, {GPU: 1}), *[Job(0.0, 5.0, {GPU: 1}, service=1)] * 2]
-    assert play_packed(trace, 1, distinct_nodes=True).waits == {0: 0, 1: 0, 2: 5}
 
 
 def test_a_remembering_node_places_and_labels_as_the_simulator_does():

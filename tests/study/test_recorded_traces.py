@@ -77,14 +77,13 @@ def test_the_drawn_pods_offer_the_load():
     assert gpu_hours / pods[-1].arrives == pytest.approx(8, rel=0.01)
 
 
-def test_a_burst_keeps_its_gaps_and_its_equal_pods_are_replicas():
+def test_a_burst_keeps_its_gaps():
     jobs = [RecordedJob(9999999, gpus, at) for gpus, at in [(1, 9), (20, 7), (2, 5), (2, 5), (2, 6), (2, 6)]]
     burst, alone = bursts_of(jobs)
     assert alone == jobs[:1]
     pods = steady_load([burst], nodes=1, load=0.1, seed=0)
     assert [pod.amounts[GPU] for pod in pods] == [2, 2, 2, 2, 8, 8, 4]
     assert [round(3600 * (pod.arrives - pods[0].arrives)) for pod in pods] == [0, 0, 1, 1, 2, 2, 2]
-    assert [pod.service for pod in pods] == [0, 0, 0, 3, None, None, 4]
     assert {round(pod.leaves - pod.arrives) for pod in pods} == {168}
 
 
