@@ -51,6 +51,19 @@ class Services:
     def wait_running(self, count: int) -> None:
         self.wait(lambda: self.cluster.phases() == Counter(Running=count), f"{count} pods to run")
 
+    def wait_rolled_out(self, app: str) -> None:
+        """Wait until a Deployment has only ready replicas of its current template."""
+
+        def is_rolled_out() -> bool:
+            found = self.cluster.api.get(f"{APPS}/deployments/{app}")
+            status = found["status"]
+            counts = {status.get("updatedReplicas"), status.get("readyReplicas"), self.hosts(app).total()}
+            is_current = status.get("observedGeneration") == found["metadata"]["generation"]
+            return is_current and counts == {found["spec"]["replicas"]}
+
+        self.wait(is_rolled_out, f"the rollout of {app}")
+        self.nodes.wait_for_labels()
+
     def starts(self, app: str, replicas: int) -> bool:
         """Wait until all replicas are admitted, or one is unschedulable."""
 

@@ -1,4 +1,4 @@
-"""The two ways to get whole nodes beside services, followed as printed on the real scheduler.
+"""The plans of ``fit`` for whole nodes beside services, followed as printed on the real scheduler.
 
 Nine nodes in three zones have 4 + 4 GPUs and real daemons. A fourth zone has only a node without GPUs.
 There are two GPU models, and the generated clusters have a tainted pool with a node of each.
@@ -9,13 +9,10 @@ from __future__ import annotations
 import json
 import math
 import random
-import re
-from collections import Counter
+import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-import yaml
 from cluster.api import Json
 from cluster.emulated_nodes import POOL, ZONE, Kind, emulated_nodes
 from cluster.fit_chart import policies
@@ -23,12 +20,10 @@ from cluster.gated import GatedCluster
 from cluster.services import APPS, BUDGETS, Services, template
 from harness.hardware import NVIDIA
 from harness.pods import unique
+from numaplace.core.scheduling.choice import CHOICE_LABEL
 from numaplace.core.topology_manager.options import PolicyName
 
-MANUAL = Path(__file__).parents[2] / "docs/scheduler.md"
 NODES, PLANS = 9, 20
-USED_NODES = ("e0", "e1", "e2")
-FREE_GPUS_ON_USED_NODES = 7 * len(USED_NODES)
 HOST = "kubernetes.io/hostname"
 TAINT = {"key": "example.com/reserved", "effect": "NoSchedule"}
 MODEL = "nvidia.com/gpu.product"
@@ -54,74 +49,23 @@ def services(gated: GatedCluster) -> Iterator[Services]:
         yield Services(gated, nodes)
 
 
-def packed(pod: Json, replicas: int, *, zones: bool) -> Json:
-    """Add the manual's label and constraint."""
-    block = re.findall(r"## Services.*?```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)[0]
-    recipe = yaml.safe_load(block.replace("chat", pod["metadata"]["labels"]["app"]))
-    constraints = recipe["spec"]["topologySpreadConstraints"]
-    constraints[0]["maxSkew"] = math.ceil(replicas / 2)
-    if zones:
-        constraints.append(constraints[0] | {"topologyKey": ZONE})
-    return {part: pod[part] | recipe[part] for part in pod}
+def test_a_service_is_updated_and_grows_beside_the_freed_nodes(services: Services) -> None:
+    """``assess`` points to ``fit``, which frees two nodes. Then the service takes every other GPU."""
+    app = unique("chat")
+    services.deploy(template(app, 1, nodeSelector=POOL), 2 * NODES)
+    services.wait_rolled_out(app)
+    assert json.loads(_plugin(services, "assess", "--sample=1").stdout)["replicaNodes"] == sorted(MODELS)
+    for _ in range(2):
+        assert _follow_plan(services, template("large", 8, nodeSelector=POOL))
+    _update(services, app)
+    assert len(services.hosts(app)) == NODES - 2
+    services.cluster.api.patch(f"{APPS}/deployments/{app}", {"spec": {"replicas": 8 * (NODES - 2)}})
+    services.wait_rolled_out(app)
 
 
-@pytest.mark.parametrize("replicas", [2, 10, 40])
-def test_a_packed_service_through_an_update_and_scaling(services: Services, replicas: int) -> None:
-    twin = _life_of_a_service(services, template(unique("twin"), 1, nodeSelector=POOL), replicas)
-    zone_of = {node["metadata"]["name"]: node["metadata"]["labels"][ZONE] for node in services.nodes.nodes()}
-    print(f"\n{replicas} replicas, twin: empty nodes {_empty_nodes(twin)}")
-    for zones in (False, True):
-        pod = packed(template(unique("chat"), 1, nodeSelector=POOL), replicas, zones=zones)
-        stages = _life_of_a_service(services, pod, replicas)
-        print(f"{replicas} replicas, zones {zones}: empty nodes {_empty_nodes(stages)}")
-        for stage, hosts in stages.items():
-            domains = Counter(zone_of[host] for host in hosts.elements()) if zones else hosts
-            assert max(domains.values()) <= replicas // 2, (stage, hosts)
-            # A larger burst reaches the empty nodes before their labels change, and spreads over them.
-            if replicas <= FREE_GPUS_ON_USED_NODES:
-                assert _empty_nodes(stages)[stage] > _empty_nodes(twin)[stage], (stage, hosts)
-
-
-def _life_of_a_service(services: Services, pod: Json, replicas: int) -> dict[str, Counter[str]]:
-    """Return the replicas by node after each stage. Other pods use one node of each zone."""
-    api, app, stages = services.cluster.api, pod["metadata"]["labels"]["app"], {}
-    path = f"{APPS}/deployments/{app}"
-    _start_jobs(services)
-    services.deploy(pod, replicas)
-    stages["created"] = _rolled_out(services, app, replicas)
-    api.patch(path, {"spec": {"template": {"metadata": {"annotations": {"revision": "2"}}}}})
-    stages["updated"] = _rolled_out(services, app, replicas)
-    for stage, count in (("scaled up", replicas * 3 // 2), ("scaled down", replicas)):
-        api.patch(path, {"spec": {"replicas": count}})
-        stages[stage] = _rolled_out(services, app, count)
-    services.clear()
-    return stages
-
-
-def _start_jobs(services: Services) -> None:
-    for node in USED_NODES:
-        services.create(unique("train"), template("train", 1, nodeName=node))
-    services.wait_running(len(USED_NODES))
-    services.nodes.wait_for_labels()
-
-
-def _rolled_out(services: Services, app: str, replicas: int) -> Counter[str]:
-    """Wait for the Deployment, and return its replicas by node."""
-
-    def is_rolled_out() -> bool:
-        found = services.cluster.api.get(f"{APPS}/deployments/{app}")
-        status = found["status"]
-        is_current = status.get("observedGeneration") == found["metadata"]["generation"]
-        return is_current and status.get("updatedReplicas") == status.get("replicas") == replicas
-
-    services.wait(is_rolled_out, f"the rollout of {app}")
-    services.wait_running(len(USED_NODES) + replicas)
-    services.nodes.wait_for_labels()
-    return services.hosts(app)
-
-
-def _empty_nodes(stages: dict[str, Counter[str]]) -> dict[str, int]:
-    return {stage: NODES - len({*hosts, *USED_NODES}) for stage, hosts in stages.items()}
+def _update(services: Services, app: str) -> None:
+    services.run(f"kubectl rollout restart deployment/{app}")
+    services.wait_rolled_out(app)
 
 
 def test_the_printed_commands_start_the_large_pod(services: Services) -> None:
@@ -132,7 +76,10 @@ def test_the_printed_commands_start_the_large_pod(services: Services) -> None:
         _taint_pool(services, [] if suitable.intersection(TAINTED_POOL) else [TAINT])
         _fill(services, chance, suitable)
         _taint_pool(services, [TAINT])
-        plans += _follow_plan(services, pod, seed)
+        print(f"\nseed {seed}")
+        if plan := _follow_plan(services, pod):
+            plans += 1
+            _update_an_evicted_service(services, plan)
         services.clear()
         if plans == PLANS:
             break
@@ -157,18 +104,18 @@ def _large_pod(chance: random.Random) -> tuple[Json, set[str]]:
     return template("large", 8, tolerations=tolerations, **selection), suitable
 
 
-def _follow_plan(services: Services, large_pod: Json, seed: int) -> bool:
-    """Return whether ``fit`` had a plan."""
+def _follow_plan(services: Services, large_pod: Json) -> Json | None:
+    """Create the pod, and return the plan of ``fit`` that has started it."""
     cluster, nodes, large = services.cluster, services.nodes, unique("large")
     services.create(large, large_pod)
     services.wait(lambda: large in nodes.unschedulable, "the large pod to be unschedulable")
     nodes.wait_for_labels()
     before = cluster.pods()
     result = _fit(services)
-    print(f"\nseed {seed}: {result['plan'] or result['noPlan']}")
+    print(result["plan"] or result["noPlan"])
     if not (plan := result["plan"]):
         assert result["noPlan"]["pendingPod"]["name"] == large
-        return False
+        return None
     assert plan["pendingPod"]["name"] == large
     for command in plan["commands"]:
         services.run(command)
@@ -180,7 +127,21 @@ def _follow_plan(services: Services, large_pod: Json, seed: int) -> bool:
         volumes = before[pod["name"]]["spec"].get("volumes", ())
         assert pod["emptyDirs"] == [volume["name"] for volume in volumes if "emptyDir" in volume]
     print("split replacements:", sum(nodes.placed[name].split for name in _only_in(after, before)))
-    return True
+    return plan
+
+
+def _update_an_evicted_service(services: Services, plan: Json) -> None:
+    """End the large pod, and roll out a service that has left its node, which has room for the surge.
+
+    A spread constraint can stall a rollout by itself, so such a service is left alone.
+    """
+    _taint_pool(services, [])
+    services.nodes.delete([plan["pendingPod"]["name"]])
+    assert not [node for node in services.nodes.nodes() if node["spec"].get("unschedulable")]
+    app, _, _ = plan["pods"][0]["name"].rsplit("-", 2)
+    pod = services.cluster.api.get(f"{APPS}/deployments/{app}")["spec"]["template"]
+    if "topologySpreadConstraints" not in pod["spec"]:
+        _update(services, app)
 
 
 def _wait_for_daemons(services: Services) -> None:
@@ -199,10 +160,14 @@ def _wait_for_daemons(services: Services) -> None:
     services.cluster.wait(are_current, "the daemons to know the current pods")
 
 
+def _plugin(services: Services, *words: str) -> subprocess.CompletedProcess[str]:
+    _wait_for_daemons(services)
+    return services.cluster.plugin(*words, *services.nodes.daemons, "-o", "json")
+
+
 def _fit(services: Services) -> Json:
     """Name only the GPUs: the command has to find the rest of the pod's needs itself."""
-    _wait_for_daemons(services)
-    done = services.cluster.plugin("fit", f"{NVIDIA}=8", *services.nodes.daemons, "-o", "json")
+    done = _plugin(services, "fit", f"{NVIDIA}=8")
     empty = MODELS.keys() - _nodes_in_use(services)
     assert done.returncode == (0 if empty else 1), done.stderr
     result = json.loads(done.stdout)
@@ -273,10 +238,23 @@ def _deploy(services: Services, chance: random.Random) -> tuple[str, str, int]:
     spec = {"nodeSelector": POOL} | {key: value for key, value in extras.items() if chance.random() < 0.25}
     pod = template(app, chance.choice([1, 1, 1, 2, 2, 4]), **spec)
     if chance.random() < 0.2:
-        pod = packed(pod, replicas, zones=True)
+        pod["metadata"]["labels"][CHOICE_LABEL] = "pack"
+        pod["spec"]["topologySpreadConstraints"] = _at_most_half(selector, replicas)
     if chance.random() < 0.3:
         budget = {"selector": selector, "maxUnavailable": chance.choice([0, 1, 1, 1])}
         cluster.api.create(BUDGETS, {"metadata": {"name": app}, "spec": budget})
     plural = chance.choice(["deployments"] * 7 + ["statefulsets"])
     services.deploy(pod, replicas, plural=plural)
     return app, plural, replicas
+
+
+def _at_most_half(selector: Json, replicas: int) -> list[Json]:
+    """Return an owner's constraints for nodes and zones, which a plan has to respect."""
+    constraint = {
+        "maxSkew": math.ceil(replicas / 2),
+        "whenUnsatisfiable": "DoNotSchedule",
+        "nodeTaintsPolicy": "Honor",
+        "labelSelector": selector,
+        "matchLabelKeys": ["pod-template-hash"],
+    }
+    return [constraint | {"topologyKey": key} for key in (HOST, ZONE)]

@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import json
 import random
-import re
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-import yaml
 from cluster.api import Json
 from cluster.emulated_nodes import POOL, SHARED, ZONE, ZONES, EmulatedNodes, Kind, emulated_nodes
 from cluster.fit_chart import policies
@@ -24,6 +22,7 @@ from harness.daemon import run_command
 from harness.hardware import NVIDIA
 from harness.pods import Pod, unique
 from harness.waiters import until
+from numaplace.core.scheduling.choice import CHOICE_LABEL
 from numaplace.core.topology_manager.options import PolicyName
 
 KINDS = [Kind.SERVED] * 3 + [Kind.NO_DAEMON, Kind.SHARES]
@@ -33,7 +32,6 @@ PATHS = {
     "Deployment": "/apis/apps/v1/namespaces/default/deployments",
     "StatefulSet": "/apis/apps/v1/namespaces/default/statefulsets",
 }
-MANUAL = Path(__file__).resolve().parents[2] / "docs/scheduler.md"
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -169,22 +167,20 @@ def test_no_workload_is_worse_off_and_whole_nodes_stay_free(gated: GatedCluster)
 
 
 @pytest.mark.parametrize("by_webhook", [False, True], ids=["policy", "webhook"])
-def test_a_service_is_packed_on_distinct_nodes(gated: GatedCluster, by_webhook: bool, tmp_path: Path) -> None:
+def test_which_pods_of_services_are_packed(gated: GatedCluster, by_webhook: bool, tmp_path: Path) -> None:
     """Jobs use three nodes, of which e0 is the fullest. Each zone also has an empty node."""
     used, empty = ["e0", "e1", "e2"], ["e3", "e4", "e5"]
-    recipe = re.findall(r"## Services.*?```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)[0]
-    recipe = re.sub(r"maxSkew: \d+", "maxSkew: 1", recipe)
 
-    def place(kind: str, *parts_of_recipe: str) -> tuple[list[str], list[str]]:
-        """Return the nodes of three replicas, and the nodes that ``assess`` names."""
+    def place(kind: str, replicas: int, label: str = "") -> tuple[list[str], list[str]]:
+        """Return the nodes of the replicas, and the nodes that ``assess`` names."""
         name = unique("chat")
-        spec = _spec(kind, name, 3, {NVIDIA: 1}, "")
-        for part in parts_of_recipe:
-            spec["template"][part] |= yaml.safe_load(recipe.replace("chat", name))[part]
+        spec = _spec(kind, name, replicas, {NVIDIA: 1}, "")
+        if label:
+            spec["template"]["metadata"]["labels"][CHOICE_LABEL] = label
         if kind == "StatefulSet":
             # No pod becomes ready here.
             spec["podManagementPolicy"] = "Parallel"
-        workload = waves.create(kind, name, spec, pods=3, gpus=1)
+        workload = waves.create(kind, name, spec, pods=replicas, gpus=1)
         found = sorted(nodes.placed[pod].node for pod in workload.pods), _assessed(nodes, tmp_path)
         waves.delete([workload])
         return found
@@ -199,9 +195,12 @@ def test_a_service_is_packed_on_distinct_nodes(gated: GatedCluster, by_webhook: 
             job = _spec("Job", node, 1, {NVIDIA: gpus}, "")
             job["template"]["spec"]["nodeName"] = node
             jobs.append(waves.create("Job", node, job, pods=1, gpus=gpus))
-        assert place("Deployment") == (empty, empty)
-        assert place("Deployment", "metadata", "spec") == (used, [])
-        (first, *others), named = place("StatefulSet")
+        assert place("Deployment", 3) == (empty, empty)
+        assert place("Deployment", 1, "pack") == (["e0"], [])
+        assert place("StatefulSet", 1) == (["e0"], [])
+        (avoiding,), _ = place("StatefulSet", 1, "avoid")
+        assert avoiding in empty
+        (first, *others), named = place("StatefulSet", 3)
         assert first in used
         assert others == named
         waves.delete(jobs)
