@@ -66,6 +66,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: make .venv/.installed
+      # One event changes to the other kubelet, and must not wait for its build.
+      - run: e2e/kubelet/get.sh 1.34 && e2e/kubelet/get.sh 1.37
       - run: >-
           sudo --preserve-env=HOME,PATH env "PATH=$PATH"
           "NUMAPLACE_KUBELET=$(e2e/kubelet/get.sh ${{ matrix.kubelet }})"

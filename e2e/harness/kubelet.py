@@ -159,6 +159,10 @@ class Kubelet:
         return self._process.pid
 
     @property
+    def binary(self) -> Path:
+        return self._binary
+
+    @property
     def minor(self) -> int:
         return kubelet_minor(self._binary)
 
@@ -227,6 +231,13 @@ class Kubelet:
             self._process.kill()
             self._process = None
 
+    def replace_binary(self, binary: Path) -> None:
+        """Stop it, and install another version. The managers' checkpoints differ between versions."""
+        self.stop()
+        for manager in ("cpu", "memory"):
+            self.device_plugins.with_name(f"{manager}_manager_state").unlink(missing_ok=True)
+        self._binary = binary
+
     def pods(self) -> dict[str, dict[str, object]]:
         """Return pod name -> status, as the kubelet's own /pods page says."""
         return {item["metadata"]["name"]: item.get("status", {}) for item in self.pod_objects()}
@@ -272,8 +283,12 @@ class Kubelet:
 
 
 @functools.cache
+def kubelet_version(binary: Path) -> str:
+    return subprocess.check_output([binary, "--version"], text=True).split()[-1]
+
+
 def kubelet_minor(binary: Path) -> int:
-    return minor_number(subprocess.check_output([binary, "--version"], text=True).split()[-1])
+    return minor_number(kubelet_version(binary))
 
 
 def kubelet_page(address: str, name: str) -> bytes:

@@ -1,4 +1,4 @@
-"""A Dell XE9680 with a real kubelet, on which programs start and exit. It knows nothing of numaplace."""
+"""A Dell XE9680 with a real kubelet, on which programs start and exit. It knows nothing of the daemon."""
 
 from __future__ import annotations
 
@@ -12,12 +12,16 @@ from doubles.host import FakeHost
 from harness.backend import simulated_node
 from harness.kubelet import KubeletOptions
 from harness.topology import SimulatedTopology
+from harness.waiters import until
+from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
+from numaplace.adapters.kubelet.sockets import socket_identity
 from numaplace.core.model.names import MARKER
 
 from life.programs import GPU, SHARED_GPU, TIME_SLICES, CsiDriver
 
 NVIDIA, SRIOV, CSI = "nvidia", "sriov", "csi"
 MAX_POOLS = 4
+_SOCKETS = {NVIDIA: "nvidia-", SRIOV: "intel.com_"}
 _LIST = re.compile(rb'"State pushed for device plugin".*? resource="([^"]+)"')
 
 
@@ -25,7 +29,7 @@ class Machine:
     """The plugins read ``gpu_resource`` and ``pools`` when they start. Each pool has two VFs of each port."""
 
     def __init__(self, node, plugins):
-        self.node, self._plugins = node, plugins
+        self.node, self.plugins = node, plugins
         self.folder, self.host_root = node.folder / "plugins", node.folder / "host"
         self.folder.mkdir()
         self.directory = node.kubelet.device_plugins
@@ -36,7 +40,7 @@ class Machine:
         self.vfs = {id_: port for id_, port in cards.items() if port.letter == "N"}
         plugins.prepare(self)
         self.gpu_resource, self.pools = GPU, {}
-        self.running = {}
+        self.running, self._failed = {}, set()
         self._lists, self._log_bytes = Counter(), 0
 
     def resources_of(self, program):
@@ -60,9 +64,30 @@ class Machine:
         if program == CSI:
             self.running[program] = CsiDriver(self.registry)
         else:
-            self.running[program] = self._plugins.start(self, program, self.resources_of(program))
+            self.running[program] = self.plugins.start(self, program, self.resources_of(program))
+
+    def start_and_kill(self, plugin):
+        """Kill the plugin as soon as it has its sockets, usually before the kubelet has connected."""
+
+        def sockets():
+            paths = (
+                path for path in plugin_sockets(self.directory) if path.name.startswith(_SOCKETS[plugin])
+            )
+            return set(filter(None, map(socket_identity, paths)))
+
+        before, wanted = sockets(), len(self.resources_of(plugin))
+        self.start(plugin)
+        until(lambda: len(sockets() - before) >= wanted, f"the sockets of {plugin}", every_seconds=0.01)
+        self.end(plugin, is_killed=True)
+
+    def fail_gpu(self, id_):
+        """It stays unhealthy until the plugin restarts."""
+        self._failed.add(id_)
+        self.plugins.fail_device(self, NVIDIA, id_)
 
     def end(self, program, *, is_killed):
+        if program == NVIDIA:
+            self._failed.clear()
         process = self.running.pop(program)
         if is_killed:
             process.kill()
@@ -85,7 +110,7 @@ class Machine:
         return {name: ids for name, ids in found.items() if ids and name != MARKER}
 
     def has_the_plugins_devices(self):
-        return self.allocatable() == {name: frozenset(ids) for name, ids in self.resources.items()}
+        return self.allocatable() == {name: ids.keys() - self._failed for name, ids in self.resources.items()}
 
     def lists(self):
         """Count the device lists that the machine's kubelets have received, by resource."""

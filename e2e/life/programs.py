@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -28,12 +29,18 @@ _E2E = Path(__file__).resolve().parents[1]
 
 
 class ScriptedPlugins:
+    can_fail_devices = True
+
     def prepare(self, machine):
         """They read nothing from the host."""
 
     def start(self, machine, vendor, resources):
         numa = {name: {id_: card.numa for id_, card in cards.items()} for name, cards in resources.items()}
         return start_scripted(vendor, numa, directory=machine.directory, folder=machine.folder)
+
+    def fail_device(self, machine, vendor, id_):
+        (machine.folder / f"{vendor}.failed").write_text(id_)
+        machine.running[vendor].signal(signal.SIGUSR1)
 
 
 def start_scripted(vendor, numa_by_resource, *, directory, folder):
@@ -45,6 +52,8 @@ def start_scripted(vendor, numa_by_resource, *, directory, folder):
 
 
 class RealPlugins:
+    can_fail_devices = False
+
     def __init__(self, installed):
         self._installed = installed
 

@@ -1,6 +1,7 @@
 """A persona as one process with several resources: ``python -m life.scripted_plugin VENDOR DIRECTORY FILE``.
 
-The file maps each resource to its ids and their NUMA nodes. SIGHUP restarts the servers.
+The file maps each resource to its ids and their NUMA nodes. SIGHUP restarts the servers. After
+SIGUSR1, the device whose id is in the file with the suffix ``.failed`` is unhealthy.
 """
 
 from __future__ import annotations
@@ -25,11 +26,18 @@ def persona(vendor, directory, resource, numa_of):
     return Persona(pool, directory, devices, resource=resource, registry=registry)
 
 
-async def serve(vendor, directory, resources):
+def fail_device(personas, file):
+    for one in personas:
+        one.service.set_health(file.read_text(), healthy=False)
+
+
+async def serve(vendor, directory, file):
     signals = asyncio.Queue()
     for number in (signal.SIGTERM, signal.SIGHUP):
         asyncio.get_running_loop().add_signal_handler(number, signals.put_nowait, number)
-    personas = [persona(vendor, directory, *one) for one in resources.items()]
+    personas = [persona(vendor, directory, *one) for one in json.loads(file.read_text()).items()]
+    failed = file.with_suffix(".failed")
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, fail_device, personas, failed)
     while True:
         for one in personas:
             one.start()
@@ -41,4 +49,4 @@ async def serve(vendor, directory, resources):
 
 
 if __name__ == "__main__":
-    asyncio.run(serve(sys.argv[1], Path(sys.argv[2]), json.loads(Path(sys.argv[3]).read_text())))
+    asyncio.run(serve(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
 import time
+from datetime import UTC, datetime
 from functools import partial
 
 from harness.apiserver import fake_cluster
+from harness.cpu_weights import throttled
 from harness.daemon import Daemon
-from harness.kubelet import NODE_NAME
+from harness.kubelet import NODE_NAME, kubelet_version
 from harness.pages import samples_of
 from harness.pods import Pod, unique
 from harness.waiters import until
@@ -21,6 +22,14 @@ from life.programs import GPU
 
 LIMIT_SECONDS = 150
 """The kubelet pauses for up to two minutes between its calls to a socket that has long been dead."""
+LAG_SECONDS = 20
+"""How long a working daemon may keep its node behind the twin. It needs about 2 seconds, but one of the two
+kubelets alone may be dialling a dead socket, which takes 10.
+"""
+START_SECONDS = 20
+"""A starting daemon gets so much more time until it listens, which it needs on a busy machine."""
+STARVED_MILLICORES = 25
+"""About the share of a request of 20m on a saturated core."""
 REST_SECONDS = 2.5
 """A kubelet that has got no device list for two rounds of its plugin watcher has no registration pending."""
 
@@ -34,6 +43,7 @@ class Site:
         self.log = ours.node.folder / "numaplace.log"
         self.log.touch()
         self._pods = []
+        self._is_starved, self._started_at = False, 0.0
         self.set_goal("pack")
 
     def set_goal(self, goal):
@@ -64,9 +74,49 @@ class Site:
         # A real node's faults are days apart, and so make no crash loop.
         (self.ours.directory / OWN_FOLDER / RECORD).unlink(missing_ok=True)
         self.daemon.start()
+        self._started_at = time.monotonic()
+
+    @contextlib.contextmanager
+    def starved(self):
+        with throttled(self.daemon.pid, STARVED_MILLICORES):
+            self._is_starved = True
+            yield
+            self._is_starved = False
+
+    def report_status(self):
+        """Write the Node's status, as a kubelet with an API server does soon after its start."""
+        ready = {"type": "Ready", "lastHeartbeatTime": datetime.now(UTC).isoformat(timespec="seconds")}
+        status = {"nodeInfo": {"kubeletVersion": self.kubelet_version}, "conditions": [ready]}
+        self.cluster.api.objects.by_path[f"/api/v1/nodes/{NODE_NAME}"] = {"status": status}
+
+    @property
+    def kubelet_version(self):
+        return kubelet_version(self.ours.node.kubelet.binary)
 
     def wait(self, condition, what):
         return until(condition, what, limit_seconds=LIMIT_SECONDS, every_seconds=0.15, detail=self._summary)
+
+    def wait_for_the_daemon(self, condition, what):
+        """Wait for something that only the daemon can delay, and fail if it takes more than ``LAG_SECONDS``.
+
+        The time does not count while the daemon is dead, starved or starting.
+        """
+        since = time.monotonic()
+
+        def is_in_time():
+            nonlocal since
+            now = time.monotonic()
+            if condition():
+                return True
+            if self._is_starved or not self.daemon.alive or self._is_starting():
+                since = time.monotonic()
+            assert now - since < LAG_SECONDS, f"{LAG_SECONDS} s behind with {what}: {self._summary()}"
+            return False
+
+        self.wait(is_in_time, what)
+
+    def _is_starting(self):
+        return time.monotonic() - self._started_at < START_SECONDS and not self.daemon.readiness[0]
 
     def _summary(self):
         twin, ours = (
@@ -82,11 +132,11 @@ class Site:
     @contextlib.contextmanager
     def until_registered(self, *programs):
         """After the block, wait until both kubelets have a new list for each resource of these programs."""
-        before = [one.lists() for one in self.machines]
+        twins, ours = self.twin.lists(), self.ours.lists()
         yield
         wanted = {name for program in programs for name in self.ours.resources_of(program)}
-        for one, lists in zip(self.machines, before, strict=True):
-            self.wait(lambda one=one, lists=lists: wanted <= set(one.lists() - lists), f"lists of {wanted}")
+        self.wait(lambda: wanted <= set(self.twin.lists() - twins), f"the twin's lists of {wanted}")
+        self.wait_for_the_daemon(lambda: wanted <= set(self.ours.lists() - ours), f"lists of {wanted}")
 
     def wait_for_rest(self):
         lists, since = None, 0.0
@@ -101,7 +151,7 @@ class Site:
 
     def wait_for_the_twins_devices(self):
         self.wait(self.twin.has_the_plugins_devices, "the twin to have the plugins' devices")
-        self.wait(self.ours.has_the_plugins_devices, "the twin's devices")
+        self.wait_for_the_daemon(self.ours.has_the_plugins_devices, "the twin's devices")
 
     def judge_next_pod(self, *, machines):
         """Start a pod with a device of each resource, as soon as a running daemon says that it is attached.
@@ -110,7 +160,7 @@ class Site:
         """
         resources = self.ours.resources.keys()
         if self.daemon.alive:
-            self.wait(lambda: self.attached() >= resources, "numaplace to attach")
+            self.wait_for_the_daemon(lambda: self.attached() >= resources, "attaching")
         pod = Pod.of(unique("pod"), dict.fromkeys(resources, 1))
         self.cluster.announce(pod)
         for one in machines:
@@ -140,6 +190,10 @@ class Site:
                 is_together = cards[GPU].numa == others[GPU].numa
                 assert is_together == (self.goal == "pack"), f"{pod.name}: {shown} beside {others[GPU].name}"
 
+    def free_gpus(self):
+        held = {card.name for pod, _ in self._pods for card in self.ours.cards_of(pod).values()}
+        return [id_ for id_, card in self.ours.gpus.items() if card.name not in held]
+
     def delete_pods(self):
         while self._pods:
             pod, machines = self._pods.pop()
@@ -156,11 +210,8 @@ def twin_site(tools, scratch, logs, plugins):
         ours, twin = (stack.enter_context(machine(tools, scratch, logs, plugins)) for _ in range(2))
         cluster = stack.enter_context(fake_cluster(ours.node.folder))
         cluster.serve_configz(ours.node.kubelet)
-        version = subprocess.check_output([tools.kubelet, "--version"], text=True).split()[-1]
-        cluster.api.objects.by_path[f"/api/v1/nodes/{NODE_NAME}"] = {
-            "status": {"nodeInfo": {"kubeletVersion": version}}
-        }
         site = Site(ours, twin, cluster)
+        site.report_status()
         stack.enter_context(logs.watching("numaplace", site.log))
         stack.callback(lambda: site.daemon.kill())
         yield site

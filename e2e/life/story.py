@@ -1,6 +1,8 @@
 """Draws the events of a node's life. The twin gets those of the plugins, the kubelet and the machine.
 
 After each event, the node must have the twin's devices, and the next pod must be paired and follow the goal.
+A working daemon may delay neither by more than ``life.site.LAG_SECONDS``.
+
 Of the exceptions in docs/internals/relay.md, two occur: a last exit may add a stream, and a plugin's exit is
 missed until the daemon's container is back.
 """
@@ -9,23 +11,26 @@ from __future__ import annotations
 
 import os
 import random
+import shutil
 import signal
+import subprocess
 import time
 from contextlib import contextmanager, nullcontext
 from itertools import count
+from pathlib import Path
 
-from harness.cpu_weights import throttled
 from numaplace.adapters.kubelet.attach_records import further_streams
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from vendors.capacity import watched
 
 from life.machine import CSI, MAX_POOLS, NVIDIA, SRIOV
 from life.programs import GPU, SHARED_GPU
 
 EVENTS = int(os.environ.get("NUMAPLACE_E2E_LIFE", "0"))
-FIRST_SEED = int(os.environ.get("NUMAPLACE_E2E_LIFE_SEED", "2926"))
-"""In this life, NVIDIA's plugin starts last, a pool then goes, and a reset is among the first ten events."""
-STARVED_MILLICORES = 25
-"""About the share of a request of 20m on a saturated core."""
+FIRST_SEED = int(os.environ.get("NUMAPLACE_E2E_LIFE_SEED", "87203"))
+"""In this life, the pauses are short, NVIDIA's plugin starts last, and a pool then goes. The first ten events
+include a reset, a GPU's failure, and the SR-IOV plugin's outage and false start.
+"""
 TOGETHER_SECONDS = 0.2
 """Programs with a shorter pause between them start together, and race."""
 
@@ -36,11 +41,14 @@ OF_ITS_PEERS = (
     "plugin_restart",
     "plugin_outage",
     "plugin_exit_unwatched",
+    "plugin_false_start",
+    "gpu_failure",
     "driver_restart",
     "pool_change",
     "pool_rename",
     "gpu_rename",
     "kubelet_restart",
+    "kubelet_change",
     "reset",
 )
 WHOLE_LIFE = len(OF_THE_DAEMON) + len(OF_ITS_PEERS)
@@ -62,7 +70,16 @@ def live(site, *, seed, events):
     story.boot()
     story.judge()
     for name in names:
-        story.happen(name)
+        if name != "gpu_failure" or site.ours.plugins.can_fail_devices:
+            story.happen(name)
+
+
+def other_kubelet(minor):
+    """Return a kubelet on the other side of 1.37, where the daemon attaches in another way."""
+    older = "1.34" if shutil.which("micromamba") else "1.35"
+    arguments = [older] if minor >= FALLS_BACK_FROM_MINOR else []
+    script = Path(__file__).parents[1] / "kubelet/get.sh"
+    return Path(subprocess.check_output([script, *arguments], text=True).strip())
 
 
 def tell(text):
@@ -86,7 +103,7 @@ class Story:
             time.sleep(self.chance.uniform(0, 0.5))
         is_starved = self.chance.random() < 0.25
         tell(f"{name}, with a starved daemon" if is_starved else name)
-        with throttled(site.daemon.pid, STARVED_MILLICORES) if is_starved else nullcontext():
+        with site.starved() if is_starved else nullcontext():
             getattr(self, name)()
             if is_starved:
                 site.wait_for_rest()
@@ -134,6 +151,7 @@ class Story:
         for machine in self.site.machines:
             machine.cut_power()
             machine.node.kubelet.start()
+        self.site.report_status()
         self.site.delete_pods()
         self.boot()
 
@@ -142,6 +160,30 @@ class Story:
             for machine in self.site.machines:
                 machine.node.kubelet.kill()
                 machine.node.kubelet.start()
+            self.site.report_status()
+
+    def kubelet_change(self):
+        """An upgrade in place and its rollback, or the reverse. After each, the daemon is replaced."""
+        kubelet = self.site.ours.node.kubelet
+        own = kubelet.binary
+        self._install_kubelet(other_kubelet(kubelet.minor))
+        self.judge()
+        self._install_kubelet(own)
+
+    def _install_kubelet(self, binary):
+        site, late_seconds = self.site, self.chance.uniform(0, 5)
+        # A static pod's UID depends on the kubelet's version, so the new kubelet would admit it anew.
+        site.delete_pods()
+        with site.until_registered(NVIDIA, SRIOV):
+            for machine in site.machines:
+                machine.node.kubelet.replace_binary(binary)
+                machine.node.kubelet.start()
+            tell(f"  {site.kubelet_version}, which the Node shows after {late_seconds:.1f} s")
+            time.sleep(late_seconds)
+            site.report_status()
+        self.judge()
+        assert site.daemon.page("/steering")["kubelet"]["version"] == site.kubelet_version
+        self.upgrade()
 
     # The daemon.
 
@@ -205,6 +247,28 @@ class Story:
             self.site.start_daemon()
             if self.chance.random() < 0.5:
                 self.site.wait_for_the_twins_devices()
+
+    def plugin_false_start(self):
+        """The plugin dies at its start, and leaves sockets that the kubelet dials in vain."""
+        plugin = self.chance.choice((NVIDIA, SRIOV, SRIOV))
+        with self._stopped(plugin):
+            self.site.wait_for_the_twins_devices()
+            for machine in self.site.machines:
+                machine.start_and_kill(plugin)
+            # The kubelet's next round finds the sockets.
+            time.sleep(self.chance.uniform(1, 3))
+
+    def gpu_failure(self):
+        """NVIDIA's plugin reports a failure on only one of its streams, and forgets it at its restart."""
+        if any(record.resource == GPU for record in further_streams(self.site.ours.directory)):
+            # The remedy that ``doctor`` prints for this exception.
+            self._restart(NVIDIA)
+            self.judge()
+        gpu = self.chance.choice(self.site.free_gpus())
+        for machine in self.site.machines:
+            machine.fail_gpu(gpu)
+        self._judge_at_rest()
+        self._restart(NVIDIA)
 
     def pool_change(self):
         """A pool goes for good, or a new one comes."""
