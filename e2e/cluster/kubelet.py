@@ -76,6 +76,7 @@ class Kubelet:
     ) -> None:
         self._space = space
         self._plane = plane
+        self._binary = space.spec.kubelet
         folder = space.folder / "kubelet"
         folder.mkdir()
         self._log = folder / "kubelet.log"
@@ -115,7 +116,7 @@ class Kubelet:
         }
         if self._plane is not None:
             flags["--kubeconfig"] = self._plane.kubeconfig(f"kubelet-{name}")
-        command = [str(self._space.spec.kubelet), *(f"{flag}={value}" for flag, value in flags.items())]
+        command = [str(self._binary), *(f"{flag}={value}" for flag, value in flags.items())]
         self._process = Process(self._space.command(*command), self._log)
         until(self._ready, f"the node {name} to be Ready", limit_seconds=90)
 
@@ -161,6 +162,11 @@ class Kubelet:
             yield
         finally:
             self._restart(before)
+
+    def restart_as(self, binary: Path) -> None:
+        """Change its version in place. The managers' checkpoints differ between versions."""
+        self._binary = binary
+        self._restart(self._settings)
 
     def _restart(self, settings: dict[str, object]) -> None:
         self.kill()

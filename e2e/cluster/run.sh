@@ -46,6 +46,7 @@ declare -A needs=(
     [test_gate_twin.py]=$gated
     [test_gate_waiting.py]=$gated
     [test_gate_waiting_cost.py]=$gated
+    [test_kubelet_change.py]="$gated older_kubelet"
     [test_kubectl.py]="$site shellcheck"
     [test_offline.py]="kind helm shellcheck"
     [test_oldest.py]="etcd helm servers_30 servers_34"
