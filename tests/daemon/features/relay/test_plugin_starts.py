@@ -102,6 +102,24 @@ def test_a_plugin_that_registers_by_itself_is_not_waited_for(node):
     assert node.wait(has_record=True) == 0
 
 
+@pytest.mark.parametrize(
+    ("had_devices", "age_seconds", "kubelet_age_seconds", "wait"),
+    [(False, 3, HOUR, 7.5), (True, 3, HOUR, 0), (False, 11, HOUR, 0), (False, 3, 1, 0)],
+    ids=["false start", "restart", "long ago", "under another kubelet"],
+)
+def test_after_such_a_plugins_false_start_the_kubelet_still_dials(
+    node, monkeypatch, had_devices, age_seconds, kubelet_age_seconds, wait
+):
+    monkeypatch.setattr(time, "time", lambda: 2.0 * HOUR)
+    node.pool = node.directory / node.pool.name
+    node.kubelet = SocketIdentity(1, 1, (2 * HOUR - kubelet_age_seconds) * 10**9)
+    node.find_socket(age_seconds=age_seconds)
+    if had_devices:
+        node.wait()
+    node.find_socket()
+    assert node.wait() == wait
+
+
 def test_only_a_new_socket_renews_a_start(node):
     node.find_socket(age_seconds=HOUR)
     assert node.starts.recent == [node.pool]

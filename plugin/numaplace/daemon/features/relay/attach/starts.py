@@ -14,8 +14,12 @@ registration in two ways:
 - **A kubelet before 1.37 misses the exit** of an attached plugin (``core.attaching``). After a quick restart,
   it still has the devices of the old process, until two rounds have passed.
 
-No API of the kubelet shows a pending round, and an attached daemon would notice the later registration only
-by a pod that bypasses it. So numaplace waits in these two cases, and in no other.
+A plugin that registers by itself can die between its Register call and the kubelet's connection. The kubelet
+then dials that path for 10 seconds (``client.Connect``), and may reach the next process after that one's own
+registration, and after numaplace's.
+
+No API of the kubelet shows a pending round or connection, and an attached daemon would notice the later
+registration only by a pod that bypasses it. So numaplace waits in these three cases, and in no other.
 """
 
 from __future__ import annotations
@@ -31,6 +35,7 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 ROUND_SECONDS = 1.0
 LATENESS_SECONDS = 0.5
 """The rounds of a busy kubelet take longer."""
+DIAL_SECONDS = 10.0
 START_SECONDS = 14.0
 """A plugin's start is over after the kubelet's call to a dead socket, two rounds, and attaching."""
 
@@ -58,9 +63,13 @@ class PluginStarts:
         if kubelet != self._kubelet:
             self._kubelet, self._sockets, self._maybe_dead = kubelet, {}, dict(present)
         for path, one in self._sockets.items():
-            has_gone_without_devices = one.attach_at is None and one.identity != present.get(path)
-            if has_gone_without_devices and path.parent.name == REGISTRY_FOLDER:
-                self._maybe_dead.setdefault(path, one.identity)
+            if one.attach_at is None and one.identity != present.get(path):
+                self._maybe_dead[path] = one.identity
+        self._maybe_dead = {
+            path: identity
+            for path, identity in self._maybe_dead.items()
+            if path.parent.name == REGISTRY_FOLDER or self._seconds_of_dialling(identity) > 0
+        }
         self._sockets = {
             path: one for path, one in self._sockets.items() if one.identity == present.get(path)
         }
@@ -75,18 +84,25 @@ class PluginStarts:
 
     def seconds_to_wait(self, path: Path, *, may_have_missed_exit: bool) -> float:
         """Return how long the kubelet may still register a scanned socket whose devices are healthy now."""
-        if path.parent.name != REGISTRY_FOLDER:
-            return 0.0
         socket = self._sockets[path]
         if socket.attach_at is None:
             waits = [0.0]
-            if self._may_follow_dead_socket(path, socket.identity):
-                waits.append(ROUND_SECONDS + LATENESS_SECONDS)
-            if may_have_missed_exit:
-                waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - socket.identity.age_seconds)
+            if path.parent.name == REGISTRY_FOLDER:
+                if self._may_follow_dead_socket(path, socket.identity):
+                    waits.append(ROUND_SECONDS + LATENESS_SECONDS)
+                if may_have_missed_exit:
+                    waits.append(2 * ROUND_SECONDS + LATENESS_SECONDS - socket.identity.age_seconds)
+            elif (dead := self._maybe_dead.get(path, socket.identity)) != socket.identity:
+                waits.append(self._seconds_of_dialling(dead))
             socket.attach_at = self._clock() + max(waits)
             self._maybe_dead.pop(path, None)
         return max(socket.attach_at - self._clock(), 0.0)
+
+    def _seconds_of_dialling(self, dead: SocketIdentity) -> float:
+        """Return how long the kubelet may still dial a socket whose plugin has registered by itself."""
+        if self._kubelet is None or dead.modified_ns < self._kubelet.modified_ns:
+            return 0.0
+        return DIAL_SECONDS + LATENESS_SECONDS - dead.age_seconds
 
     def _may_follow_dead_socket(self, path: Path, identity: SocketIdentity) -> bool:
         if path not in self._maybe_dead:
