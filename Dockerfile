@@ -43,10 +43,10 @@ RUN /opt/build/bin/pip wheel --no-cache-dir --no-deps --no-build-isolation --whe
 COPY requirements/sbom.lock requirements/
 RUN python3 -m venv /opt/sbom \
     && /opt/sbom/bin/pip install --no-cache-dir --require-hashes -r requirements/sbom.lock
-COPY image/sbom.py image/
+COPY hack/image/sbom.py hack/image/
 RUN /opt/sbom/bin/cyclonedx-py environment --output-reproducible --pyproject pyproject.toml \
         /opt/numaplace/bin/python >/tmp/python.json \
-    && /opt/sbom/bin/python image/sbom.py /base </tmp/python.json >/opt/numaplace/sbom.cdx.json
+    && /opt/sbom/bin/python hack/image/sbom.py /base </tmp/python.json >/opt/numaplace/sbom.cdx.json
 
 # Nothing here changes its user or installs packages: su, mount, pip and their like only help an intruder.
 FROM ${BASE} AS base

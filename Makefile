@@ -150,12 +150,12 @@ check: $(STAMP)
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	proto/generate.sh --check
-	$(BIN)/python -m charts.version --check
-	$(BIN)/python -m charts.vendors --check
-	$(BIN)/python -m charts.kubectl_plugin --check
-	$(BIN)/python -m charts.schema --check
-	$(BIN)/python -m charts.readme --check
-	$(BIN)/python -m charts.dashboard --check
+	$(BIN)/python -m hack.version --check
+	$(BIN)/python -m hack.vendors --check
+	$(BIN)/python -m hack.kubectl_plugin --check
+	$(BIN)/python -m hack.schema --check
+	$(BIN)/python -m hack.readme --check
+	$(BIN)/python -m hack.dashboard --check
 
 fix: $(STAMP)
 	$(BIN)/ruff check --fix .
@@ -176,12 +176,12 @@ proto: $(STAMP)
 # The copies of the version and of the table of vendors, the kubectl plugin's executable, and the chart's schema,
 # README and dashboard.
 schema: $(STAMP)
-	$(BIN)/python -m charts.version
-	$(BIN)/python -m charts.vendors
-	$(BIN)/python -m charts.kubectl_plugin
-	$(BIN)/python -m charts.schema
-	$(BIN)/python -m charts.readme
-	$(BIN)/python -m charts.dashboard
+	$(BIN)/python -m hack.version
+	$(BIN)/python -m hack.vendors
+	$(BIN)/python -m hack.kubectl_plugin
+	$(BIN)/python -m hack.schema
+	$(BIN)/python -m hack.readme
+	$(BIN)/python -m hack.dashboard
 
 # Rewrites the locked dependencies.
 COMPILE := $(UV) pip compile --quiet --upgrade --generate-hashes --no-header --python-version 3.11

@@ -43,12 +43,12 @@ dist-image: owner
 	        --build-arg REVISION=$$(git rev-parse HEAD) --label org.opencontainers.image.source=$(SOURCE) \
 	        --tag $(IMAGE):$(VERSION)-$$arch . && \
 	    buildah push --quiet $(IMAGE):$(VERSION)-$$arch docker-archive:$$archive:$(IMAGE):$(VERSION)-$$arch && \
-	    $(PYTHON) image/check.py $$archive dist/numaplace-$(VERSION)-$$arch.cdx.json || exit; \
+	    $(PYTHON) hack/image/check.py $$archive dist/numaplace-$(VERSION)-$$arch.cdx.json || exit; \
 	done
 
 dist-chart: owner $(RUNS)
 	rm -rf dist/chart
-	$(BIN)/python -m charts.published dist/chart $(IMAGE) $(CHARTS)/numaplace $(SOURCE)
+	$(BIN)/python -m hack.published dist/chart $(IMAGE) $(CHARTS)/numaplace $(SOURCE)
 	$(HELM) package dist/chart --destination dist
 
 # With the locked setuptools. The wheel is built from the source archive, so both are complete.

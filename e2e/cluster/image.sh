@@ -72,7 +72,7 @@ make_image() {
     private bash -euo pipefail -c 'build_image "$@"' build "$archive.part" "$base" "$name:$tag" >"$scratch/log" 2>&1 ||
         { tail -n 40 "$scratch/log" >&2; return 1; }
     grep '^cluster: image:' "$scratch/log" >&2
-    [ -n "$commit" ] || python3 image/check.py "$archive.part" >&2
+    [ -n "$commit" ] || python3 hack/image/check.py "$archive.part" >&2
     mv "$archive.part" "$archive"
     say "image: built in $((SECONDS - started)) s"
 }
@@ -94,8 +94,8 @@ inputs=$({
     cat Dockerfile .dockerignore
     sed -n '/^build_image/,/^}/p' "$self"
     echo "$base"
-    # What .dockerignore lets through, as it lies in the working tree.
-    find LICENSE README.md docs image plugin pyproject.toml requirements -type f ! -path '*/__pycache__/*' ! -path '*.egg-info/*' -print0 |
+    # The files that .dockerignore lets through. A commit has fixed files, and is in the archive's name.
+    [ -n "$commit" ] || find LICENSE README.md docs hack/image plugin pyproject.toml requirements -type f ! -path '*/__pycache__/*' ! -path '*.egg-info/*' -print0 |
         sort -z | xargs -0 sha256sum
 } | sha256sum | cut -c1-12)
 archive=$cache/${commit:-image}-$inputs.tar

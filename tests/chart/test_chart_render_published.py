@@ -6,7 +6,7 @@ import pytest
 from chart_tools import Rendered, helm
 from numaplace import __version__
 
-from charts import published
+from hack import published
 
 IMAGE = "registry.example.com:5000/team/numaplace"
 URL = "oci://registry.example.com:5000/team/charts/numaplace"

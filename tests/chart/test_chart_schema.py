@@ -29,7 +29,7 @@ from numaplace.core.model.names import GOALS, Strategy
 from numaplace.util.errors import ConfigError
 from yaml_text import read_yaml
 
-from charts.config_schema import config_schema
+from hack.config_schema import config_schema
 
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 DEFAULTS = read_yaml((CHART / "values.yaml").read_text())

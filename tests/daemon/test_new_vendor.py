@@ -18,7 +18,7 @@ from numaplace.core.scheduling.request import by_importance
 from personas import SRIOV
 from vendor_server import vendor_server
 
-from charts import vendors as chart
+from hack import vendors as chart
 
 ROW = KnownPlugin(
     "Zeta's device plugin",

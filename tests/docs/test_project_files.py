@@ -9,7 +9,7 @@ import pytest
 import yaml
 from numaplace import __version__
 
-from charts import version
+from hack import version
 
 ROOT = Path(__file__).resolve().parents[2]
 GITHUB = ROOT / ".github"

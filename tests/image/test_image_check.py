@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from numaplace import __version__
 
-from image import check
+from hack.image import check
 
 ROOT = Path(__file__).parents[2]
 SITE = "opt/numaplace/lib/python3.11/site-packages"

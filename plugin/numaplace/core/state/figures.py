@@ -1,7 +1,7 @@
 """The figures by which operators compare a cluster before and after: near NICs, empty nodes and splits.
 
 They follow from the allocation state alone, so a daemon that only observes has them too. ``report`` and
-``assess`` add them up over the nodes. The dashboard computes them from metrics (``charts.dashboard.gain``).
+``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).
 """
 
 from __future__ import annotations

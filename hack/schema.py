@@ -15,10 +15,10 @@ from numaplace.adapters.host.declared.load import DEVICE_KEYS, TOP_KEYS
 from numaplace.config.yamlfile.names import NUMA_NODE
 from numaplace.core.model.vendors import redirections
 
-from charts.config_schema import config_schema
-from charts.generated import write_or_check
+from hack.config_schema import config_schema
+from hack.generated import write_or_check
 
-FILE = Path(__file__).parent / "numaplace/values.schema.json"
+FILE = Path(__file__).parents[1] / "charts/numaplace/values.schema.json"
 
 
 def declared_file_schema() -> dict[str, Any]:

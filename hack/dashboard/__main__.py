@@ -2,7 +2,7 @@
 
 ::
 
-    python -m charts.dashboard
+    python -m hack.dashboard
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ import json
 import sys
 from pathlib import Path
 
-from charts.dashboard import daemons, gain, gate, nodes, steering
-from charts.dashboard.panels import SOURCE, Json, lay_out
-from charts.generated import write_or_check
+from hack.dashboard import daemons, gain, gate, nodes, steering
+from hack.dashboard.panels import SOURCE, Json, lay_out
+from hack.generated import write_or_check
 
 ROWS = (
     gain.GAIN,
@@ -33,7 +33,7 @@ ROWS = (
 OPEN_ROWS = 3
 """The later rows are collapsed, and run no queries until they are opened."""
 
-FILE = Path(__file__).parents[1] / "numaplace/dashboards/numaplace.json"
+FILE = Path(__file__).parents[2] / "charts/numaplace/dashboards/numaplace.json"
 
 
 LABEL_VALUES, ALPHABETICAL = 1, 1

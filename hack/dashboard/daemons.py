@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from charts.dashboard.panels import GREEN, RED, YELLOW, Panel, Row
-from charts.dashboard.queries import (
+from hack.dashboard.panels import GREEN, RED, YELLOW, Panel, Row
+from hack.dashboard.queries import (
     AGE,
     CONNECTED,
     FELL_BACK,

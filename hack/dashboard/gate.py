@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from charts.dashboard.panels import BLUE, GREEN, RED, YELLOW, Panel, Row
-from charts.dashboard.queries import RATE, per_second
+from hack.dashboard.panels import BLUE, GREEN, RED, YELLOW, Panel, Row
+from hack.dashboard.queries import RATE, per_second
 
 REPLICAS = 'job=~"$gate"'
 WAIT = f"sum by (le) (rate(numaplace_gate_binding_duration_seconds_bucket{{{REPLICAS}}}[{RATE}]))"

@@ -8,7 +8,7 @@ import sys
 import tomllib
 from pathlib import Path
 
-from charts.generated import write_or_check
+from hack.generated import write_or_check
 
 ROOT = Path(__file__).parents[1]
 _IMAGE = r"registry\.example\.com/numaplace:"

@@ -2,7 +2,7 @@
 
 ::
 
-    cyclonedx-py environment … /opt/numaplace/bin/python | python image/sbom.py [ROOT]
+    cyclonedx-py environment … /opt/numaplace/bin/python | python hack/image/sbom.py [ROOT]
 
 What comes in are the Python packages of the environment, as installed. What is added are the packages of the
 base image, as Debian's package manager has them under ROOT, and the interpreter where it is not one of them.

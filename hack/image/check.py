@@ -2,7 +2,7 @@
 
 ::
 
-    python3 image/check.py image.tar [SBOM]
+    python3 hack/image/check.py image.tar [SBOM]
 
 Prints a line about it, or every problem, and then fails. Copies its bill of materials to the file SBOM.
 """
@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import IO, Any
 from urllib.parse import unquote
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 HOME = "opt/numaplace/"
 BILL = f"{HOME}sbom.cdx.json"
 LABELS = ("title", "description", "licenses", "version", "revision", "base.name")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from charts.dashboard.panels import GREEN, YELLOW, Panel, Row
-from charts.dashboard.queries import HERE, OURS, RATE, by_node, how_many, per_second
+from hack.dashboard.panels import GREEN, YELLOW, Panel, Row
+from hack.dashboard.queries import HERE, OURS, RATE, by_node, how_many, per_second
 
 WITHHELD = by_node("numaplace_steering_withheld_devices", "resource", "numa_node", where=OURS)
 BREAKER = by_node("numaplace_steering_breaker_open")

@@ -2,7 +2,7 @@
 
 ::
 
-    python -m charts.published DIRECTORY IMAGE CHART_URL SOURCE_URL
+    python -m hack.published DIRECTORY IMAGE CHART_URL SOURCE_URL
 """
 
 import re
@@ -12,7 +12,7 @@ from pathlib import Path
 
 import yaml
 
-from charts import readme
+from hack import readme
 
 _EMPTY_IMAGE = re.compile(r'  # Required: there is no published image yet\..*\n  repository: ""\n')
 _DOCS = re.compile(r"(?<![\w/])docs/([\w/-]+\.(\w+))")

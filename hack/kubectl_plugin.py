@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from zipfile import ZipFile, ZipInfo
 
-from charts.generated import write_or_check
+from hack.generated import write_or_check
 
 FILE = Path(__file__).parents[1] / "kubectl-plugin/kubectl-numaplace"
 PACKAGE = FILE.with_name("kubectl_numaplace")

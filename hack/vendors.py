@@ -14,10 +14,10 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.vendors import attachable_plugins, redirections
 from numaplace.core.scheduling.request import KINDS_BY_IMPORTANCE
 
-from charts import kubectl_vendors
-from charts.generated import write_or_check
+from hack import kubectl_vendors
+from hack.generated import write_or_check
 
-FILE = Path(__file__).parent / "numaplace/templates/_vendor_table.tpl"
+FILE = Path(__file__).parents[1] / "charts/numaplace/templates/_vendor_table.tpl"
 
 
 def text() -> str:

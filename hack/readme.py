@@ -13,9 +13,9 @@ from typing import Any
 
 import yaml
 
-from charts.generated import write_or_check
+from hack.generated import write_or_check
 
-CHART = Path(__file__).parent / "numaplace"
+CHART = Path(__file__).parents[1] / "charts/numaplace"
 FILE = CHART / "README.md"
 _NEW_INSTALLATION = CHART.parents[1] / "docs/examples/values.yaml"
 _NAMESPACE = CHART.parents[1] / "docs/examples/namespace.yaml"

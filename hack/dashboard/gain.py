@@ -5,8 +5,8 @@ An unknown figure has no series. So no query here falls back to ``vector(0)``, e
 
 from __future__ import annotations
 
-from charts.dashboard.panels import UNKNOWN, Panel, Row
-from charts.dashboard.queries import GPUS, HERE, NOT_ATTACHED, OURS, SPLIT_SHARE, amount, by_node, how_many
+from hack.dashboard.panels import UNKNOWN, Panel, Row
+from hack.dashboard.queries import GPUS, HERE, NOT_ATTACHED, OURS, SPLIT_SHARE, amount, by_node, how_many
 
 
 def _gpus_by_node(links: str) -> str:

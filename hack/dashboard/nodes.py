@@ -6,8 +6,8 @@ only nodes that have a problem or are among the ten worst.
 
 from __future__ import annotations
 
-from charts.dashboard.panels import BLUE, GREEN, RED, UNKNOWN, YELLOW, Panel, Row
-from charts.dashboard.queries import (
+from hack.dashboard.panels import BLUE, GREEN, RED, UNKNOWN, YELLOW, Panel, Row
+from hack.dashboard.queries import (
     FELL_BACK,
     FIT,
     FITS,

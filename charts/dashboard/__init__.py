@@ -1,1 +1,0 @@
-"""Makes the chart's Grafana dashboard: ``python -m charts.dashboard``."""
