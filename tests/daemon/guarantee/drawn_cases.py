@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from math import ceil
 from random import Random
 
 import servers
@@ -91,6 +92,12 @@ class Case:
         return range(len(self.hardware.numa_nodes))
 
 
+def seeds_for_each_value() -> int:
+    """Return the number of seeds that draw each machine and each stand-in (see ``draw_case``)."""
+    servers_seeds = 4 * (len(AMD_SERVERS) + len(NVIDIA_SERVERS) + 1)
+    return max(servers_seeds, 4 * ceil(len(GPUS) / 2))
+
+
 def draw_case(seed: int) -> Case:
     """Of four seeds, one has the README's setup, one a server, and two any stand-in on a small machine."""
     turn, position = divmod(seed, 4)
@@ -137,12 +144,13 @@ def _server(seed: int, turn: int) -> Case:
 
 
 def _any_setup(seed: int, *, gpus: str, machine: str) -> Case:
+    """The random values do not depend on the stand-in, so a further one cannot displace any of them."""
     random = Random(seed)
     return Case(
         seed,
         machine=machine,
         gpus=gpus,
-        gpu_way=random.choice(GPUS[gpus].ways),
+        gpu_way=_in_turn(GPUS[gpus].ways, seed),
         nic_way=random.choice((*COMPUTE_VFS.ways * 2, *SHARED_RDMA.ways)),
         misleading=random.random() < 0.5,
         strategy=random.choice(("most-allocated", "most-allocated", "least-allocated")),

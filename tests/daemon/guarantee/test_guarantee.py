@@ -13,16 +13,17 @@ from __future__ import annotations
 
 import os
 
+import drawn_cases
 import pytest
 import stand_ins
-from drawn_cases import MACHINES, POLICIES, draw_case
+from drawn_cases import MACHINES, POLICIES, draw_case, seeds_for_each_value
 from drawn_history import History
 from drawn_node import drawn_node
 from effort import part
 from numaplace.adapters.kubelet.plugin import service
 from numaplace.core.model.vendors import KNOWN_PLUGINS
 
-SEEDS = 36
+SEEDS = seeds_for_each_value()
 FIRST_SEED = int(os.environ.get("NUMAPLACE_TEST_FIRST_SEED") or 0)
 
 
@@ -43,10 +44,15 @@ def test_each_row_of_the_table_of_vendors_has_a_stand_in():
     assert {one.row for one in stand_ins.ALL} == {row.title for row in KNOWN_PLUGINS}
 
 
-def test_the_seeds_draw_each_value():
-    cases = [draw_case(seed) for seed in range(SEEDS)]
+@pytest.mark.parametrize("further_vendors", range(6))
+def test_the_seeds_draw_each_value(monkeypatch, further_vendors):
+    """A contributor may add stand-ins anywhere in the table."""
+    rows = list(stand_ins.GPUS.items())
+    rows[2:2] = ((f"further-{number}", stand_ins.GPUS["gaudi"]) for number in range(further_vendors))
+    monkeypatch.setattr(drawn_cases, "GPUS", dict(rows))
+    cases = [draw_case(seed) for seed in range(seeds_for_each_value())]
     ways = {"own", "attached", "redirected", "direct"}
-    assert {case.gpus for case in cases} == set(stand_ins.GPUS)
+    assert {case.gpus for case in cases} == set(drawn_cases.GPUS)
     assert {case.machine for case in cases} == set(MACHINES)
     assert {case.gpu_way for case in cases} == {case.nic_way for case in cases} == ways
     assert {case.misleading for case in cases} == {case.marker for case in cases} == {False, True}
