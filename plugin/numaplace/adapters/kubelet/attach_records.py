@@ -1,8 +1,12 @@
 """The records of the plugins whose exit a kubelet before 1.37 would miss (see ``core.attaching``).
 
-The daemon writes a record before it registers in front of a plugin, and holds a lock on the file until it
-has left. A record without a lock is *abandoned*. Records are not synced to the disk, because they mean
-nothing after a restart of the kubelet.
+The daemon writes a record before it attaches to a plugin, and holds a lock on the file until it has detached.
+A record without a lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a
+restart of the kubelet.
+
+Finally, numaplace may *hand the resource back*: it registers the plugin's socket on the plugin's behalf. The
+kubelet then opens a second ListAndWatch stream to the plugin, which is called a *further stream*. That can
+harm some plugins, so a copy of the record is kept for ``doctor``.
 
 Other releases read these files after an upgrade or a rollback, so a new field needs a default.
 """
@@ -32,10 +36,10 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
 from numaplace.util.file_lock import FileLocks
 
 MAX_BYTES = 8 << 20
-"""Twice the size of the largest device list."""
+"""The size limit of a record, which is twice the size of the largest device list."""
 MAX_RECORDS = 256
 FURTHER_STREAMS = "handed-back"
-"""The directory of the records of the plugins that have a further stream, in ``OWN_FOLDER``."""
+"""The subdirectory of ``OWN_FOLDER`` with the records of the plugins that have a further stream."""
 
 
 class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
@@ -48,11 +52,11 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
     device_ids: Ids
     """The plugin's healthy devices."""
     socket_names: frozenset[str]
-    """Those of all plugins."""
+    """The file names of all plugins' sockets."""
     daemon: str = ""
     """Only version 0.6.0 uses this field, and it rejects a record without it."""
     uses_link: bool = False
-    """False in the records of version 0.6.0."""
+    """Whether the release that wrote the record attaches through a symbolic link. 0.6.0 did not."""
     pod_resources: str = "../pod-resources/kubelet.sock"
     """The kubelet's PodResources socket, for the watchdog, which reads no configuration."""
 
@@ -83,7 +87,7 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def _listening(socket: Path) -> SocketIdentity | None:
-    """Return ``None`` also for the socket that a killed process has left behind."""
+    """Return the socket's identity; ``None`` if it is missing, or a killed process has left it behind."""
     return socket_identity(socket) if has_listener(socket) else None
 
 
@@ -136,13 +140,13 @@ class RecordFile:
     def write(self, record: AttachRecord) -> None:
         """Replace the locked file. After an ``OSError`` or a kill, the previous record is still whole."""
         draft = self._path.parent.with_name(f"{self._path.name}.draft")
-        # A lock belongs to the file, not to its name.
+        # Lock the draft before it replaces the record, because a lock belongs to the file, not to its name.
         self._draft_lock.take([draft])
         draft.write_bytes(msgspec.json.encode(record))
         draft.replace(self._path)
 
     def lock(self) -> bool:
-        """Return False if the file has another holder. Raises ``OSError``."""
+        """Try to lock the file, and return False if it is locked already. Raises ``OSError``."""
         for directory in (self._path.parent.parent, self._path.parent):
             directory.mkdir(mode=0o700, exist_ok=True)
         self._locked = self._lock.take([self._path])
@@ -161,7 +165,7 @@ class RecordFile:
 
 
 def record_files(directory: Path, *, folder: str = ATTACH_RECORDS) -> list[RecordFile]:
-    """Return the records' files; none if their directory cannot be read."""
+    """Return the records' files, or an empty list if their directory cannot be read."""
     try:
         with os.scandir(directory / OWN_FOLDER / folder) as entries:
             return [RecordFile(Path(entry.path)) for entry in islice(entries, MAX_RECORDS)]
@@ -170,13 +174,16 @@ def record_files(directory: Path, *, folder: str = ATTACH_RECORDS) -> list[Recor
 
 
 def pending_records(directory: Path) -> list[AttachRecord]:
-    """Return the records of the plugins that numaplace has left, and not handed back. Changes nothing."""
+    """Return the records of the plugins from which numaplace has detached without handing back.
+
+    This only reads the records.
+    """
     records = (file.read() for file in record_files(directory))
     return [record for record in records if record is not None and not record.is_outdated(directory)]
 
 
 def note_further_stream(directory: Path, record: AttachRecord) -> None:
-    """Let ``doctor`` find the plugin, whose resource has just been handed back. Never raises."""
+    """Record that the plugin has a further stream now, so that ``doctor`` can report it. Never raises."""
     file = RecordFile.of(directory, record.resource, folder=FURTHER_STREAMS)
     plugin = record.listening_plugin(directory)
     with suppress(OSError):
@@ -186,7 +193,10 @@ def note_further_stream(directory: Path, record: AttachRecord) -> None:
 
 
 def further_streams(directory: Path) -> list[AttachRecord]:
-    """Return the plugins that have a further stream. It stays until the plugin or the kubelet restarts."""
+    """Return the records of the plugins that have a further stream.
+
+    Such a stream stays open until the plugin or the kubelet restarts.
+    """
     records = (file.read() for file in record_files(directory, folder=FURTHER_STREAMS))
     return [
         record

@@ -1,8 +1,9 @@
-"""Unary calls to an API of the kubelet on a socket of its own; replies are raw bytes.
+"""Unary gRPC calls to a kubelet API that has its own socket, such as PodResources or the Pods API.
 
-Raw, so that a decoder can recognise what did not change. The client follows the socket file when a restarted
-kubelet replaces it: gRPC alone would keep to a connection whose peer no longer owns the path, or wait out its
-back-off.
+Responses reach the decoder as raw bytes, so that it can recognise the parts that have not changed.
+
+The client reconnects when a restarted kubelet replaces the socket file. Left alone, gRPC would keep a
+connection to a process that no longer owns the path, or would wait until its back-off has passed.
 """
 
 from __future__ import annotations
@@ -22,16 +23,19 @@ from numaplace.util.heap import give_back
 from numaplace.util.slices import in_slices
 
 CallObserver = Callable[[str, str], None]
-"""Gets (method, code) of each call: ``OK``, a gRPC code's name, or ``DECODE`` for a reply that is no message
-of that type."""
+"""Receives the method and the result code of each call.
+
+The code is ``OK``, the name of a gRPC code, ``TOO_LARGE``, or ``DECODE`` if the response is not a message of
+the expected type.
+"""
 
 TOO_LARGE = "TOO_LARGE"
-"""``PeerError.code`` of a reply that no node has."""
+"""The ``PeerError.code`` of a response that is larger than any real node would send."""
 
 MAX_PODS = 4096
 
 LARGE_BYTES = 1 << 20
-"""Replies of usual nodes have some 100 KiB."""
+"""A response above this size is unusually large. A typical node's response has about 100 KiB."""
 
 GIVE_BACK_SECONDS = 3.0
 
@@ -42,9 +46,9 @@ _T = TypeVar("_T")
 
 
 class SocketCalls:
-    """A client of ``methods`` of one gRPC ``service``; errors name the ``api``.
+    """A client for the given ``methods`` of one gRPC ``service``. ``api`` is its name in error messages.
 
-    ``InputError`` for a path that is too long for a socket; nothing is contacted before the first call.
+    The constructor raises ``InputError`` if the path is too long for a socket. It connects at the first call.
     """
 
     def __init__(
@@ -70,9 +74,10 @@ class SocketCalls:
         *,
         timeout_seconds: float,
     ) -> _T:
-        """Return the decoded reply. Every failure is a ``PeerError`` whose ``code`` names it.
+        """Return the decoded response. Every failure raises a ``PeerError``, whose ``code`` gives the cause.
 
-        Replies are decoded in slices, one after the other: a large one must not hold up a decision.
+        ``decode`` is a generator that yields wherever other tasks may run, so that a large response does not
+        delay a placement decision. Only one response is decoded at a time.
         """
         what = f"{self._api} {method} at {self._path}"
         try:
@@ -83,7 +88,8 @@ class SocketCalls:
                 result = await in_slices(decode(reply))
             if self._largest_bytes > LARGE_BYTES > 2 * len(reply):
                 self._largest_bytes = 0
-                # Until then others still hold what was in it.
+                # Responses are small again after a large one, so return the freed memory to the system. Do it
+                # after a delay, because other objects still refer to the large response's content.
                 asyncio.get_running_loop().call_later(GIVE_BACK_SECONDS, give_back)
         except PeerError as error:
             self._observe(method, error.code)
@@ -119,7 +125,7 @@ class SocketCalls:
 
 
 def parsed(message: _M, raw: bytes, *, what: str = "the kubelet's response") -> _M:
-    """Return the message, read from the bytes; ``PeerError`` if they are something else, or hold too much."""
+    """Parse the bytes into ``message``; raise ``PeerError`` if they are invalid or have too many fields."""
     if has_too_many_fields(raw, type(message)):
         raise too_large(f"more than {MAX_FIELDS} fields", what=what)
     try:

@@ -1,13 +1,14 @@
-"""Channels and servers on unix sockets: every gRPC option of this package is set here.
+"""gRPC channels and servers on Unix sockets. Every gRPC option of this package is set here.
 
 - ``grpc.default_authority``: grpcio sends the percent-encoded socket path as ``:authority``, which some
-  servers refuse (grpc/grpc #34305).
+  servers reject (grpc/grpc #34305).
 - Receive limit: a List of a full node, and a GetPreferredAllocation request with many ids, exceed gRPC's
   default of 4 MiB.
 - A private subchannel pool: a new channel to a replaced socket must not inherit the old one's back-off.
-- Short reconnect back-off: a kubelet restart takes a second or two, gRPC's default back-off two minutes.
-  ``min_reconnect_backoff_ms`` is not a pause, but the limit of one attempt to connect: on a busy machine the
-  handshake over a unix socket can take some 100 ms. A peer that dies meanwhile ends the attempt at once.
+- Short reconnect back-off: a kubelet restarts in a second or two, but gRPC's default back-off grows to two
+  minutes. Despite its name, ``min_reconnect_backoff_ms`` is the timeout of one attempt to connect. It is long
+  because on a busy machine, the handshake over a Unix socket can take hundreds of milliseconds. If the peer
+  exits meanwhile, the attempt fails at once.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ _T = TypeVar("_T")
 
 
 def unix_target(path: str | os.PathLike[str]) -> str:
-    """Return the gRPC target of a socket path; ``InputError`` when Linux could not bind or connect to it."""
+    """Return the gRPC target of a socket path; raise ``InputError`` if the path is too long for Linux."""
     size_bytes = len(os.fsencode(path))
     if size_bytes > MAX_SOCKET_PATH_BYTES:
         raise InputError(
@@ -56,12 +57,15 @@ def unix_target(path: str | os.PathLike[str]) -> str:
 def open_channel(
     path: str | os.PathLike[str], *, receive_limit_bytes: int = RECEIVE_LIMIT_BYTES
 ) -> aio.Channel:
-    """Return a channel to the socket; connecting happens with the first call. ``InputError`` as above."""
+    """Return a channel that connects at its first call; raise ``InputError`` if the path is too long."""
     return aio.insecure_channel(unix_target(path), options=(*_CLIENT, *_limits(receive_limit_bytes)))
 
 
 def new_server(*, streams_per_connection: int | None = None) -> aio.Server:
-    """Return a server. ``streams_per_connection``: so many calls of a client run; more wait in it."""
+    """Return a server that runs at most ``streams_per_connection`` calls of one client at a time.
+
+    Further calls wait in the client.
+    """
     options = _limits(RECEIVE_LIMIT_BYTES)
     if streams_per_connection is not None:
         options = (*options, ("grpc.max_concurrent_streams", streams_per_connection))
@@ -73,25 +77,26 @@ def _limits(receive_limit_bytes: int) -> _Options:
 
 
 async def start_server(server: aio.Server) -> None:
-    """Start a server; a cancellation takes effect once it is up (which takes no peer), so stop it then, too.
+    """Start a server, and defer a cancellation until it has started. Starting waits for no peer.
 
-    A start of grpcio's that is cancelled half-way lets every later ``stop`` fail, and the server complains on
-    standard error when it is collected after its loop was closed.
+    The caller must therefore stop the server even if this call is cancelled. If grpcio's start were cancelled
+    half-way, every later ``stop`` would fail, and the server would print an error when it is garbage
+    collected after its event loop has closed.
     """
     await to_the_end(server.start())
 
 
 async def stop_server(server: aio.Server, grace_seconds: float | None) -> None:
-    """Stop a server; a cancellation takes effect afterwards, so at most ``grace_seconds`` later.
+    """Stop a server, and defer a cancellation until it has stopped, for at most ``grace_seconds``.
 
-    grpcio waits with Python 3.11's ``wait_for``, which loses a cancellation that comes just when the server
-    is down: the caller would never end.
+    grpcio waits with Python 3.11's ``wait_for``, which loses a cancellation that arrives just as the server
+    stops. The cancelled task would then keep running.
     """
     await to_the_end(server.stop(grace_seconds))
 
 
 async def to_the_end(operation: Coroutine[Any, Any, None]) -> None:
-    """Run an operation that must not be cancelled in a task of its own, and be cancelled only after it."""
+    """Run an operation that must not be cancelled. If the caller is cancelled, wait for it first."""
     task = asyncio.create_task(operation)
     try:
         await asyncio.wait({task})
@@ -103,7 +108,7 @@ async def to_the_end(operation: Coroutine[Any, Any, None]) -> None:
 
 @asynccontextmanager
 async def serving(server: aio.Server) -> AsyncIterator[None]:
-    """Serve while the context is open; calls in flight are aborted at its end."""
+    """Serve while the context is open. Calls that are still in flight when it closes are aborted."""
     try:
         await start_server(server)
         yield
@@ -112,11 +117,10 @@ async def serving(server: aio.Server) -> AsyncIterator[None]:
 
 
 async def answer_of(call: Awaitable[_T], *, what: str) -> _T:
-    """Await a call; a failure becomes a ``PeerError`` with the gRPC code's name.
+    """Await a gRPC call, and turn any failure into a ``PeerError`` with the name of the gRPC code.
 
-    A call that dies because its channel was closed raises ``CancelledError`` in grpcio although nobody
-    cancelled the task that waits: that, too, is a ``PeerError``. An answer that cannot be parsed arrives as
-    ``None`` from grpcio.
+    That includes two special cases of grpcio. If the call's channel is closed, it raises ``CancelledError``
+    although the waiting task was not cancelled. If the response cannot be parsed, it returns ``None``.
     """
     try:
         answer = await call

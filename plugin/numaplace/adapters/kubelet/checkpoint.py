@@ -1,7 +1,8 @@
-"""The device manager's checkpoint: which devices the kubelet holds for pods, listed or not.
+"""Reads the device manager's checkpoint, which has the devices that the kubelet has allocated to pods.
 
-An internal file of the kubelet (``cm/devicemanager/checkpoint``), beside the device plugins' sockets. What
-cannot be read as expected is not known.
+It also has allocations that PodResources does not list. The checkpoint is an internal file of the kubelet
+(``cm/devicemanager/checkpoint``), beside the device plugins' sockets. If it does not have the expected
+format, its content is treated as unknown.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ MAX_BYTES = 16 << 20
 READ_SECONDS = 1.0
 
 WrittenDevices = Mapping[tuple[str, str], tuple[DeviceBlock, ...]]
-"""The devices of each container, by its pod's UID and its name: init containers, too."""
+"""The devices of each container, including init containers, by pod UID and container name."""
 
 
 class _Entry(msgspec.Struct, rename="pascal"):
@@ -44,9 +45,10 @@ class _File(msgspec.Struct, rename="pascal"):
 
 
 class Checkpoint:
-    """The checkpoint in the directory of the device plugins' sockets.
+    """A cached copy of the checkpoint in the device plugin directory, as of the last ``refresh``.
 
-    By the last ``refresh``: ``containers`` as in ``read_checkpoint``, ``devices`` those of all of them.
+    ``containers`` has the devices of each container, and ``devices`` those of all containers by resource.
+    Both are ``None`` while the checkpoint is missing or unreadable.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -57,9 +59,9 @@ class Checkpoint:
         self.devices: IdsByResource | None = None
 
     async def refresh(self, *, timeout_seconds: float = READ_SECONDS) -> bool:
-        """Read the file, off the event loop, if it has changed; return whether it has.
+        """Read the file in a thread if it has changed, and return whether it has.
 
-        ``TimeoutError``: it has, and could not be read in time. The next call tries again.
+        Raises ``TimeoutError`` if it has changed but could not be read in time. The next call tries again.
         """
         version = self._version_now()
         if version == self._version:
@@ -83,7 +85,7 @@ class Checkpoint:
 
 
 def read_checkpoint(directory: Path) -> WrittenDevices | None:
-    """Return the devices of all containers in the checkpoint; ``None`` if that cannot be told."""
+    """Return the devices of all containers in the checkpoint; ``None`` if it is unreadable or invalid."""
     containers: dict[tuple[str, str], tuple[DeviceBlock, ...]] = {}
     try:
         for entry in _read(directory).pod_device_entries or ():
@@ -95,7 +97,10 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
 
 
 def registered_devices(directory: Path) -> dict[ResourceName, list[DeviceId]]:
-    """Return each resource's healthy devices, which may be none; no resources if that cannot be told."""
+    """Return each resource's healthy devices, which may be an empty list.
+
+    The result has no resources if the checkpoint is unreadable or invalid.
+    """
     try:
         return {
             resource: msgspec.json.decode(ids, type=list[DeviceId] | None) or []
@@ -110,7 +115,11 @@ def _read(directory: Path) -> _Data:
 
 
 def _blocks(entry: _Entry) -> Iterator[DeviceBlock]:
-    """Yield the devices of each NUMA node, -1 for none; a device of several nodes is in a block of each."""
+    """Yield one block of devices for each NUMA node of the entry.
+
+    The kubelet files devices without a NUMA node under -1. A device that belongs to several NUMA nodes
+    appears in the block of each.
+    """
     resource = ResourceName(entry.resource_name)
     if resource == MARKER:
         return

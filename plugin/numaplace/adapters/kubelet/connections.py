@@ -32,7 +32,7 @@ _CONNECTED = b"03"
 
 @dataclass(frozen=True, slots=True)
 class Connections:
-    """The content of the file ``table``: the inode numbers of the connections, by the server's address."""
+    """The connections that were read from the file ``table``, as inode numbers by the server's address."""
 
     table: Path
     by_address: Mapping[bytes, set[int]]
@@ -57,7 +57,7 @@ def kubelet_connections(kubelet_socket: Path, procfs: Path) -> Connections | Non
 
 
 def closed_connections(table: Path, inodes: frozenset[int]) -> frozenset[int]:
-    """Return those of the connections that have been closed; none if the table cannot be read."""
+    """Return those of the given connections that have been closed, or none if the table cannot be read."""
     try:
         missing = inodes.difference(*_read(table).values())
         # The kernel returns the table page by page, and can skip a row if another socket closes meanwhile.

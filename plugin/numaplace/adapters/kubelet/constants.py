@@ -1,4 +1,4 @@
-"""What the device-plugin API fixes beside its messages (kubelet ``deviceplugin/v1beta1/constants.go``)."""
+"""Constants of the device plugin API (``deviceplugin/v1beta1/constants.go``), and numaplace's own names."""
 
 from __future__ import annotations
 
@@ -8,16 +8,22 @@ UNHEALTHY = "Unhealthy"
 CHECKPOINT = "kubelet_internal_checkpoint"
 KUBELET_SOCKET = "kubelet.sock"
 OWN_FOLDER = "numaplace"
-"""Ours in the kubelet's device-plugin directory: a starting kubelet removes sockets there, but no folders."""
+"""numaplace's subdirectory of the device plugin directory.
+
+A starting kubelet removes the sockets in the device plugin directory, but not its subdirectories.
+"""
 OWN_PREFIX = "numaplace-"
-"""Of the names of numaplace's sockets."""
+"""The prefix of the names of numaplace's sockets."""
 ATTACH_RECORDS = "attached"
 """The directory of ``attach_records``, in ``OWN_FOLDER``."""
 REGISTRY_FOLDER = "plugins_registry"
 """The plugin watcher's directory, beside the device-plugin directory."""
 ATTACH_FROM_MINOR = 31
-"""The oldest kubelet on which handing a resource back is tested."""
+"""The oldest kubelet on which numaplace attaches: returning a resource to its plugin is tested from here."""
 FALLS_BACK_FROM_MINOR = 37
-"""From this kubelet on, an older endpoint serves again when a newer one disconnects."""
+"""From this version on, the kubelet returns to a resource's older endpoint when a newer one disconnects."""
 LIST_LIMIT_BYTES = 4 * 1024 * 1024
-"""The kubelet receives with gRPC's default limit; a larger list ends the stream for good."""
+"""The largest device list that the kubelet can receive, which is gRPC's default limit.
+
+A larger list ends the ListAndWatch stream, and the kubelet does not open it again.
+"""

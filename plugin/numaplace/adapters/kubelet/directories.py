@@ -1,8 +1,8 @@
-"""Calls back when something changes in a directory: one inotify instance, however many follow.
+"""Notifies callbacks of changes in directories. All callbacks share one inotify instance.
 
-A hint only. inotify may be at its limits (``fs.inotify.max_user_instances``, ``max_user_watches``), and some
-file systems send no events (sysfs, network file systems). So who follows a directory looks by itself now and
-then, too; late, repeated and lost events do no harm.
+A notification is only a hint. inotify may have reached its limits (``fs.inotify.max_user_instances``,
+``max_user_watches``), and some file systems send no events (sysfs, network file systems). Callers must
+therefore also scan their directories periodically, so that late, repeated or lost events do no harm.
 """
 
 from __future__ import annotations
@@ -24,10 +24,13 @@ _MASK = (
 _GONE = Mask.DELETE_SELF | Mask.MOVE_SELF | Mask.IGNORED | Mask.UNMOUNT
 
 RETRY_SECONDS = 60.0
-"""Time to the next attempt where no inotify instance could be had."""
+"""The time until the next attempt, after an inotify instance could not be created or has failed."""
 
 Changed = Callable[[str], None]
-"""Gets the name of the file that has changed; empty: the directory itself, or it is not known what."""
+"""Receives the name of the changed file.
+
+The name is empty if the directory itself has changed, or if the changed file is unknown.
+"""
 
 
 @dataclass(slots=True)
@@ -39,9 +42,10 @@ class _Watched:
 
 
 class DirectoryWatch:
-    """Calls back while ``run`` runs. Without inotify, ``on_degraded`` is called once, with the reason.
+    """Calls the registered callbacks while ``run`` is running.
 
-    ``on_restored`` is called when all directories are followed after that.
+    If inotify fails, ``on_degraded`` is called once with the reason. ``on_restored`` is called when all
+    directories are watched again.
     """
 
     def __init__(
@@ -60,13 +64,16 @@ class DirectoryWatch:
         self._watched: dict[int, _Watched] = {}
 
     def follow(self, directory: Path, changed: Changed) -> None:
-        """Call back from now on. Repeat it now and then: the directory may appear later, or be replaced."""
+        """Register a callback for a directory.
+
+        Call this again periodically, because the directory may be created later, or be replaced.
+        """
         self._followers.setdefault(directory, set()).add(changed)
         if self._inotify is not None:
             self._add(self._inotify, directory)
 
     def unfollow(self, directory: Path, changed: Changed) -> None:
-        """Call back no more."""
+        """Remove a callback, and stop watching the directory if it was the last one."""
         followers = self._followers.get(directory, set())
         followers.discard(changed)
         if not followers:
@@ -77,7 +84,7 @@ class DirectoryWatch:
                     self._drop(number)
 
     async def run(self) -> None:
-        """Call back until cancelled."""
+        """Deliver events to the callbacks until cancelled."""
         while True:
             try:
                 with self._make() as self._inotify:
@@ -110,7 +117,7 @@ class DirectoryWatch:
 
     def _take(self, event: Event) -> None:
         if event.watch is None:
-            # Events were lost.
+            # The kernel's queue has overflowed, so any directory may have changed.
             self._tell(self._followers, "")
             return
         number = event.watch.wd
@@ -123,7 +130,7 @@ class DirectoryWatch:
         self._tell(one.paths, "" if gone or event.name is None else event.name.name)
 
     def _drop(self, number: int) -> None:
-        """Forget a watch; one of a directory that was moved away would follow it there."""
+        """Remove a watch. If its directory was moved, the watch would otherwise follow it to the new path."""
         one = self._watched.pop(number)
         if self._inotify is not None:
             with suppress(OSError):
@@ -141,7 +148,10 @@ class DirectoryWatch:
 
 
 def _is_special(directory: Path, event: Event) -> bool:
-    """Return whether it is a device, a pipe or a socket: writing does not change one (``/dev/null``)."""
+    """Return whether the event's file is not a regular file, but for example a device, pipe or socket.
+
+    Writing to such a file, as to ``/dev/null``, does not change it.
+    """
     try:
         mode = os.lstat(directory / (event.name or "")).st_mode
     except OSError:

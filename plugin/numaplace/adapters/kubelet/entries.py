@@ -1,7 +1,7 @@
-"""Scan protobuf wire data without decoding it, to reject oversized messages.
+"""Scans protobuf wire data without decoding it, to reject oversized messages.
 
-A nested message costs the sender two bytes and the parser a hundred, so the fields of a large message are
-counted before it is parsed.
+An empty nested message takes two bytes on the wire, but about a hundred bytes of memory once it is parsed.
+The fields of a large message are therefore counted before it is parsed.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
 MAX_FIELDS = 1 << 17
-"""More than 16,384 devices have, each with its NUMA node."""
+"""The most fields that a message may have. A list of 16,384 devices with their NUMA nodes has fewer."""
 
 _MAX_VARINT_BITS = 70
 """A varint has at most 10 bytes of 7 bits."""
 
 _PACKED_BYTES_PER_FIELD = 8
-"""One byte of a packed list of numbers costs the parser eight."""
+"""A packed list of numbers counts as one field for each 8 bytes. Each byte takes up to 8 once parsed."""
 
 _VARINT, _EIGHT_BYTES, _DELIMITED, _GROUP_START, _GROUP_END, _FOUR_BYTES = range(6)
 
@@ -43,7 +43,10 @@ def has_too_many_fields(raw: bytes, kind: type[Message]) -> bool:
 
 
 def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int) -> int:
-    """Return how many more fields are allowed after those up to ``end``; negative if there were too many."""
+    """Count the fields from ``position`` to ``end``, and return how many of the ``left`` allowed remain.
+
+    The result is negative if there are too many fields.
+    """
     messages, packed = _messages_in(kind), _packed_in(kind)
     open_groups = 0
     while position < end and left >= 0:
@@ -52,7 +55,8 @@ def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int
         form = tag & 7
         if form == _DELIMITED:
             length, position = _varint_at(raw, position)
-            # The parser skips groups, which none of our messages has: their field numbers are not ours.
+            # The parser skips groups, because none of our messages has one. The field numbers inside a group
+            # therefore do not refer to this message's fields.
             if not open_groups and (inner := messages.get(tag >> 3)) is not None:
                 left = _left_after(raw, position, min(position + length, end), inner, left)
             elif not open_groups and tag >> 3 in packed:

@@ -1,4 +1,4 @@
-"""Device plugins as peers: texts that they send, and the folders where they and we meet."""
+"""Guards for dealing with device plugins: checks of the strings that they send, and private directories."""
 
 from __future__ import annotations
 
@@ -11,12 +11,15 @@ _LONGEST_FILE_NAME_BYTES = 255
 
 
 def is_well_formed(resource: str) -> bool:
-    """Return whether a text may be a resource's name at all, if not one that a device plugin may have."""
+    """Return whether a string has the characters and length of a resource name.
+
+    This does not check that a device plugin is allowed to register that name.
+    """
     return bool(_WELL_FORMED.fullmatch(resource))
 
 
 def is_file_name(text: str) -> bool:
-    """Return whether a text is the name of a file in some folder, and leads nowhere else."""
+    """Return whether a string is a plain file name, which cannot lead out of its directory."""
     return (
         text not in ("", ".", "..")
         and not {"/", "\0"} & set(text)
@@ -25,12 +28,12 @@ def is_file_name(text: str) -> bool:
 
 
 def shown(text: str) -> str:
-    """Return a peer's text for a message: quoted, and cut."""
+    """Quote a string from a plugin for use in a message, and truncate it if it is long."""
     return repr(text if len(text) <= 100 else f"{text[:100]}… ({len(text)} characters)")
 
 
 def make_private(directory: Path) -> None:
-    """Make a directory if it is missing; in any case nobody but its owner may use it."""
+    """Create the directory if it is missing, and ensure that only its owner has access to it."""
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     if directory.stat().st_mode & 0o077:
         directory.chmod(0o700)

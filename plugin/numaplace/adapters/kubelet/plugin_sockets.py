@@ -1,6 +1,6 @@
-"""Identifies the plugins of a node by their sockets, without calling them.
+"""Identifies the device plugins of a node by their sockets, without calling them.
 
-A resource's name does not tell its plugin: ``nvidia.com/rdma-vf`` is usually served by the SR-IOV plugin.
+A resource's name does not identify its plugin: ``nvidia.com/rdma-vf`` is usually served by the SR-IOV plugin.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.vendors import can_be_handed_back, own_plugin_at, socket_patterns
 
 MAX_ENTRIES = 1024
-"""Of one directory."""
+"""The most entries that are read from one directory."""
 DRIVER_SOCKETS = f"{REGISTRY_FOLDER}/*-reg.sock"
 """CSI's node-driver-registrar and the library of DRA drivers name their sockets like this."""
 
 
 @dataclass(frozen=True, slots=True)
 class SocketOwners:
-    """The resources to which the sockets belong, as far as their names tell."""
+    """The resources to which the sockets belong, as far as the sockets' names show."""
 
     by_resource: Mapping[ResourceName, Sequence[Path]]
     shared: frozenset[Path]
@@ -47,10 +47,11 @@ class SocketOwners:
 
         Each socket serves one resource. Beside ``nvidia-gpu.sock``, the unknown ``kvm.sock`` is harmless if
         the kubelet also has ``devices.kubevirt.io/kvm``. If ``shared-gpu.sock`` joins them without a third
-        resource, both are returned.
+        resource, both unknown sockets are returned.
 
-        The resources in ``served`` explain no unknown socket, because their server is known. For example,
-        numaplace serves them itself. A socket with the name of such a resource still belongs to it.
+        ``served`` are resources whose server is known, for example because numaplace serves them itself. They
+        cannot account for an unknown socket. A socket that is named after such a resource still belongs to
+        it.
         """
         without_socket = [
             resource
@@ -66,10 +67,10 @@ class SocketOwners:
 def socket_owners(
     resources: Iterable[ResourceName], sockets: Sequence[Path], *, named: Mapping[ResourceName, str]
 ) -> SocketOwners:
-    """Say which sockets belong to which resource. This reads nothing.
+    """Match sockets with resources by their names. This does no I/O.
 
-    Pass all of the kubelet's resources: the sockets of a missing resource count as unknown. A pattern in
-    ``named`` replaces the names of the known plugins.
+    Pass all of the kubelet's resources, because the sockets of a missing resource count as unknown. If
+    ``named`` has a glob pattern for a resource, it is used instead of the known plugins' socket names.
     """
     found = {}
     for resource in resources:
@@ -86,10 +87,10 @@ def socket_owners(
 def certain_sockets(
     resources: Collection[ResourceName], directories: Iterable[Path], *, named: Mapping[ResourceName, str]
 ) -> dict[ResourceName, Path]:
-    """Return the socket of each resource whose socket is certain, as attaching requires.
+    """Return the socket of each resource that matches exactly one socket, which no other resource matches.
 
-    The ``plugins_registry`` beside each directory is read too. A pattern in ``named`` replaces the names of
-    the known plugins. Reads directories; never raises.
+    numaplace attaches only to such a socket. The ``plugins_registry`` beside each directory is read too.
+    ``named`` is as in ``socket_owners``. This reads directories, and never raises.
     """
     places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
     sockets = [path for place in places for path in _sockets_in(place)]
@@ -127,7 +128,7 @@ def plugin_sockets(directory: Path) -> list[Path]:
 
 
 def _sockets_in(directory: Path) -> list[Path]:
-    """Return the sockets of other plugins; none if the directory cannot be read."""
+    """Return the sockets of other plugins, or an empty list if the directory cannot be read."""
     try:
         with os.scandir(directory) as entries:
             names = [entry.name for entry in islice(entries, MAX_ENTRIES) if not entry.is_symlink()]

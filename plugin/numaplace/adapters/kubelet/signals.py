@@ -1,4 +1,4 @@
-"""One-to-many wake-ups on the event loop."""
+"""Wakes any number of waiting tasks on the event loop."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Signal:
         self._event: asyncio.Event | None = None
 
     def notify(self) -> None:
-        """Wake all who wait now."""
+        """Wake all tasks that are waiting now."""
         event, self._event = self._event, None
         if event is not None:
             event.set()
@@ -27,7 +27,7 @@ class Signal:
         await self._event.wait()
 
     async def until(self, condition: Callable[[], _T | None]) -> _T:
-        """Return the first value other than ``None`` that the condition gives: now, or after a wake-up."""
+        """Evaluate the condition now and after each wake-up, until it returns a value other than ``None``."""
         while (value := condition()) is None:
             await self.wait()
         return value

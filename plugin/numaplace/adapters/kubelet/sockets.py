@@ -1,4 +1,4 @@
-"""Telling one socket file from another at the same path, and a fresh name for each start of a server."""
+"""Unix socket files: their identity, the process that listens at them, and the names of numaplace's own."""
 
 from __future__ import annotations
 
@@ -16,17 +16,21 @@ from typing import NamedTuple
 from numaplace.core.model.names import ResourceName
 
 TRUSTED_USERS = frozenset({0})
-"""Who may listen where we call, besides our own user."""
+"""The users whose sockets numaplace calls, in addition to its own user."""
 
 MAX_SOCKET_PATH_BYTES = 107
-"""``sun_path`` of Linux, less its terminating zero."""
+"""The size of ``sun_path`` on Linux, without the terminating zero."""
 
 _CREDENTIALS = struct.Struct("iii")
 """``struct ucred``: process, user, group."""
 
 
 class SocketIdentity(NamedTuple):
-    """A socket file: device, inode, and the time it was made, since inode numbers are used again."""
+    """Distinguishes socket files that have had the same path.
+
+    The modification time is included because inode numbers are reused. For a socket, it is the time of
+    creation.
+    """
 
     device: int
     inode: int
@@ -39,9 +43,10 @@ class SocketIdentity(NamedTuple):
 
 
 def socket_identity(path: str | os.PathLike[str]) -> SocketIdentity | None:
-    """Return what is at the path now; ``None`` for nothing, or for anything that is not a socket.
+    """Return the identity of the socket at the path; ``None`` if the path is missing or is not a socket.
 
-    The change time is left out on purpose: a ``chmod`` or a new SELinux label is no new socket.
+    The change time (ctime) is left out on purpose, because ``chmod`` or a new SELinux label changes it
+    although the socket stays the same.
     """
     try:
         found = os.stat(path)
@@ -53,7 +58,10 @@ def socket_identity(path: str | os.PathLike[str]) -> SocketIdentity | None:
 
 
 def socket_prefix(resource: ResourceName) -> str:
-    """Return the start of all socket names of the resource; a hash, since the path is short of room."""
+    """Return the prefix of all socket names of the resource.
+
+    It contains a hash instead of the resource's name, because socket paths must be short.
+    """
     return f"numaplace-{hashlib.sha256(resource.encode()).hexdigest()[:10]}-"
 
 
@@ -63,9 +71,10 @@ def socket_name(resource: ResourceName, token: str) -> str:
 
 
 def remove_leftovers(own: Path, *, prefix: str) -> None:
-    """Remove the sockets beside ``own`` that killed processes left: same prefix, older, nobody listening.
+    """Remove the sockets that killed processes have left in the directory of ``own``.
 
-    The age keeps a server that is just starting, bound but not yet listening, out of it.
+    These are the sockets that have the prefix, are older than ``own``, and have no listener. Checking the age
+    protects a server that is just starting, whose socket is bound but not yet listening.
     """
     ours = socket_identity(own)
     if ours is None:
@@ -79,9 +88,10 @@ def remove_leftovers(own: Path, *, prefix: str) -> None:
 
 @contextmanager
 def reachable_path(path: Path) -> Iterator[Path]:
-    """Yield a path to the socket that Linux can connect to while the context is open, however long it is.
+    """Yield a path by which the socket can be reached, even if ``path`` is too long for Linux to connect to.
 
-    A peer may have bound the socket by another, shorter path of its own.
+    Such a socket can exist because its server may have bound it by another, shorter path. The yielded path is
+    valid while the context is open.
     """
     if len(os.fsencode(path)) <= MAX_SOCKET_PATH_BYTES:
         yield path
@@ -94,7 +104,10 @@ def reachable_path(path: Path) -> Iterator[Path]:
 
 
 def foreign_listener(path: Path) -> str:
-    """Return why a socket is not to be talked to: nobody listens, or another user than root or ours."""
+    """Return why the socket must not be called, or an empty string if it may be.
+
+    It must accept connections, and its listener must run as root or as numaplace's user.
+    """
     try:
         uid = _listener(path).uid
     except BlockingIOError:
@@ -105,9 +118,10 @@ def foreign_listener(path: Path) -> str:
 
 
 def trusted_listener(path: Path) -> int:
-    """Return the process that listens at a socket; 0 if there is none, or it is not root's or ours.
+    """Return the pid of the process that listens at a socket, if it runs as root or as numaplace's user.
 
-    0 as well for a process that is not visible from here, such as the host's from a container.
+    Otherwise return 0. The result is also 0 if the process is not visible from here, as a host process is not
+    from a container.
     """
     try:
         found = _listener(path)
@@ -150,7 +164,10 @@ def is_served_by_numaplace(directory: Path, resource: ResourceName) -> bool:
 
 
 def has_listener(path: Path) -> bool:
-    """Return whether a socket can be connected to: it is bound before its process listens."""
+    """Return whether a process listens at the socket. A socket file exists before its process listens.
+
+    Only a refused connection counts as no listener. After any other error, the result is true.
+    """
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:
         try:
             probe.connect(os.fspath(path))

@@ -1,6 +1,6 @@
-"""The kubelets that steering was tested with, and what another one's version means.
+"""The kubelet versions with which steering was tested, and the parsing of versions.
 
-``make e2e-kubelets`` runs each of ``TESTED``; ``e2e/kubelet/get.sh`` reads that line.
+``make e2e-kubelets`` runs each version in ``TESTED``, and ``e2e/kubelet/get.sh`` parses that line.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ _MINOR = re.compile(r"v?(\d+\.\d+)(?:\D.*)?", re.ASCII | re.DOTALL)
 
 @cache
 def minor_of(version: str) -> str:
-    """Return ``1.37`` of ``v1.37.2+k3s1``; empty for what is no version."""
+    """Return ``1.37`` for ``v1.37.2+k3s1``, or an empty string if the text is not a version."""
     match = _MINOR.fullmatch(version)
     return match[1] if match else ""
 
 
 def minor_number(version: str) -> int:
-    """Return 37 of ``v1.37.2+k3s1``; 0 for what is no version of Kubernetes."""
+    """Return 37 for ``v1.37.2+k3s1``, or 0 if the text is not a Kubernetes version."""
     major, _, minor = minor_of(version).partition(".")
     return int(minor) if major == "1" and len(minor) < 4 else 0
 
@@ -31,9 +31,10 @@ TESTED_MINORS = tuple(map(minor_of, TESTED))
 
 
 def untested_text(version: str, *, allowed: Collection[str] = ()) -> str:
-    """Return that a kubelet was not tested, a clause; empty if it was, or its minor version is ``allowed``.
+    """Return a clause for a message, which says that this kubelet version was not tested.
 
-    Empty for an empty version, too: which kubelet it is is not known.
+    It is empty if the minor version was tested or is in ``allowed``. It is also empty for an empty
+    ``version``, which means that the version is unknown.
     """
     minor = minor_of(version)
     if not version or minor in TESTED_MINORS or minor in allowed:

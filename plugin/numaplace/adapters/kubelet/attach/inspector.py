@@ -1,4 +1,9 @@
-"""Compares the node with a record, for the phase INSPECTING of ``core.attaching``."""
+"""Finds out what has happened to a device plugin since numaplace attached to it.
+
+An ``AttachRecord`` describes the node just before numaplace attached. The inspector compares it with the
+present sockets and with the kubelet's devices. This is the phase INSPECTING of ``core.attaching``, which uses
+the result to decide whether the kubelet must be told that the plugin has exited or restarted.
+"""
 
 from __future__ import annotations
 
@@ -22,21 +27,22 @@ from numaplace.util.patience import patient_timeout
 from numaplace.util.threads import in_thread
 
 RESTART_SECONDS = 2.0
-"""A plugin whose socket has not changed for so long is *steady*: it has registered, or has exited.
+"""A plugin is *steady* if its socket has not changed for this long: it has registered, or has exited.
 
 NVIDIA's plugin restarts at once on SIGHUP. The kubelet finds a socket in ``plugins_registry`` within 1 s.
 """
 LONGEST_WAIT_SECONDS = 6.0
-"""For a plugin that keeps restarting."""
+"""The longest wait for a plugin to become steady. A plugin that keeps restarting never does."""
 POLL_SECONDS = 0.05
 STRANGER_SECONDS = 1.0
-"""An unknown socket that does not respond within this time is no device plugin."""
+"""An unknown socket that does not respond within this time is not treated as a device plugin."""
 
 
 class Inspector:
     """Inspects one record. A plugin counts as steady only after this object has seen it for long enough.
 
-    ``visited`` is the plugin's socket at the end of the previous visit to the record, if that is known.
+    A daemon checks a record repeatedly, and each check is a *visit*. ``visited`` is the plugin's socket at
+    the end of the previous visit, if that is known.
     """
 
     def __init__(self, directory: Path, record: AttachRecord, *, visited: SocketIdentity | None) -> None:
@@ -47,11 +53,12 @@ class Inspector:
         self._changed_at = time.monotonic()
 
     async def inspect(self) -> Inspection:
-        # The devices must be read after the plugin has become steady, or they may precede its first list.
+        # Check steadiness before the devices too. Otherwise they might be read before a restarted plugin has
+        # sent its first list.
         was_steady = self._is_steady()
         devices = await self._devices()
         has_second_plugin = await self._has_second_plugin()
-        # The sockets come last, so that the next step follows them without a delay.
+        # Read the sockets last, so that they are still up to date when the next step acts on them.
         return Inspection(
             is_outdated=self._record.is_outdated(self._directory),
             plugin=self._record.plugin_now(self._directory),
@@ -83,7 +90,11 @@ class Inspector:
         return time.monotonic() - self._changed_at >= RESTART_SECONDS
 
     async def _devices(self) -> Devices:
-        """Ask the kubelet. Its checkpoint does not show that a plugin has been disconnected."""
+        """Compare the resource's allocatable devices with those in the record.
+
+        They come from PodResources, because the kubelet's checkpoint does not show that a plugin has been
+        disconnected.
+        """
         try:
             kubelet = SocketPodResources(self._record.pod_resources_socket(self._directory), lambda *_: None)
         except InputError:
@@ -114,7 +125,8 @@ class Inspector:
         suspects = suspected_plugins(record, sockets, devices=devices, served=served)
         if record.has_none_of(devices.get(record.resource, ())):
             return bool(suspects)
-        # A count alone is weak evidence, because any program can listen in the directory.
+        # Only the number of sockets suggests a second plugin. That is weak evidence, because any program can
+        # listen in the directory, so check that one of them is a device plugin.
         return any(await asyncio.gather(*map(_is_device_plugin, suspects)))
 
 
@@ -125,10 +137,11 @@ def suspected_plugins(
     devices: Mapping[ResourceName, Collection[DeviceId]],
     served: Collection[ResourceName],
 ) -> list[Path]:
-    """Return the sockets at which a second plugin may serve the record's resource. This reads nothing.
+    """Return the sockets at which a second plugin may serve the record's resource. This does no I/O.
 
-    Such a socket is new, and belongs to no other resource. The kubelet's ``devices`` must also have other
-    ids than the record, or there must be more plugins than resources. numaplace listens for ``served``.
+    A socket is suspected if it is not in the record and belongs to no other resource. There must also be a
+    sign of a second plugin: either the kubelet's ``devices`` have none of the record's ids, or there are more
+    plugins than resources. ``served`` are the resources that numaplace serves itself.
     """
     resource = record.resource
     owners = socket_owners({*devices, resource}, listening, named={resource: Path(record.socket).name})

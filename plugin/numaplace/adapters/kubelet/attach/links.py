@@ -1,7 +1,10 @@
 """The symbolic links that numaplace registers with a kubelet before 1.37 (see ``core.attaching``).
 
+numaplace registers a link instead of its own socket, and then points the link at the device plugin's socket.
+If numaplace exits, the kubelet dials the same path again, and so reaches the plugin.
+
 Each registration has a link of its own, because the kubelet may still call the plugin through the previous
-link. A link outlives its daemon and its record, until the kubelet has accepted a later link.
+link. A link outlives its daemon and its ``AttachRecord``, until the kubelet has accepted a later link.
 """
 
 from __future__ import annotations
@@ -19,7 +22,10 @@ from numaplace.core.model.names import ResourceName
 
 @dataclass(frozen=True, slots=True)
 class Links:
-    """The links of one resource. ``directory`` is the kubelet's. Failures are ``OSError``."""
+    """The links of one resource. ``directory`` is the kubelet's device plugin directory.
+
+    Failures raise ``OSError``.
+    """
 
     directory: Path
     resource: ResourceName

@@ -1,6 +1,8 @@
-"""Registrations that change the kubelet's view of a resource, without serving it (see ``core.attaching``).
+"""Register calls that change the kubelet's view of a resource, without serving that resource.
 
-Any process may register any socket. Failures are ``PeerError`` or ``OSError``.
+The kubelet lets any process register any socket. For each resource, a kubelet before 1.37 keeps a *current
+client*: the connection that it closes when any ListAndWatch stream of the resource ends. The calls here
+replace or clear that client; ``core.attaching`` explains why. Failures raise ``PeerError`` or ``OSError``.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
 
 CALL_SECONDS = 5.0
-"""The limit of each call. The chart's pod has 15 s to terminate."""
+"""The timeout of each call. It is short because the chart's pod has only 15 s to terminate."""
 SETTLE_SECONDS = 0.1
 """The time that the kubelet gets to act on the end of a stream. No API shows when it has done so."""
 
@@ -38,7 +40,11 @@ _REJECTED = "UNKNOWN"
 
 @dataclass(frozen=True, slots=True)
 class Registrations:
-    """Registers sockets for one resource, only with the ``kubelet`` that the caller has decided for."""
+    """Registers sockets for one resource.
+
+    ``kubelet`` identifies the kubelet's socket at the time when the caller decided to register. If the
+    kubelet has restarted since then, the registration fails, because that decision is out of date.
+    """
 
     directory: Path
     resource: ResourceName
@@ -55,7 +61,11 @@ class Registrations:
             await answer_of(call, what=f"Register {self.resource} at {kubelet_socket}")
 
     async def clear_client(self) -> None:
-        """Register the kubelet's own socket. It rejects GetDevicePluginOptions, and logs an error."""
+        """Clear the kubelet's current client for the resource, by a registration that fails.
+
+        The registered socket is the kubelet's own. That socket rejects GetDevicePluginOptions, so the kubelet
+        logs an error.
+        """
         try:
             await self.register(self.directory / KUBELET_SOCKET)
         except PeerError as error:
@@ -66,7 +76,10 @@ class Registrations:
         """Register a server that lacks ListAndWatch, so that the new endpoint disconnects at once.
 
         A kubelet before 1.37 then marks the devices as unhealthy. A newer kubelet picks a remaining endpoint.
-        ``unless`` fails the registration at the last moment, which is much later for a starved daemon.
+
+        ``unless`` is called when the kubelet requests the server's options, and makes the registration fail
+        if it returns true. That is the last chance to withdraw, and in a daemon that is starved of CPU it
+        comes long after the call of this method.
         """
 
         async def empty_options(_request: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:

@@ -1,4 +1,13 @@
-"""Runs the phases of ``core.attaching`` that keep a plugin's resource right on a kubelet before 1.37."""
+"""Returns a resource to its device plugin when numaplace detaches, on a kubelet before 1.37.
+
+Such a kubelet does not return to the plugin by itself. After numaplace has attached, it also misses the
+plugin's exit. The *way back* is the sequence of steps that makes up for both. ``core.attaching`` chooses the
+steps and explains the kubelet's rules, and this module runs them.
+
+A step may report the plugin's exit to the kubelet, or *hand the resource back*, which means that numaplace
+registers the plugin's socket on the plugin's behalf. Until then, an ``AttachRecord`` on the node tells any
+daemon that the plugin must be watched.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +40,13 @@ EXIT_REPORTED = "told the kubelet that the resource's device plugin has exited"
 STEP_FAILED = "a step of attaching or leaving has failed"
 
 Steps = Mapping[Phase, Callable[[], Awaitable[Outcome | None]]]
-"""A step that returns ``None`` is done. A step that raises ``PeerError`` or ``OSError`` has failed."""
+"""The step for each phase. Returning ``None`` means success, and ``PeerError`` or ``OSError`` failure."""
 
 _LOG = logging.getLogger(__name__)
 
 
 async def run_phases(state: State, steps: Steps, *, on_failure: Callable[[Phase, str], None]) -> State:
-    """Return the final state."""
+    """Run the step of each phase until the phase is ENDED, and return the final state."""
     while state.phase is not Phase.ENDED:
         try:
             outcome = await steps[state.phase]() or Result.DONE
@@ -49,7 +58,10 @@ async def run_phases(state: State, steps: Steps, *, on_failure: Callable[[Phase,
 
 
 class WayBack:
-    """The steps for one record. ``file`` is locked by the caller, or by ``write_record``."""
+    """The steps of the way back for one record.
+
+    Either the caller has locked ``file``, or ``write_record`` locks it.
+    """
 
     def __init__(
         self,
@@ -87,12 +99,12 @@ class WayBack:
         self._file.write(self._record)
 
     def log_failure(self, phase: Phase, reason: str) -> None:
-        # Each step fails while the kubelet restarts, and none is needed then.
+        # Do not warn if the kubelet has restarted. Every step fails then, and none is needed any more.
         if self._record.has_same_kubelet(self._directory):
             _LOG.warning(STEP_FAILED, extra={**self._fields, "phase": phase.name.lower(), "reason": reason})
 
     def close(self) -> None:
-        """Abandon the record, unless it has been removed."""
+        """Unlock the record. If it still exists, it is now abandoned, and ``AbandonedRecords`` finds it."""
         self._file.unlock()
 
     async def _clear_again(self) -> Result:
@@ -104,9 +116,10 @@ class WayBack:
         _LOG.info(EXIT_REPORTED, extra=self._fields)
 
     async def _hand_back(self) -> None:
-        # The kubelet would wait for an unresponsive plugin without a limit.
+        # Check the plugin first, because the kubelet would wait for an unresponsive one without a timeout.
         await ask_options(self.plugin_socket, timeout_seconds=CALL_SECONDS)
-        # A link, because kubelet 1.37 drops a plugin whose own path is registered twice.
+        # Register a link to the socket, because kubelet 1.37 drops a plugin whose own path is registered
+        # twice.
         await self._kubelet.register(Links(self._directory, self._record.resource).to(self.plugin_socket))
         note_further_stream(self._directory, self._record)
         _LOG.info(HANDED_BACK, extra=self._fields)
@@ -121,7 +134,7 @@ class WayBack:
 
 
 async def _lock_soon(file: RecordFile) -> bool:
-    """Lock the file after the visit that may be under way; return False if it stays locked."""
+    """Lock the file, waiting for a short time if another holder has it. Return False if it stays locked."""
     with suppress(TimeoutError):
         async with asyncio.timeout(CALL_SECONDS):
             while not file.lock():  # noqa: ASYNC110 - a blocking flock cannot be cancelled
@@ -131,17 +144,22 @@ async def _lock_soon(file: RecordFile) -> bool:
 
 
 class AbandonedRecords:
-    """Watches the plugins that numaplace has left, in the kubelet's place."""
+    """Watches the plugins from which numaplace has detached, because the kubelet would miss their exit.
+
+    Each such plugin has an *abandoned* record, which is a record that no process has locked. A *visit* locks
+    the record, inspects the plugin, and corrects the kubelet's devices if necessary.
+    """
 
     def __init__(self) -> None:
-        # A record cannot be removed from a read-only disk, and each visit could add a stream.
+        # The records that are finished but could not be removed, as on a read-only disk. They are not visited
+        # again, because each visit could make the kubelet open another stream to the plugin.
         self._forgotten: dict[ResourceName, AttachRecord] = {}
         self._visited: dict[ResourceName, tuple[AttachRecord, SocketIdentity | None]] = {}
 
     async def visit(self, directory: Path, *, is_last: bool = False) -> bool:
         """Correct the kubelet's devices for each abandoned record; return False if a step has failed.
 
-        ``is_last``: no daemon will visit the records again.
+        ``is_last`` means that no daemon will visit the records again.
         """
         visits = (self._visit(directory, file, is_last=is_last) for file in record_files(directory))
         return all(await asyncio.gather(*visits))
@@ -173,10 +191,14 @@ class AbandonedRecords:
 async def sparing_returned_plugin(
     directory: Path, resource: ResourceName, *, pod_resources: Path, is_older_kubelet: bool
 ) -> AsyncIterator[None]:
-    """Let the caller end its stream, after a redirected plugin has registered with the kubelet instead.
+    """Protect a plugin that has registered with the kubelet again, while the caller ends its own stream.
 
-    Before 1.37, the end of that stream would disconnect the plugin, which is the current client. A kubelet
-    of an unknown version gets no record, because the last exit would add a stream that 1.37 does not need.
+    The plugin was redirected: it used to register with numaplace. Now it is the kubelet's current client, so
+    a kubelet before 1.37 would disconnect it when numaplace's ListAndWatch stream ends. Clearing the client
+    first prevents that.
+
+    A record is written only if the kubelet is known to be older than 1.37. With a record, the last daemon to
+    exit would hand the resource back, which opens another stream that 1.37 does not need.
     """
     socket = certain_sockets([resource], [directory], named={}).get(resource)
     kubelet = socket_identity(directory / KUBELET_SOCKET)

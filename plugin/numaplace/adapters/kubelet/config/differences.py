@@ -1,4 +1,4 @@
-"""Where a configuration file differs from the running kubelet, which also has flags and drop-in files."""
+"""Compares a configuration file with the running kubelet, which also applies flags and drop-in files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _KEYS = {
 
 
 def differences(file: KubeletSettings, running: KubeletSettings) -> str:
-    """Return a clause for each setting that differs; empty if none does."""
+    """Describe the settings that differ, for use in a message. Return an empty string if none does."""
     values = ((key, getattr(running, name), getattr(file, name)) for key, name in _KEYS.items())
     return "; ".join(
         f"{key} is {real!r}, not {written!r}" for key, real, written in values if real != written

@@ -1,4 +1,4 @@
-"""Where Kubernetes distributions have the kubelet's settings, and how they are changed there."""
+"""Where each Kubernetes distribution keeps the kubelet's settings, and how a user changes them."""
 
 from __future__ import annotations
 
@@ -12,10 +12,12 @@ USUAL_ROOT = "/var/lib/kubelet"
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """``marker`` exists on its nodes, ``change`` is what to type to change a setting of the kubelet.
+    """A Kubernetes distribution, which is recognised by the path ``marker`` on its nodes.
 
-    ``file`` and ``folder`` have the kubelet's configuration where no process shows them: the kubelet may be a
-    part of another program. ``root`` is its ``--root-dir``, which has the sockets of its own APIs.
+    ``change`` tells the user how to change a setting of the kubelet. ``file`` and ``folder`` are the
+    kubelet's configuration file and drop-in directory. They are needed where no command line shows them, for
+    example because the kubelet is embedded in another program. ``root`` is the kubelet's ``--root-dir``,
+    which contains the sockets of its APIs.
     """
 
     name: str
@@ -109,7 +111,7 @@ DISTRIBUTIONS = (
         "edit /var/lib/kubelet/config.yaml, then: systemctl restart kubelet",
         file="/var/lib/kubelet/config.yaml",
     ),
-    # After kubeadm, which has Azure's file as well.
+    # This must come after kubeadm, because a kubeadm node on Azure has the same marker file.
     Distribution(
         "AKS",
         "/etc/kubernetes/azure.json",
@@ -121,6 +123,6 @@ DISTRIBUTIONS = (
 
 
 def distribution_of(procfs: Path) -> Distribution | None:
-    """Return the distribution of the host whose procfs this is; ``None`` if none is recognised from here."""
+    """Return the host's distribution; ``None`` if it is unknown or the host's files are not visible."""
     root = procfs / "1/root"
     return next((one for one in DISTRIBUTIONS if exists(root / one.marker.lstrip("/"))), None)

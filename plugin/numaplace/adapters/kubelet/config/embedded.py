@@ -1,7 +1,8 @@
-"""The flags of a kubelet that is a part of another program: no command line of its own shows them.
+"""Finds the flags of a kubelet that is embedded in another program, and so has no command line.
 
-K3s and RKE2 take them as ``kubelet-arg``, in their configuration or on their command line, which the process
-hides; the service has it. MicroK8s has a file with a flag on each line.
+K3s and RKE2 take the flags as ``kubelet-arg``, in their configuration files or on their own command line.
+Their process hides its command line, so that is read from the systemd unit. MicroK8s has a file with one flag
+on each line.
 """
 
 from __future__ import annotations
@@ -20,16 +21,16 @@ _RANCHER: Mapping[str, tuple[str, ...]] = {
     "k3s": ("k3s", "k3s-agent"),
     "rke2": ("rke2-server", "rke2-agent"),
 }
-"""By program, the names of its services."""
+"""The names of each program's systemd services."""
 _SERVICES = "etc/systemd/system"
 _ARGUMENT = re.compile(r"""--kubelet-arg[=\s'"]+([A-Za-z][\w-]*=[^\s'"\\]*)""", re.ASCII)
 _MAX_BYTES = 1 << 20
 
 
 def embedded_flags(root: Path) -> tuple[Sequence[str], Sequence[str]]:
-    """Return the flags as ``--name=value``, the last one of a name counts, and the files that have them.
+    """Return the flags as ``--name=value``, and the files in which they were found.
 
-    ``root`` is the host's file system.
+    If a flag is repeated, a later one takes precedence. ``root`` is the root of the host's file system.
     """
     flags: list[str] = []
     sources: list[str] = []

@@ -1,4 +1,4 @@
-"""The kubelet's flags as settings of a KubeletConfiguration (``kubeletConfigFlagPrecedence``)."""
+"""Converts the kubelet's flags to keys of a KubeletConfiguration (``kubeletConfigFlagPrecedence``)."""
 
 from __future__ import annotations
 
@@ -28,17 +28,21 @@ FLAGS = {
     "pods-per-core": "podsPerCore",
     "feature-gates": "featureGates",
 }
-"""The flags that can change a placement or prevent it, with their keys."""
+"""The flags that can change or prevent a placement, each with its key in a KubeletConfiguration."""
 
 
 def words_of(text: str) -> list[str]:
-    """Return the words of a command line, also those of a variable such as ``ARGS="--a=b"``."""
+    """Split a command line into words. It may also be a variable assignment, such as ``ARGS="--a=b"``."""
     unquoted = re.sub(r"[\"']", "", text).replace("\\", " ")
     return re.sub(r"(?<!\S)(\w+=)+(?=--)", "", re.sub(r",\s+(?=\w)", ",", unquoted)).split()
 
 
 def parse_flags(words: Sequence[str]) -> dict[str, str]:
-    """Return flags by name; ``--flag=value`` and ``--flag value``. The last counts; lists add up."""
+    """Return the flags' values by name. Both ``--flag=value`` and ``--flag value`` are accepted.
+
+    If a flag is repeated, the last value wins, except that the values of maps and of ``--reserved-memory``
+    are joined.
+    """
     given: dict[str, list[str]] = {}
     for word, following in zip_longest(words, words[1:], fillvalue=""):
         if word.startswith("-"):
@@ -65,7 +69,7 @@ def _joined(key: str, values: Sequence[str]) -> str:
 
 
 def _value(key: str, text: str) -> Any:
-    """Return a flag's text as the value that the same setting has in a file; an invalid one stays text."""
+    """Convert a flag's text to the type that the setting has in a file. Invalid text is left unchanged."""
     if key == "featureGates":
         return {name: _truth(value) for name, value in _pairs(text).items()}
     if key == "reservedMemory":

@@ -1,7 +1,8 @@
-"""The feature gates that kubelets accept, by minor version; 0 stands for a version that is not known.
+"""The feature gates that each minor version of the kubelet accepts. ``minor`` is 0 for an unknown version.
 
-``make e2e-kubelets`` compares the names with each tested kubelet. Locked values are known for 1.37 and 1.38,
-and compared with the kubelets' own code by the differential tests.
+``make e2e-kubelets`` compares the names with each tested kubelet. A *locked* gate accepts only one value. The
+locked values are known for 1.37 and 1.38, and the differential tests compare them with the kubelets' own
+code.
 """
 
 from __future__ import annotations
@@ -243,7 +244,7 @@ GATES: Mapping[int, Mapping[str, bool | None]] = {
     | dict.fromkeys(_ADDED_IN_1_38)
     | dict.fromkeys(_LOCKED_ON_IN_1_38, True),
 }
-"""Each gate, with the value that it is locked to, if any."""
+"""The gates of each minor version, with the value that each is locked to, or ``None`` if it is not locked."""
 
 KNOWN_GATES = frozenset[str]().union(*_REMOVED_IN.values(), *GATES.values())
 
@@ -260,7 +261,7 @@ def gates_of(minor: int) -> Set[str] | None:
 
 
 def is_unknown(name: str, minor: int) -> bool:
-    """Return whether an upstream kubelet has no such gate. False where that cannot be told."""
+    """Return whether an upstream kubelet of this version lacks the gate; False for an untested version."""
     gates = gates_of(minor) if minor else KNOWN_GATES
     return gates is not None and name not in gates
 

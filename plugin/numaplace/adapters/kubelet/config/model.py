@@ -1,7 +1,8 @@
-"""What is known about a node's kubelet, and the managers that steering builds from its settings.
+"""What is known about a node's kubelet, and the model of its resource managers that is built from that.
 
-Steering predicts what the kubelet will do. What is not known for certain is left out here, with the reason:
-then nothing is withheld.
+*Steering* withholds some devices' topology, so that the kubelet aligns a pod on a chosen NUMA node. It uses
+this model to predict what the kubelet will do. A part of the model that is not known for certain is left out,
+and the reason is recorded. Nothing is withheld then.
 """
 
 from __future__ import annotations
@@ -34,21 +35,28 @@ NOT_PREDICTED_GATES = (
 """Feature gates, off by default, under which the kubelet's managers differ from our reimplementation."""
 
 MOST_NUMA_NODES = 10
-"""The managers go through all sets of NUMA nodes: with each node the work doubles, and it is done while the
-kubelet waits. Kubelets align on 8 by default (``max-allowable-numa-nodes``)."""
+"""The largest number of NUMA nodes for which the kubelet is modelled.
+
+The managers try every set of NUMA nodes, so each further node doubles the work, and the kubelet waits for it.
+By default, a kubelet aligns on at most 8 NUMA nodes (``max-allowable-numa-nodes``).
+"""
 
 _T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
 class KnownKubelet:
-    """The kubelet's settings and where they are from; ``None`` with the ``problem``, a clause.
+    """What is known about the kubelet: its settings, their ``source``, and its version.
 
-    ``passing``: the problem may be temporary, such as a server that did not answer. ``version`` is empty
-    where nobody tells it; with a ``version_problem``, a clause, it may be known later. ``differences``
-    says where ``kubelet.configFile`` contradicts the settings. With settings, ``passing`` means that they are
-    the file's until configz responds. ``from_configz`` is false for a file, which lacks the kubelet's flags.
-    ``version_is_outdated``: an earlier kubelet has reported the version, and the running one has not yet.
+    - If ``settings`` is ``None``, ``problem`` says why, as a clause for a message.
+    - ``passing`` means that the problem may be transient, such as a server that did not respond. If there are
+      settings nevertheless, they come from the file, and are used until configz responds.
+    - ``version`` is empty if no source reports it. If ``version_problem`` gives a reason, a later attempt may
+      find the version.
+    - ``version_is_outdated`` means that the version comes from an earlier kubelet, because the running one
+      has not reported its own yet.
+    - ``differences`` says where ``kubelet.configFile`` contradicts the settings.
+    - ``from_configz`` is false if the settings come from a file, which lacks the kubelet's flags.
     """
 
     settings: KubeletSettings | None = None
@@ -63,7 +71,10 @@ class KnownKubelet:
 
     @property
     def may_list_ended_pods(self) -> bool:
-        """False if PodResources is known to list only active pods: from 1.34, unless its gate is off."""
+        """Whether PodResources may also list terminated pods.
+
+        From 1.34 it lists only active pods, unless the feature gate for that is off.
+        """
         gates = {} if self.settings is None else self.settings.gates
         return minor_number(self.version) < 34 or not gates.get("KubeletPodResourcesListUseActivePods", True)
 
@@ -76,9 +87,9 @@ def steering_node(
     cpu_topology: CpuTopology | None,
     steerable: frozenset[ResourceName],
 ) -> KubeletModel:
-    """Return the node for steering; what is not known is ``None`` there, and its ``problem`` says why.
+    """Return the model of the kubelet. A part that is not known is ``None``, and ``problem`` says why.
 
-    ``allocatable`` is what GetAllocatableResources says since the kubelet's start.
+    ``allocatable`` must be a response of GetAllocatableResources from after the kubelet's last start.
     """
     settings = known.settings
     if settings is None:
@@ -155,7 +166,10 @@ def _cpu(
 def _check_cpus(
     settings: KubeletSettings, allocatable: Allocatable, topology: NumaTopology, cpu_topology: CpuTopology
 ) -> None:
-    """Refuse CPUs that do not match the running kubelet: it has read another configuration."""
+    """Raise ``InputError`` if the running kubelet's CPUs contradict the host or the settings.
+
+    The kubelet then runs with a different configuration from the one that numaplace has read.
+    """
     if not allocatable.cpus <= cpu_topology.cpus:
         unknown = ranges(allocatable.cpus - cpu_topology.cpus)
         raise InputError(f"the kubelet reports CPUs that are not online: {unknown}")

@@ -1,9 +1,11 @@
-"""The kubelet's own configuration: file, drop-in files, and the flags of its command line.
+"""Reads the kubelet's configuration from its file, its drop-in files and its command line.
 
-In the kubelet's order: the file, then the drop-ins by name as JSON merge patches
-(``mergeKubeletConfigurations``), then the flags (``kubeletConfigFlagPrecedence``). Where the file is comes
-from the caller, else from the running kubelet's command line, else it is kubeadm's usual place. A process
-that runs with another file than the caller's is another kubelet: nothing is taken from it.
+They are applied in the kubelet's order: the file, then the drop-ins, sorted by name, as JSON merge patches
+(``mergeKubeletConfigurations``), and then the flags (``kubeletConfigFlagPrecedence``).
+
+The file's path comes from the caller, or else from the running kubelet's command line, or else it is
+kubeadm's default. If the caller names a file and the running process uses a different one, that process is
+another kubelet, and its flags are ignored.
 """
 
 from __future__ import annotations
@@ -43,11 +45,12 @@ MAX_DROP_INS = 256
 
 @dataclass(frozen=True, slots=True)
 class KubeletSettings:
-    """The kubelet's settings that matter here, its defaults where nothing is given.
+    """The kubelet's settings that numaplace needs. Each defaults to the kubelet's own default.
 
-    ``options`` and ``cpu_options`` are those of the policies of the Topology Manager and the CPU manager.
-    ``reserved_millicores`` is the CPU in ``kubeReserved`` and ``systemReserved``.
-    ``gates`` are the feature gates that are named. ``minor`` is the kubelet's minor version, or 0.
+    ``options`` are the Topology Manager's policy options, and ``cpu_options`` the CPU manager's.
+    ``reserved_millicores`` is the sum of the CPU in ``kubeReserved`` and ``systemReserved``. ``gates`` has
+    the feature gates that are set explicitly. ``minor`` is the kubelet's minor version, or 0 if it is
+    unknown.
     """
 
     policy: str = "none"
@@ -62,19 +65,26 @@ class KubeletSettings:
     minor: int = 0
 
     def alpha(self, gate: str) -> bool:
-        """Return whether an alpha gate is on: named, or else all of them by ``AllAlpha``."""
+        """Return whether an alpha gate is on. If it is not set explicitly, ``AllAlpha`` decides."""
         return self.gates.get(gate, self.gates.get("AllAlpha", False))
 
     def beta(self, gate: str) -> bool:
-        """Return whether a beta gate that is on by default is on: named, or else by ``AllBeta``."""
+        """Return whether a default-on beta gate is on. If it is not set explicitly, ``AllBeta`` decides."""
         return self.gates.get(gate, self.gates.get("AllBeta", True))
 
     def enables(self, gate: str) -> bool:
-        """Return whether a gate is on that is off by default, and alpha or beta depending on the version."""
+        """Return whether a default-off gate is on, for a gate that is alpha or beta depending on the version.
+
+        Unless it is set explicitly, either ``AllAlpha`` or ``AllBeta`` turns it on.
+        """
         return self.gates.get(gate, self.gates.get("AllAlpha", False) or self.gates.get("AllBeta", False))
 
     def of_version(self, version: str, *, running: bool = True) -> KubeletSettings:
-        """Return the settings with their version. A kubelet that runs with KEP-6007's options is 1.38."""
+        """Return the settings with ``minor`` taken from the version.
+
+        If the version is unknown but the kubelet is running with KEP-6007's options, it is taken to be 1.38,
+        because older kubelets do not start with them.
+        """
         has_options = not self.options.keys().isdisjoint((NUMA_ALLOCATION_STRATEGY, NUMA_SCORE_WEIGHTS))
         at_least = V1_38 if running and has_options and self.policy != PolicyName.NONE else 0
         return replace(self, minor=minor_number(version) or at_least)
@@ -105,12 +115,15 @@ class KubeletSettings:
 
 @dataclass(frozen=True, slots=True)
 class KubeletFact:
-    """The kubelet's settings and where they were read; None with the ``problem``, a phrase, if they were not.
+    """The result of reading the kubelet's configuration.
 
-    ``document`` is the KubeletConfiguration in effect.
-    ``refused``: the file exists and is not a KubeletConfiguration. ``changed`` is a source that was changed
-    after the kubelet's start: the running kubelet has read something else. ``partial``: a distribution adds
-    its own settings to these; unless ``memory_known``, it reserves further memory.
+    - If ``settings`` is ``None``, ``problem`` says why, as a phrase for a message.
+    - ``document`` is the KubeletConfiguration in effect, and ``sources`` are where it was read.
+    - ``refused`` means that a file exists but is not a valid KubeletConfiguration.
+    - ``changed`` names a source that was modified after the kubelet started, so that the running kubelet may
+      have other settings.
+    - ``partial`` means that a distribution adds its own settings to these. If ``memory_known`` is false, the
+      distribution also reserves an unknown amount of memory.
     """
 
     settings: KubeletSettings | None = None
@@ -124,7 +137,7 @@ class KubeletFact:
 
 
 class _RefusedError(Exception):
-    """A file is there and is not a KubeletConfiguration; the text is a phrase with its name."""
+    """A file exists but is not a KubeletConfiguration. The message is a phrase that names the file."""
 
 
 def look_at_kubelet(
@@ -137,12 +150,16 @@ def look_at_kubelet(
     listener: Callable[[Path], int] = trusted_listener,
     root: Path | None = None,
 ) -> KubeletFact:
-    """Return the settings in effect, as far as files and ``procfs`` (of the host, or not) show them.
+    """Return the settings in effect, as far as files and ``procfs`` show them.
 
-    ``socket`` is the kubelet's: the process that listens there is the kubelet, whatever others call
-    themselves (``listener`` returns it, 0 for none). It is created when the kubelet starts: sources older
-    than it are those that were read. ``root`` is the host's file system: without a process that is a kubelet,
-    flags are looked for there.
+    ``procfs`` may be the host's or a container's. ``socket`` is the kubelet's socket, and has two uses:
+
+    - It identifies the kubelet's process, since any process can be named "kubelet". ``listener`` returns the
+      pid that listens there, or 0.
+    - It is created when the kubelet starts, so a file that is newer has changed since the kubelet read it.
+
+    ``root`` is the root of the host's file system. If no kubelet process is found, the flags of an embedded
+    kubelet, such as that of K3s, are read there.
     """
     pid = 0 if socket is None else listener(socket)
     fact = _look(file, folder, procfs=procfs, usual_file=usual_file, pid=pid, root=root)
@@ -187,10 +204,11 @@ def _look(
 
 
 def _changed_since(socket: Path, sources: Sequence[str]) -> str:
-    """Return a file that is newer than the socket, which the kubelet makes when it starts; empty for none.
+    """Return a file that has changed since the kubelet started, or an empty string if there is none.
 
-    A file that is mounted into a container stays the old one when the node's is replaced: its link count
-    is 0 then.
+    The kubelet creates its socket when it starts, so a newer file has changed. If a file is mounted into a
+    container and then replaced on the node, the container still sees the old file, but with a link count of
+    0.
     """
     started = _modified_at(socket)
     changed = (
@@ -216,7 +234,7 @@ def _modified_at(path: Path) -> int | None:
 
 
 def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
-    """Return the settings of a KubeletConfiguration; never fails, an invalid value reads as not given."""
+    """Return the settings of a KubeletConfiguration. Never fails: an invalid value counts as not set."""
     gates = {name: str(value).lower() in ("true", "1", "t") for name, value in _map(document, "featureGates")}
     reserved_cpus = _text(document, "reservedSystemCPUs")
     cpu = [
@@ -239,7 +257,11 @@ def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
 
 
 def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
-    """Return the file's content, or with ``within`` that of another object; ``None`` if it cannot be read."""
+    """Return the configuration in a file; ``None`` if the file cannot be read.
+
+    With ``within``, the configuration may also be nested in another object, such as a ConfigMap. ``follow``
+    says whether to follow a symbolic link.
+    """
     try:
         text = read_regular(path, max_bytes=_MAX_FILE_BYTES, follow=follow)
         parsed = load_plain(text)
@@ -249,7 +271,7 @@ def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
         raise _RefusedError(f"{path} is not YAML: {error}") from error
     try:
         if isinstance(parsed, dict) and parsed.get("kind") == KIND:
-            # A kubelet reads no further document, but kubeadm takes flags from them.
+            # The kubelet reads only the first YAML document, but kubeadm takes flags from the later ones.
             found = [Found(parsed)]
             with suppress(ValueError):
                 found += [
@@ -269,7 +291,7 @@ def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
 
 
 def _running_kubelet(procfs: Path, file: Path | None, pid: int) -> tuple[Path | None, dict[str, str]]:
-    """Return the kubelet's folder in procfs and its flags; nothing when its process is not visible."""
+    """Return the kubelet's directory in procfs and its flags; ``None`` and no flags if it is not visible."""
     process = procfs / str(pid)
     if not pid or read_text(process / "comm") != "kubelet":
         return None, {}
@@ -280,7 +302,7 @@ def _running_kubelet(procfs: Path, file: Path | None, pid: int) -> tuple[Path | 
 
 
 def _is_another(found: Path | None, file: Path | None) -> bool:
-    """Return whether both files are there and are not the same one."""
+    """Return whether both files exist and are different files."""
     if found is None or file is None:
         return False
     try:
@@ -290,7 +312,11 @@ def _is_another(found: Path | None, file: Path | None) -> bool:
 
 
 def _host_path(text: str | None, process: Path | None) -> Path | None:
-    """Return a path of the kubelet's, through its root directory where this process may look there."""
+    """Return where this process can read a path from the kubelet's command line.
+
+    That is below the kubelet's ``root`` or ``cwd`` in procfs if those are accessible, and otherwise the path
+    itself.
+    """
     if not text or process is None:
         return None
     start = "root" if text.startswith("/") else "cwd"

@@ -1,4 +1,4 @@
-"""The CPUs and memory that a kubelet's configuration keeps from pods."""
+"""The CPUs and memory that a kubelet's configuration reserves, so that pods cannot be allocated them."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ from numaplace.core.model.pod import parse_amounts
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """``reservedSystemCPUs``, ``reservedMemory``, ``systemReserved`` and ``kubeReserved``.
+    """The values of ``reservedSystemCPUs``, ``reservedMemory``, ``systemReserved`` and ``kubeReserved``.
 
-    ``hard_eviction`` is ``memory.available``: bytes, a part of the node's memory, or None for the default.
+    ``hard_eviction`` is the hard eviction threshold ``memory.available``. It is a number of bytes (``int``),
+    a fraction of the node's memory (``float``), or ``None`` for the kubelet's default.
     """
 
     cpus: frozenset[int] = frozenset()
@@ -36,7 +37,7 @@ class Reservation:
 
     @property
     def millicores(self) -> int:
-        """The reserved ``cpu``; ``reservedSystemCPUs`` overrides the other keys, as upstream."""
+        """The reserved CPU. As in the kubelet, ``reservedSystemCPUs`` overrides the other keys."""
         return 1000 * len(self.cpus) or self.system.get(CPU, 0) + self.kube.get(CPU, 0)
 
     def memory(self, *, capacity_bytes: int) -> Amounts:
@@ -54,7 +55,7 @@ class Reservation:
 
 
 def reservation_of(document: Document) -> Reservation:
-    """Return the reservation of a document that ``validation.refusals`` accepts."""
+    """Return the reservation of a document in which ``validation.refusals`` has found no error."""
     system, kube = (
         _amounts({name: text for name, text in mapping(document, key).items() if name in (CPU, MEMORY)})
         for key in ("systemReserved", "kubeReserved")

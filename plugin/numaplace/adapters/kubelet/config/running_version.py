@@ -1,4 +1,7 @@
-"""The version of the running kubelet, by its own program, where its process is visible."""
+"""Finds the running kubelet's version by executing its binary with ``--version``.
+
+This works only where the kubelet's process is visible.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,17 @@ from numaplace.adapters.host.files import read_text
 from numaplace.adapters.kubelet.sockets import trusted_listener
 
 LIMIT_SECONDS = 15.0
-"""Each retry starts the program anew, so it must fit on a slow node: an emulated one needs more than 5 s.
+"""The timeout of ``kubelet --version``.
 
-The daemon's lookup has 30 s, of which the API server can need 10 afterwards (``daemon.kubelet_probe``).
+A retry starts the program from the beginning, so one attempt must be long enough for a slow node. An emulated
+node needs more than 5 s. The daemon's whole lookup has 30 s, of which the API server can need 10 afterwards
+(``daemon.kubelet_probe``).
 """
 _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 
 
 def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
-    """Act as ``ask_version`` for a caller that cannot repeat the call: empty after a timeout."""
+    """Call ``ask_version``, but return an empty string after a timeout, for a caller that cannot retry."""
     try:
         return ask_version(socket, procfs=procfs, listener=listener)
     except TimeoutError:
@@ -29,14 +34,15 @@ def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], in
 def ask_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
     """Return the version of the kubelet that listens at the socket; empty if its process is not visible.
 
-    The program is the one that runs, whatever is at its path now. ``TimeoutError`` if it is too slow.
+    This executes the binary of the running process, even if an upgrade has since replaced the file at its
+    path. Raises ``TimeoutError`` if that takes too long.
     """
     pid = listener(socket)
     process = procfs / str(pid)
     if not pid or read_text(process / "comm") != "kubelet":
         return ""
     try:
-        answer = subprocess.run(  # noqa: S603 - root's own kubelet, by its process
+        answer = subprocess.run(  # noqa: S603 - the binary of root's own kubelet process
             [process / "exe", "--version"],
             stdin=subprocess.DEVNULL,
             capture_output=True,

@@ -1,4 +1,4 @@
-"""What a kubelet refuses when it starts on a given machine: options, reservations, and its state files."""
+"""Predicts whether a kubelet starts on a given machine, with its options, reservations and state files."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class HostMachine:
-    """What a kubelet finds. ``cpus`` is None where it would find none; ``memory`` has bytes by NUMA node.
+    """The machine as a starting kubelet sees it.
 
-    ``minor`` is the kubelet's minor version, 0 if it is not known.
+    ``cpus`` is ``None`` if the CPU topology is not available. ``memory`` has the bytes of each memory type by
+    NUMA node. ``minor`` is the kubelet's minor version, or 0 if it is unknown.
     """
 
     topology: NumaTopology
@@ -47,10 +48,10 @@ class HostMachine:
 def start_up_refusals(
     document: Document, machine: HostMachine, *, memory_known: bool = True
 ) -> tuple[StartFailure, ...]:
-    """Return why a kubelet does not start with the configuration on the machine; none: it does.
+    """Return the reasons why a kubelet would not start with this configuration on this machine, if any.
 
-    The managers are asked only if the values themselves are valid. Unless ``memory_known``, a distribution
-    reserves further memory.
+    The resource managers' own checks run only if the values themselves are valid. ``memory_known`` is false
+    if a distribution reserves more memory than the document shows.
     """
     gates = tuple(gate_refusals(document, minor=machine.minor, openshift=machine.openshift))
     invalid = tuple(refusals(document, minor=machine.minor))
@@ -60,7 +61,10 @@ def start_up_refusals(
 def state_problems(
     document: Document, machine: HostMachine, contents: Mapping[str, bytes], *, memory_known: bool = True
 ) -> dict[str, str]:
-    """Return why the kubelet rejects each state file, by name; none are judged under an invalid document."""
+    """Return, for each state file's name, why the kubelet rejects the file, or an empty string.
+
+    If the document itself is invalid, no file is checked.
+    """
     if any(refusals(document, minor=machine.minor)):
         return {}
     start, found = _Start(document, machine, memory_known=memory_known), {}
@@ -80,7 +84,7 @@ def _if_valid(make: Callable[[], _T | None]) -> _T | None:
 
 
 class _Start:
-    """The managers of a kubelet that starts; each method raises ``InputError`` where the kubelet exits."""
+    """Creates the managers of a starting kubelet. Each check raises ``InputError`` where it would exit."""
 
     def __init__(self, document: Document, machine: HostMachine, *, memory_known: bool) -> None:
         self.settings = replace(settings_of(document), minor=machine.minor)
@@ -139,7 +143,7 @@ class _Start:
         return machine_memory({node: sizes.get(node, empty) for node in nodes}, reserved)
 
     def _allocatable(self) -> None:
-        """Refuse to keep back more than there is."""
+        """Raise ``InputError`` if more memory or CPU is reserved than the machine has."""
         kept = self._reservation.memory(capacity_bytes=self._capacity_bytes).get(MEMORY, 0)
         cpus, millicores = self._machine.cpus, self._reservation.millicores
         if self._machine.memory and kept > self._capacity_bytes:

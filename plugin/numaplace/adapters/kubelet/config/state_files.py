@@ -1,7 +1,8 @@
-"""The state files of the kubelet's CPU and memory managers, and why a kubelet does not start with them.
+"""Reads the state files of the kubelet's CPU and memory managers, and checks them as a starting kubelet does.
 
-Follows kubelet v1.37.2: ``restoreState`` of both managers, and ``validateState`` of their static policies.
-Of the checksums only ``dataChecksum`` is verified; the older ones depend on each release's Go types.
+This follows kubelet v1.37.2: ``restoreState`` of both managers, and ``validateState`` of their static
+policies. The only checksum that is verified is ``dataChecksum``, because the older checksums depend on each
+release's Go types.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ _MAX_BYTES = 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class StateFiles:
-    """The files in the kubelet's root directory, by name. ``hidden`` says why they cannot be seen, if so."""
+    """The content of the state files in the kubelet's root directory, by file name.
+
+    If the files are not visible from here, ``hidden`` says why.
+    """
 
     directory: Path
     contents: Mapping[str, bytes]
@@ -83,7 +87,7 @@ _S = TypeVar("_S", bound=_State)
 
 
 def read_state_files(directory: Path, *, host_root: Path) -> StateFiles:
-    """Read the files in ``directory``, or in the same one below the host's root file system."""
+    """Read the state files in ``directory``, or else at the same path below ``host_root``."""
     hidden = f"{directory} is not the kubelet's root directory, or is not mounted"
     for base in (directory, host_root / directory.relative_to(directory.anchor)):
         contents = {}
@@ -95,14 +99,18 @@ def read_state_files(directory: Path, *, host_root: Path) -> StateFiles:
             except OSError as error:
                 if base == directory:
                     return StateFiles(directory, {}, f"{base / name} cannot be read: {error.strerror}")
-        # A container has only the mounted subdirectories, and never that of the pods.
+        # Without state files, ``pods`` shows that this is the real root directory. A container sees only the
+        # subdirectories that are mounted into it, and ``pods`` is never among them.
         if contents or exists(base / "pods"):
             return StateFiles(directory, contents)
     return StateFiles(directory, {}, hidden)
 
 
 def cpu_state_problem(content: bytes, name: str, policy: CpuPolicy | None) -> str:
-    """Return why the file is rejected under the policy ``name``, or "". ``policy`` is None if not known."""
+    """Return why the kubelet rejects the CPU manager's state file, or an empty string.
+
+    ``name`` is the configured policy's name. If ``policy`` is ``None``, the CPUs in the file are not checked.
+    """
     try:
         state = _decode(content, _CpuState, policy=name)
         shared = _cpus(state.default_cpu_set)
@@ -127,7 +135,11 @@ def cpu_state_problem(content: bytes, name: str, policy: CpuPolicy | None) -> st
 
 
 def memory_state_problem(content: bytes, name: str, machine: MachineMemory | None) -> str:
-    """Return why the file is rejected under the policy ``name``, or "". ``machine`` is None if not known."""
+    """Return why the kubelet rejects the memory manager's state file, or an empty string.
+
+    ``name`` is the configured policy's name. If ``machine`` is ``None``, the amounts in the file are not
+    checked.
+    """
     try:
         state = _decode(content, _MemoryState, policy=name)
     except ValueError as error:
@@ -153,7 +165,7 @@ def _other_hardware(stored: Mapping[int, _Node], machine: MachineMemory) -> Iter
             other = ", ".join(sorted(node.memory_map.keys() ^ tables.keys()))
             yield f"its memory types of NUMA node {id_} differ from the machine's: {other}"
             continue
-        # Hugepages first: they also change the allocatable memory.
+        # Sorting reports hugepages first, because a change in them also changes the allocatable memory.
         for type_, table in sorted(tables.items()):
             was = node.memory_map[type_]
             for what, before, now in (
@@ -188,7 +200,7 @@ def _other_assignments(
 
 
 def _decode(content: bytes, type_: type[_S], *, policy: str) -> _S:
-    """Return the state; ``ValueError`` if it is corrupt or of another policy."""
+    """Return the state; raise ``ValueError`` if it is corrupt or was written under another policy."""
     try:
         envelope = msgspec.json.decode(content, type=_Envelope)
         state = msgspec.json.decode(envelope.data or content, type=type_)

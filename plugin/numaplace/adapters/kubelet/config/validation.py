@@ -1,7 +1,7 @@
-"""What a kubelet refuses in its configuration when it starts, whatever the machine.
+"""Finds the errors in a configuration that stop a kubelet from starting on any machine.
 
-Each rule names the upstream function that it follows, of kubelet v1.37.2. ``make e2e`` compares the verdicts
-with the kubelet's own code (tests/cases/kubelet/configurations.yaml).
+Each rule names the function of kubelet v1.37.2 that it follows. ``make e2e`` compares the results with the
+kubelet's own code (tests/cases/kubelet/configurations.yaml).
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ from numaplace.core.topology_manager.options import V1_38
 class StartFailure:
     """One reason why the kubelet does not start: the key, what is wrong, and the upstream function.
 
-    ``advice`` is what to do, where that is more than to correct the key. It is not ``certain`` if it
-    depends on the kubelet's exact version, and that is not known.
+    ``advice`` says what to do, if correcting the key is not enough. ``certain`` is false if the failure
+    depends on the kubelet's exact version, and that version is unknown.
     """
 
     key: str
@@ -75,7 +75,11 @@ _RANGES: Mapping[str, tuple[int, int | None]] = {
     "registryBurst": (0, None),
     "registryPullQPS": (0, None),
 }
-"""0 is the default of most, and so allowed where the kubelet asks for more."""
+"""The lowest and highest value of each key; ``None`` for no limit.
+
+For most keys, 0 selects the default. It is therefore allowed even where the kubelet requires a positive
+value.
+"""
 
 _CHOICES: Mapping[str, tuple[str, ...]] = {
     "hairpinMode": ("promiscuous-bridge", "hairpin-veth", "none"),
@@ -87,7 +91,7 @@ _GATED_CHOICES = {
     "memoryReservationPolicy": ("NodeMemoryReservationPolicy", ("Soft", "Hard")),
     "swapBehavior": ("WorkloadControlledSwap", ("WorkloadControlledSwap",)),
 }
-"""Further values, and the gate that allows them."""
+"""For each key, a feature gate and the additional values that it allows."""
 
 _GATED: Mapping[str, tuple[str, bool]] = {
     "defaultPodSysctls": ("DefaultPodSysctls", False),
@@ -95,7 +99,7 @@ _GATED: Mapping[str, tuple[str, bool]] = {
     "enableSystemLogQuery": ("NodeLogQuery", True),
     "serverTLSBootstrap": ("RotateKubeletServerCertificate", True),
 }
-"""Keys that need a gate, and whether it is on by default."""
+"""For each key that needs a feature gate, that gate and whether it is on by default."""
 
 _ENFORCEMENTS = {
     "pods": "",
@@ -130,7 +134,7 @@ _VALIDATE = "validation.ValidateKubeletConfiguration"
 
 
 def refusals(document: Document, *, minor: int = 0) -> Iterator[StartFailure]:
-    """Yield the values with which a kubelet does not start. ``minor`` is its minor version, or 0."""
+    """Yield a failure for each invalid value. ``minor`` is the kubelet's minor version, or 0 if unknown."""
     if minor >= V1_38 and isinstance(gates := document.get("featureGates") or {}, dict):
         document = {**document, "featureGates": {"DefaultPodSysctls": True, **gates}}
     for source, rule in RULES:
@@ -139,7 +143,7 @@ def refusals(document: Document, *, minor: int = 0) -> Iterator[StartFailure]:
 
 
 def gate_refusals(document: Document, *, minor: int = 0, openshift: bool = False) -> Iterator[StartFailure]:
-    """Yield the feature gates that a kubelet of that minor version does not have, or has locked."""
+    """Yield a failure for each feature gate that this kubelet lacks, or has locked to the other value."""
     gates = mapping(document, "featureGates")
     if not (openshift or is_openshift(gates)):
         for name in map(str, gates):
@@ -196,7 +200,7 @@ def _gated(document: Document) -> Problems:
 
 
 def _together(document: Document) -> Problems:
-    """Yield keys that do not go with others."""
+    """Yield the keys that conflict with another key, need another key, or are no longer supported."""
     low, high = (
         document.get("imageGCLowThresholdPercent", 80),
         document.get("imageGCHighThresholdPercent", 85),
@@ -218,7 +222,7 @@ def _together(document: Document) -> Problems:
 
 
 def _periods(document: Document) -> Problems:
-    """Yield durations that are too short or too long, or do not go with others."""
+    """Yield the durations that are too short or too long, or that conflict with another key."""
 
     def length(key: str, default: float) -> float:
         return seconds(document.get(key)) or default
@@ -283,7 +287,7 @@ def _sysctls(document: Document) -> Problems:
 
 
 def _below_keys(document: Document) -> Problems:
-    """Yield what is wrong inside mappings, and with two values that have rules of their own."""
+    """Yield the invalid values of nested keys, and of ``memoryThrottlingFactor`` and ``podLogsDir``."""
     for key, name, allowed in _NESTED:
         if text := _not_among(document, name, mapping(document, key).get(name), allowed):
             yield f"{key}.{name}", text
@@ -327,6 +331,7 @@ def reserved_cpus(document: Document) -> Problems:
 
 
 def _enforced(document: Document) -> Problems:
+    """Yield the errors in ``enforceNodeAllocatable``."""
     key = "enforceNodeAllocatable"
     listed = document.get(key)
     listed = listed if isinstance(listed, list) else ["pods"]
@@ -391,4 +396,4 @@ RULES: tuple[tuple[str, Rule], ...] = (
     ("cpumanager.NewManager", partial(_choices, table={"cpuManagerPolicy": tuple(CPU_POLICIES)})),
     ("memorymanager.NewManager", partial(_choices, table={"memoryManagerPolicy": tuple(MEMORY_POLICIES)})),
 )
-"""By the upstream function that refuses."""
+"""Each rule, with the upstream function that makes the same check."""

@@ -1,7 +1,7 @@
-"""What the values of a KubeletConfiguration look like: types by key, durations, amounts, eviction thresholds.
+"""Checks the values of a KubeletConfiguration: their types, durations, quantities and eviction thresholds.
 
-A kubelet does not start with a value of another type. Reimplements what its codec and
-``eviction.ParseThresholdConfig`` of kubelet v1.37.2 refuse.
+A kubelet does not start if a value has the wrong type. This module reimplements the checks of the codec and
+of ``eviction.ParseThresholdConfig`` in kubelet v1.37.2.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from numaplace.core.model.quantity import parse_quantity
 
 Document = Mapping[str, Any]
 Problems = Iterator[tuple[str, str]]
-"""(key, what is wrong) of each."""
+"""Pairs of a key and a description of what is wrong with its value."""
 
 TEXTS = (
     "cpuManagerPolicyOptions", "topologyManagerPolicyOptions", "systemReserved", "kubeReserved",
     "evictionHard", "evictionSoft", "evictionSoftGracePeriod", "evictionMinimumReclaim", "qosReserved",
     "defaultPodSysctls",
 )  # fmt: skip
-"""Mappings of text to text: a bare number or truth value does not decode."""
+"""The keys that map strings to strings. The kubelet cannot decode an unquoted number or boolean there."""
 
 _SIGNALS = (
     "memory.available", "nodefs.available", "nodefs.inodesFree", "imagefs.available", "imagefs.inodesFree",
@@ -35,7 +35,7 @@ _SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1
 
 
 def seconds(value: object) -> float | None:
-    """Return the seconds of a duration as Go writes it; ``None`` for what is none."""
+    """Convert a Go duration, such as ``1m30s``, to seconds; ``None`` if the value is not a duration."""
     if not isinstance(value, str) or not _DURATION.fullmatch(value):
         return None
     total = sum(float(number) * _SECONDS[unit] for number, unit in _PART.findall(value))
@@ -43,7 +43,7 @@ def seconds(value: object) -> float | None:
 
 
 def amount(value: object) -> float | None:
-    """Return a quantity's number; ``None`` for what is none."""
+    """Convert a Kubernetes quantity to a number; ``None`` if the value is not a quantity."""
     try:
         return float(parse_quantity(str(value)))
     except ValueError:
@@ -82,7 +82,7 @@ _KINDS: Mapping[str, tuple[Callable[[object], bool], str]] = {
 
 
 _LONG = ("maxOpenFiles", "podPidsLimit")
-"""These have 64 bits, the other numbers 32."""
+"""The integer keys that have 64 bits. All others have 32."""
 
 
 def wrong_types(document: Document) -> Problems:
@@ -104,6 +104,7 @@ def wrong_types(document: Document) -> Problems:
 
 
 def bare_values(document: Document) -> Problems:
+    """Yield the values that must be quoted, because the kubelet expects a string there."""
     for key in TEXTS:
         for name, value in mapping(document, key).items():
             if not isinstance(value, str):

@@ -1,7 +1,8 @@
-"""Finds a node's KubeletConfiguration and flags inside the other files that users have of it.
+"""Finds a node's KubeletConfiguration and kubelet flags inside other kinds of file.
 
-kubeadm's ConfigMap, its file of several documents and ``configz`` have all of it. The files of OpenShift,
-EKS, Talos, K3s and RKE2 have a part, which the distribution merges with its own defaults.
+kubeadm's ConfigMap, kubeadm's multi-document file and the output of ``configz`` contain the whole
+configuration. The files of OpenShift, EKS, Talos, K3s and RKE2 contain only a part, which the distribution
+merges with its own defaults.
 """
 
 from __future__ import annotations
@@ -25,7 +26,11 @@ _NODEADM = {
     "kubeReserved": {"cpu": "100m"},
     "evictionHard": {"memory.available": "100Mi"},
 }
-"""nodeadm's ``generateKubeletConfig``. The CPU is that of 12 cores; the memory depends on the instance."""
+"""The defaults of EKS, from nodeadm's ``generateKubeletConfig``.
+
+The reserved CPU is the value for a machine with 12 cores. Reserved memory is left out, because it depends on
+the instance type.
+"""
 
 _TALOS_MEMORY = {"worker": "384Mi", "controlplane": "512Mi", "init": "512Mi"}
 _ASSUMED_CPU = "500m"
@@ -34,9 +39,11 @@ _ASSUMED_CPU = "500m"
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A configuration, if there is one, the keys that lead to it, and the words of the kubelet's flags.
+    """The kubelet's settings that were found in a file.
 
-    A ``distribution`` adds its own defaults. ``role`` is the type of a Talos machine.
+    ``document`` is the KubeletConfiguration, or ``None`` if there is none. ``path`` has the keys that lead to
+    it in the file. ``words`` are the kubelet's command-line arguments. If ``distribution`` is set, that
+    distribution adds its own defaults. ``role`` is the type of a Talos machine.
     """
 
     document: dict[str, Any] | None
@@ -85,7 +92,10 @@ class Found:
 
 
 def combined(parts: Sequence[Found]) -> Found:
-    """Return the settings of a configuration and of flags that stand apart; ``ValueError`` for more."""
+    """Merge a configuration with the flags that were found elsewhere in the same file.
+
+    Raises ``ValueError`` if there are several configurations or several sets of flags.
+    """
     documents = [part for part in parts if part.document is not None]
     flagged = [part for part in parts if part.words]
     if (count := max(len(documents), len(flagged))) > 1:
@@ -101,7 +111,11 @@ def combined(parts: Sequence[Found]) -> Found:
 
 
 def configurations_within(documents: Iterable[Any], *, in_text: bool = False) -> Iterator[Found]:
-    """Yield those of each document. ``in_text``: the documents are a ConfigMap's text, and nest no other."""
+    """Yield the configurations and flags in each YAML document.
+
+    ``in_text`` means that the documents come from a ConfigMap's data, so further ConfigMaps in them are not
+    searched.
+    """
     for document in documents:
         match document:
             case {"items": list(items)}:
@@ -138,7 +152,7 @@ def _of_document(document: Any) -> Found | None:
 def _of_flags(document: Any) -> Found | None:
     match document:
         case {"nodeRegistration": {"kubeletExtraArgs": arguments}} if arguments:
-            # kubeadm always passes a file.
+            # kubeadm always starts the kubelet with a configuration file.
             return Found(None, words=("--config=", *_words(arguments)))
         case {"kubelet-arg": arguments} | {"kubelet-arg+": arguments}:
             listed = arguments if isinstance(arguments, list) else [arguments]
@@ -151,7 +165,10 @@ def _of_flags(document: Any) -> Found | None:
 
 
 def _part(section: Mapping[str, Any], path: tuple[str, ...], flags: str, *, distribution: str) -> Found:
-    """Return the configuration under the path's last key, with the flags beside it."""
+    """Return the configuration and the flags in ``section``.
+
+    The configuration is under the last key of ``path``, and the flags are under the key ``flags``.
+    """
     document = section.get(path[-1])
     if not isinstance(document, dict | None):
         raise ValueError(f"{'.'.join(path)}: expected a mapping")  # noqa: TRY004 - it is invalid input
@@ -159,7 +176,11 @@ def _part(section: Mapping[str, Any], path: tuple[str, ...], flags: str, *, dist
 
 
 def _words(arguments: Any) -> tuple[str, ...]:
-    """Return the words of a line, of a list of flags or of ``{name, value}``, or of values by name."""
+    """Return the arguments as the words of a command line.
+
+    They may be given as a string, a list of flags, a list of ``{name, value}``, or a mapping from names to
+    values.
+    """
     match arguments:
         case {"name": str(name), "value": value}:
             return (f"--{name}={value}",)

@@ -1,8 +1,10 @@
-"""The kubelet's PodResources API (podresources/v1; kubelet ``apis/podresources``) behind one address.
+"""A client of the kubelet's PodResources API (podresources/v1; kubelet ``apis/podresources``).
 
-``unix:/path/to/kubelet.sock`` is a kubelet's socket, ``fake:DIR`` a folder with recorded replies.
-The kubelet limits all clients of the node together to 100 calls per second, in bursts of 10: this module
-does not pace, ``numaplace.adapters.kubelet.podresources.poller`` does.
+The address ``unix:/path/to/kubelet.sock`` selects a kubelet's socket, and ``fake:DIR`` a directory of
+recorded responses.
+
+The kubelet limits all clients of the node together to 100 calls per second, in bursts of 10. This module does
+not limit its rate; ``numaplace.adapters.kubelet.podresources.poller`` does.
 """
 
 from __future__ import annotations
@@ -22,28 +24,32 @@ _UNKNOWN_POD = frozenset({"NOT_FOUND", "UNKNOWN"})
 
 
 class PodResources(Protocol):
-    """What the kubelet has given to pods. Every failure is a ``PeerError`` whose ``code`` names it."""
+    """Reports the resources that the kubelet has allocated to pods.
+
+    Every failure raises a ``PeerError``, whose ``code`` gives the cause.
+    """
 
     async def list(self, *, timeout_seconds: float) -> tuple[PodUse, ...]:
         """Return all pods that the kubelet lists; an unchanged pod is the same object as last time."""
 
     async def get(self, namespace: str, name: str, *, timeout_seconds: float) -> PodUse | None:
-        """Return one pod, ``None`` when the kubelet does not have it.
+        """Return one pod, or ``None`` if the kubelet does not know it.
 
-        The kubelet answers a plain error (gRPC ``UNKNOWN``) for a pod that it does not have, and before 1.36
-        also where Get is switched off. Kubelets without Get raise ``UNIMPLEMENTED``. Fall back to ``list``.
+        The kubelet responds with a plain error (gRPC ``UNKNOWN``) for an unknown pod. Before 1.36, it does
+        the same if Get is disabled, so ``None`` does not prove that the pod is missing. A kubelet without Get
+        responds with ``UNIMPLEMENTED``. In these cases, fall back to ``list``.
         """
 
     async def allocatable(self, *, timeout_seconds: float) -> Allocatable:
-        """Return the node's capacity (not what is free)."""
+        """Return the node's allocatable resources, including those that are already allocated."""
 
     async def close(self) -> None: ...
 
 
 def connect(address: str, *, observe: CallObserver) -> PodResources:
-    """Return the client for ``unix:/path`` or ``fake:DIR``; nothing is contacted before the first call.
+    """Return the client for ``unix:/path`` or ``fake:DIR``. It connects at its first call.
 
-    ``InputError`` for another scheme, an empty path, or a path too long for a socket.
+    Raises ``InputError`` for another scheme, an empty path, or a path that is too long for a socket.
     """
     scheme, _, path = address.partition(":")
     make = _SCHEMES.get(scheme)

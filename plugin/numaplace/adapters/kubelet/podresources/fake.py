@@ -1,6 +1,7 @@
-"""PodResources from a folder: ``list.json`` and ``allocatable.json``, messages in protobuf's JSON form.
+"""A fake PodResources API for tests, demonstrations and replaying a node's recorded state.
 
-For tests, demonstrations and replaying a node's recorded state. The files are read at every call.
+It reads ``list.json`` and ``allocatable.json`` from a directory at every call. They hold the responses in
+protobuf's JSON form.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _M = TypeVar("_M", bound=Message)
 
 
 class FakePodResources:
-    """Answers from a folder; a missing file is ``UNAVAILABLE``, a wrong one ``DECODE``."""
+    """Responds from files. A missing file fails with ``UNAVAILABLE``, and an invalid one with ``DECODE``."""
 
     def __init__(self, directory: str, observe: Callable[[str, str], None]) -> None:
         self._directory = Path(directory)
@@ -39,7 +40,7 @@ class FakePodResources:
         return AllocatableDecoder().decode(message.SerializeToString())
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because no file stays open between calls."""
 
     def _list(self, method: str) -> tuple[PodUse, ...]:
         message = self._read(method, "list.json", pb.ListPodResourcesResponse())

@@ -1,12 +1,17 @@
-"""The one poller of PodResources, for all resources of the daemon.
+"""Polls the kubelet's PodResources API. All resources of the daemon share this one poller.
 
-- ``run`` lists on an interval, so that there is always a last observation, and keeps the capacity current.
-- ``live`` lists for one decision. The List shows the pod under admission only when it was sent after the
-  kubelet's call to us began; so a caller never joins a List that is already under way, only one that still
-  waits for its turn (for a token, or for one of the few places of calls in flight).
-- The kubelet allows all clients of the node together 100 calls per second in bursts of 10, and answers
-  ``RESOURCE_EXHAUSTED`` beyond: every call here takes a token of one bucket, set well below that.
-- A caller's ``timeout_seconds`` does not count waits for a CPU (``util.patience``).
+An *observation* is the result of one List call, together with the node's *capacity*, which is the latest
+response of GetAllocatableResources.
+
+- ``run`` calls List periodically, so that there is always a recent observation, and keeps the capacity up to
+  date.
+- ``live`` calls List for one placement decision. A List shows the pod under admission only if it was sent
+  after the kubelet's call to numaplace began. So a caller never shares a List that has already been sent. It
+  can share a List that is still queued, because of the rate limit or the limit on calls in flight.
+- The kubelet allows all clients of the node together 100 calls per second, in bursts of 10, and responds with
+  ``RESOURCE_EXHAUSTED`` above that. All calls here share one token bucket with a much lower rate.
+- A caller's ``timeout_seconds`` does not count the time in which the daemon waits for a CPU
+  (``util.patience``).
 """
 
 from __future__ import annotations
@@ -26,19 +31,19 @@ from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import MAX_UNCOUNTED_SECONDS, ends_within, patient_timeout
 
 LIVE_SHARE = 0.5
-"""The part of a deadline that a live List may take; the rest is for the decision and the way back."""
+"""The fraction of a deadline that a live List may take. The remainder is for deciding and responding."""
 
 LiveList = Callable[[float], Awaitable[Observation]]
-"""Waits for a List that has been requested, for so many seconds at most. It need not be called."""
+"""Waits for a List that has been requested, for at most the given seconds. Calling it is optional."""
 
 
 @dataclass(frozen=True, slots=True)
 class PollerTimes:
-    """Intervals and limits of the poller.
+    """The intervals and limits of the poller.
 
-    The capacity is read every ``allocatable_interval_seconds``; while it is followed, together with each
-    List, but not before ``followed_interval_seconds`` are over. It is also read after each periodic List
-    that shows a device which the capacity lacks.
+    The capacity is read every ``allocatable_interval_seconds``, and after each periodic List that shows a
+    device which the capacity lacks. While ``Poller.follow_allocatable`` is on, it is also read with each
+    List, but at most once in ``followed_interval_seconds``.
     """
 
     interval_seconds: float = 5.0
@@ -55,7 +60,8 @@ class PollerTimes:
 class Poller:
     """Shares one ``PodResources`` client. ``clock`` is monotonic, in seconds.
 
-    ``on_observation`` is called with each newer observation, never with an older one than before.
+    ``on_observation`` is called with each new observation, unless a more recent one has already been
+    delivered.
     """
 
     def __init__(
@@ -91,29 +97,35 @@ class Poller:
         return self._latest
 
     def refresh_allocatable(self) -> None:
-        """Read the capacity and list, now: after a registration, or when published devices changed."""
+        """Make ``run`` call List and read the capacity now, after a registration or a change of devices."""
         self._allocatable_stale = True
         self._wake.set()
 
     def follow_allocatable(self, *, on: bool) -> None:
-        """Read the capacity with each List, or stop: it shows whether others' devices are healthy."""
+        """Start or stop reading the capacity with each List.
+
+        The capacity shows whether the devices of other plugins are healthy.
+        """
         self._followed = on
 
     async def live(self, *, timeout_seconds: float) -> Observation:
-        """Return an observation whose List was sent after this call; works without ``run``, too.
+        """Return an observation whose List was sent after this call began. This does not need ``run``.
 
-        ``PeerError`` with the code of the failure, ``DEADLINE_EXCEEDED`` when it takes longer than the
-        caller has; the List continues then and becomes ``latest``.
+        A failure raises ``PeerError``. If the timeout expires, its code is ``DEADLINE_EXCEEDED``, but the
+        List continues, and its result becomes ``latest``.
         """
         return await self.begin_live()(timeout_seconds)
 
     async def live_with_capacity(self, *, timeout_seconds: float) -> Observation:
-        """Read the capacity, then do as ``live``: other plugins' devices may have changed."""
+        """Read the capacity, because other plugins' devices may have changed, and then call ``live``."""
         await self._refresh()
         return await self.live(timeout_seconds=timeout_seconds)
 
     def begin_live(self) -> LiveList:
-        """Do as ``live`` in two steps, for a caller that has work to do while the kubelet answers."""
+        """Request a List as ``live`` does, and return a function that waits for it.
+
+        The caller can do other work while the kubelet prepares its response.
+        """
         return partial(self._awaited, self._request())
 
     async def _awaited(
@@ -132,7 +144,7 @@ class Poller:
         try:
             async with patient_timeout(timeout_seconds):
                 await self._token()
-                # gRPC's own limit is by the wall clock.
+                # gRPC's timeout runs on the wall clock, so it must also cover the waits for a CPU.
                 return await self._source.allocatable(timeout_seconds=timeout_seconds + MAX_UNCOUNTED_SECONDS)
         except TimeoutError:
             what = f"no GetAllocatableResources within {timeout_seconds} s"
@@ -161,8 +173,9 @@ class Poller:
             await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def _request(self) -> asyncio.Task[Observation | PeerError]:
+        """Return the List that is still queued, or queue a new one."""
         if self._unsent is None or self._unsent.done():
-            # Done: it was cancelled before it was sent, perhaps before its first step.
+            # A task that is done but still unsent was cancelled, perhaps before it began to run.
             self._unsent = task = asyncio.create_task(self._take_turn())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
@@ -182,7 +195,7 @@ class Poller:
             self._in_flight -= 1
             self._place_free.notify()
         if self._failing:
-            # Perhaps another kubelet, with other CPUs reserved and other plugins.
+            # The kubelet may have restarted, with other reserved CPUs and other plugins.
             self._failing = False
             self.refresh_allocatable()
         return observation
@@ -205,7 +218,7 @@ class Poller:
         return observation
 
     async def _refresh(self) -> None:
-        """Read the capacity; a failure keeps the last one, and the next round tries again."""
+        """Read the capacity. After a failure, keep the previous one, and try again after the next poll."""
         self._allocatable_asked_seconds = self._clock()
         self._allocatable_stale = False
         await self._token()
@@ -237,11 +250,11 @@ class Poller:
             self._on_observation(observation)
 
     async def _token(self) -> None:
-        while seconds := self._bucket.take(self._clock()):  # noqa: ASYNC110 - time is what is waited for
+        while seconds := self._bucket.take(self._clock()):  # noqa: ASYNC110 - this waits for time to pass
             await asyncio.sleep(seconds)
 
     async def _until_due(self) -> None:
-        """Wait for the next round, which is due an interval after the newest observation."""
+        """Wait until the newest observation is one interval old, or until a refresh is requested."""
         while self._latest is not None and not self._wake.is_set():
             age_seconds = self._clock() - self._latest.taken_at_seconds
             if age_seconds >= self._times.interval_seconds:
@@ -255,7 +268,10 @@ class Poller:
 
 
 def _lists_unknown_device(seen: Observation) -> bool:
-    """Return whether a pod holds a device that is unhealthy, or whose plugin registered only recently."""
+    """Return whether a pod holds a device that the capacity lacks.
+
+    Either the device is unhealthy, or its plugin has registered since the capacity was read.
+    """
     held = ids_by_resource(block for pod in seen.pods for one in pod.containers for block in one.devices)
     known = ids_by_resource(block for block in seen.allocatable.devices if block.resource in held)
     return any(not ids <= known.get(resource, set()) for resource, ids in held.items())

@@ -1,8 +1,11 @@
-"""The kubelet's Pods API (pods/v1alpha1, KEP-4188; kubelet ``apis/pods``): on by default from 1.37.
+"""A client of the kubelet's Pods API (pods/v1alpha1, KEP-4188), which is on by default from 1.37.
 
-ListPods shows a pod while it is being admitted, with all that its containers request, static pods included.
-WatchPods follows the pods' status and comes too late for that; there is no field mask. The kubelet allows all
-clients together 100 calls per second in bursts of 10, and logs each one: ask only when something is missing.
+ListPods shows a pod and all its containers' requests while the pod is being admitted, even a static pod.
+WatchPods follows the pods' status, so its events come too late for that. The API has no field mask (kubelet
+``apis/pods``).
+
+The kubelet allows all clients together 100 calls per second, in bursts of 10, and logs each call. So call it
+only when a pod's spec is missing.
 """
 
 from __future__ import annotations
@@ -18,16 +21,17 @@ from numaplace.util.errors import PeerError
 
 NO_SOCKET = "NO_SOCKET"
 NOT_SERVED = frozenset({NO_SOCKET, "UNIMPLEMENTED"})
-"""Codes of a kubelet that has no such API, or another version of it."""
+"""The error codes that mean that the kubelet lacks this API, or serves another version of it."""
 
 STARTING = frozenset({"FAILED_PRECONDITION", "UNAVAILABLE"})
-"""Codes of a kubelet that does not know its pods yet, or is away."""
+"""The error codes that mean that the kubelet does not know its pods yet, or is unavailable."""
 
 
 class PodsApi:
-    """A client of one socket; nothing is contacted before the first call.
+    """A client of one socket, which connects at its first call.
 
-    ``InputError`` for a path that is too long for a socket. ``observe`` gets only calls that are sent.
+    The constructor raises ``InputError`` if the path is too long for a socket. ``observe`` is called only for
+    calls that are actually sent, and not if the socket is missing.
     """
 
     def __init__(self, path: Path, *, observe: CallObserver) -> None:
@@ -42,9 +46,10 @@ class PodsApi:
         return socket_identity(self._path) is not None
 
     async def list(self, *, timeout_seconds: float) -> tuple[Pod, ...]:
-        """Return the pods that have not ended; an unchanged pod is the same object as before.
+        """Return the pods that have not terminated. An unchanged pod is the same object as last time.
 
-        Every failure is a ``PeerError``: ``NO_SOCKET`` or gRPC's code, ``UNIMPLEMENTED`` for another version.
+        Every failure raises a ``PeerError``. Its code is ``NO_SOCKET`` or a gRPC code, such as
+        ``UNIMPLEMENTED`` if the kubelet serves another version of the API.
         """
         if not self.exists:
             raise PeerError(f"{self._path} is not a socket", code=NO_SOCKET)

@@ -1,7 +1,7 @@
-"""Raw ListPods replies to the pods' requests.
+"""Decodes raw ListPods responses into pods with their resource requests.
 
-A reply has every pod of the node as a whole object, some 8 KiB each. Nearly all have the same bytes as in the
-previous reply (maps are marshalled in order), so they are not parsed again.
+A response contains every pod of the node as a whole object of about 8 KiB. The kubelet marshals maps in a
+fixed order, so nearly all pods have the same bytes as in the previous response. Those are not parsed again.
 """
 
 from __future__ import annotations
@@ -32,24 +32,27 @@ from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
 _KEY_BYTES = 640
-"""A pod's first bytes, which have its names and UID. Comparing the rest is much faster than hashing it."""
+"""The cache's key is this many of a pod's first bytes, which contain its name, namespace and UID.
+
+Comparing the remaining bytes is much faster than hashing them.
+"""
 
 
 class PodsDecoder:
-    """Decodes the replies of one kubelet, remembering the previous one only."""
+    """Decodes the responses of one kubelet, and caches the pods of the previous response."""
 
     def __init__(self) -> None:
         self._pods: dict[bytes, tuple[bytes, Pod | None, int]] = {}
 
     def decode(self, raw: bytes) -> tuple[Pod, ...]:
-        """Return the pods in the reply's order; ``PeerError`` (code ``DECODE``) if it is invalid.
+        """Return the pods in the response's order; raise ``PeerError`` if the response is invalid.
 
-        A pod that is malformed, oversized or beyond the budget is skipped.
+        A pod is skipped if it is malformed, is oversized, or exceeds the memory budget for all specs.
         """
         return at_once(self.decoding(raw))
 
     def decoding(self, raw: bytes) -> Generator[None, None, tuple[Pod, ...]]:
-        """Do as ``decode`` in steps, of which none takes long."""
+        """Decode as ``decode`` does, but yield after each parsed pod, so that other tasks can run."""
         entries = parsed(pb.ListPodsResponse(), raw).pods
         if len(entries) > MAX_PODS:
             raise too_large(f"more than {MAX_PODS} pods")
@@ -75,9 +78,9 @@ def _sized(raw: bytes) -> tuple[Pod | None, int]:
 
 
 def _pod_of(raw: bytes) -> Pod | None:
-    """Return a marshalled pod as a value.
+    """Decode a marshalled pod.
 
-    ``None`` if the pod has terminated, or is malformed, unnamed, oversized or has an invalid quantity.
+    Return ``None`` if the pod has terminated, or is malformed, unnamed, oversized or has an invalid quantity.
     """
     if has_too_many_fields(raw, pb.Pod):
         return None

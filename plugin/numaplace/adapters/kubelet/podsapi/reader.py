@@ -1,8 +1,13 @@
-"""Keeps the specs of the pods that the kubelet lists, with as few calls of its Pods API as possible.
+"""Caches the specs of the pods that PodResources lists, with as few calls of the Pods API as possible.
 
-Each reply has all pods of the node, and the kubelet writes a log line for each call. So it is called when a
-spec is missing: by a decision, which waits for it within its deadline, or else in the background. A decision
-does not wait where the last call failed or took too long: the background finds out when that is over.
+Each response contains all pods of the node, and the kubelet logs each call. So the API is called only when a
+spec is missing. If a placement decision needs the spec, it waits for the call within its deadline. Otherwise
+a background task makes the call.
+
+If the last call failed or was too slow, decisions stop waiting. They wait again once a background call has
+succeeded in time.
+
+"List" always means the List call of PodResources here, and not ListPods.
 """
 
 from __future__ import annotations
@@ -25,9 +30,11 @@ RATE_PER_SECOND, BURST = 50.0, 5
 
 @dataclass(frozen=True, slots=True)
 class ReaderTimes:
-    """Limits and pauses. A decision waits less than ``call_timeout_seconds``: the next one has a late reply.
+    """The timeouts and pauses of the reader.
 
-    Missing specs are read in the background after ``settle_seconds``: a decision may have done it by then.
+    A decision waits for less than ``call_timeout_seconds``. The call continues nevertheless, so that the next
+    decision can use a late response. The background task waits ``settle_seconds`` before it reads missing
+    specs, because a decision may have read them by then.
     """
 
     call_timeout_seconds: float = 5.0
@@ -37,7 +44,7 @@ class ReaderTimes:
 
 
 class PodsReader:
-    """Reads specs. ``known_elsewhere`` returns the pods whose specs need not be read.
+    """Reads pod specs. ``known_elsewhere`` returns the pods whose specs are available from another source.
 
     ``on_read`` is called after each call, with its error if it failed. ``clock`` is monotonic, in seconds.
     """
@@ -60,21 +67,23 @@ class PodsReader:
         self._listed: frozenset[PodKey] = frozenset()
         self._found: dict[PodKey, Pod] = {}
         self._pods: dict[PodKey, Pod] = {}
+        # The listed pods that the last response lacked. They cause no further call.
         self._in_vain: set[PodKey] = set()
         self._replaced_since_sent: set[PodKey] = set()
         self._call: asyncio.Task[PeerError | None] | None = None
         self._sent_at: float | None = None
         self._patience_seconds = self._times.call_timeout_seconds
+        # Whether decisions wait for the API: false after a call that failed or was too slow.
         self._prompt = True
         self._missing_any = asyncio.Event()
 
     @property
     def pods(self) -> Mapping[PodKey, Pod]:
-        """Those that the last List shows, as far as they are known."""
+        """The known specs of the pods in the last List."""
         return self._pods
 
     def listed(self, change: ListChange) -> None:
-        """Note a List. What is known of a name is forgotten when it may be another pod's now."""
+        """Apply a new List. Forget a spec if its namespace and name may now belong to another pod."""
         before, self._listed = self._listed, frozenset(change.entries)
         replaced = change.pods.gone | change.pods.emptied | (change.pods.came & before)
         self._found = _without(self._found, replaced)
@@ -85,16 +94,16 @@ class PodsReader:
             self._missing_any.set()
 
     def expect(self) -> None:
-        """Begin to read, since a pod is under admission that no List has shown yet."""
+        """Start a call early, because a pod is under admission that no List has shown yet."""
         if self._prompt:
             self._start()
 
     def kubelet_restarted(self) -> None:
-        """Let decisions wait again: it may be another version."""
+        """Let decisions wait for the API again, because the new kubelet may be another version."""
         self._prompt = True
 
     async def read(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
-        """Have the specs of these pods, which a List has shown, if the kubelet is quick enough."""
+        """Wait until the missing specs of these listed pods have been read, or until the timeout."""
         asked_at = self._clock()
         with Stopwatch() as waited:
             while self._prompt and self._missing(keys):
@@ -135,14 +144,14 @@ class PodsReader:
         self._pods = _without(self._found, set(self._found) - self._listed)
 
     def _start(self) -> asyncio.Task[PeerError | None]:
-        """Return the call under way, or a new one."""
+        """Return the call in flight, or start a new one."""
         if self._call is None or self._call.done():
             self._sent_at = None
             self._call = asyncio.create_task(self._list())
         return self._call
 
     async def _list(self) -> PeerError | None:
-        while seconds := self._bucket.take(self._clock()):  # noqa: ASYNC110 - time is what is waited for
+        while seconds := self._bucket.take(self._clock()):  # noqa: ASYNC110 - this waits for time to pass
             await asyncio.sleep(seconds)
         self._sent_at, listed = self._clock(), self._listed
         self._replaced_since_sent.clear()
@@ -153,7 +162,7 @@ class PodsReader:
             self._prompt = False
             self._on_read(error)
             return error
-        # What was sent before a List may be the spec of a pod that it shows no more.
+        # If a List has replaced a pod since this call was sent, the response may have the old pod's spec.
         replaced = self._replaced_since_sent
         self._found = _without({pod.key: pod for pod in pods}, replaced)
         self._in_vain = set(listed.difference(self._found, replaced))
@@ -164,7 +173,10 @@ class PodsReader:
 
 
 def _without(pods: dict[PodKey, Pod], keys: Collection[PodKey]) -> dict[PodKey, Pod]:
-    """Return hundreds of pods without a few; the same object if none of these is among them."""
+    """Return the pods without the given keys. This is fast for hundreds of pods and a few keys.
+
+    If none of the keys is present, the result is the same object.
+    """
     if pods.keys().isdisjoint(keys):
         return pods
     left = pods.copy()
