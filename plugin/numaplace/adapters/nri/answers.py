@@ -1,7 +1,8 @@
-"""Answers the runtime's calls for a plugin.
+"""Handles the container runtime's NRI calls, by decoding them and passing them to a ``Plugin``.
 
-An error would make the runtime fail the pod's or container's operation, and an answer after its time limit (2
-s by default) ends the connection: whatever happens here, the answer comes in time, at worst as "no change".
+If a plugin returns an error, the runtime fails the operation on the pod or container. If it responds after
+the runtime's timeout (2 s by default), the runtime closes the connection. So this module always responds in
+time. If the plugin fails or is too slow, the response requests no change.
 """
 
 from __future__ import annotations
@@ -29,19 +30,28 @@ from numaplace.util.slices import in_slices
 
 PLUGIN_SERVICE = "nri.pkg.api.v1alpha1.Plugin"
 LONGEST_SECONDS = 1.0
-"""An answer takes at most this long, and at most half of what the runtime allows."""
+"""The plugin gets at most this long for a call, and at most half of the runtime's timeout."""
 SYNCHRONIZE_SHARE = 0.9
-"""Synchronize gets nearly all that the runtime allows: without its list the connection is of no use."""
+"""Synchronize gets this fraction of the runtime's timeout.
+
+It is nearly all, because the connection is useless without the list of containers that Synchronize delivers.
+"""
 ENVIRONMENT_SHARE = 0.4
-"""A new container's variables get this part of the plugin's time in addition, so they cannot make it late."""
+"""Finding a new container's environment variables may take this fraction of the plugin's time limit.
+
+That time is in addition to the plugin's own, so the variables cannot make the plugin late.
+"""
 MAX_LISTED = 100_000
-"""More pods and containers than any node has: a runtime that lists more does not stop."""
+"""The most pods and containers that Synchronize may list.
+
+No node has so many. The limit stops a faulty runtime whose list never ends.
+"""
 
 _NOTHING = b""
 
 
 class Answers:
-    """The server's side of one connection."""
+    """Handles the runtime's calls on one connection."""
 
     def __init__(self, plugin: Plugin, observer: Observer, *, environment: Environment | None = None) -> None:
         self._environment = environment
@@ -66,12 +76,12 @@ class Answers:
         }
 
     async def answer(self, call: Call) -> bytes:
-        """Return the answer's payload; ``PeerError`` if the connection has to end."""
+        """Return the response's payload; raise ``PeerError`` if the connection must be closed."""
         if call.service != PLUGIN_SERVICE:
             raise StatusError(UNIMPLEMENTED, f"service {call.service}")
         method = self._methods.get(call.method)
         if method is None:
-            # An event of a newer runtime: an error might fail a pod.
+            # This may be an event of a newer runtime. Ignore it, because an error might fail a pod.
             self._observer.answered("other", "unknown", 0.0)
             return _NOTHING
         clock = asyncio.get_running_loop().time
@@ -87,7 +97,8 @@ class Answers:
             self.repeated.between_calls.set()
         self._observer.answered(call.method, outcome, clock() - began)
         if call.method == "Synchronize" and outcome != "ok":
-            # The plugin would take for free what others have. Only a new connection brings another list.
+            # Without the list, the plugin would treat the CPUs of existing containers as free. The runtime
+            # sends the list again only on a new connection.
             raise PeerError(f"the list of containers was not processed: {outcome}", code="ABORTED")
         return answer + variables
 
@@ -121,7 +132,7 @@ class Answers:
             return _NOTHING, "undecodable"
         except PodRefusedError:
             raise
-        except Exception as error:  # noqa: BLE001 - the pod is not to suffer for it
+        except Exception as error:  # noqa: BLE001 - a bug in the plugin must not fail the pod
             self._observer.failed(call.method, error)
             return _NOTHING, "failed"
         return response or _NOTHING, "ok"
@@ -204,7 +215,7 @@ class Answers:
         await self._plugin.remove_pod(_subject(payload)[0])
 
     async def _state_change(self, payload: bytes) -> None:
-        """Take an event that has had a call of its own since NRI v0.12."""
+        """Handle an event from a runtime before NRI v0.12. Newer runtimes have a separate call for each."""
         change = pb.StateChangeEvent.FromString(payload)
         if change.event == Event.POST_START_CONTAINER:
             await self._started(pod_of(change.pod), container_of(change.container))

@@ -1,4 +1,4 @@
-"""The connection to a runtime: made, registered, served, made again."""
+"""Connects to the container runtime, registers the plugin, serves its calls, and reconnects."""
 
 from __future__ import annotations
 
@@ -22,15 +22,18 @@ from numaplace.util.errors import PeerError
 
 RUNTIME_SERVICE = "nri.pkg.api.v1alpha1.Runtime"
 REGISTRATION_TIMEOUT_SECONDS = 30.0
-"""The runtime takes up one plugin after the other, each for up to 5 s, while the others' connections wait."""
+"""This is long because the runtime registers plugins one at a time, and each may take up to 5 s."""
 LOOK_SECONDS = 0.2
-"""How often a pause is interrupted to look for a new socket, which ends it."""
+"""While waiting to reconnect, check this often for a new socket, which ends the wait early."""
 UPDATE_TIMEOUT_SECONDS = 60.0
-"""The call waits for the runtime's other events, each of which may change hundreds of containers."""
+"""This is long because UpdateContainers waits for the runtime's other events.
+
+Each of those may change hundreds of containers.
+"""
 
 
 class Pauses(Protocol):
-    """How long to wait before the next attempt."""
+    """A back-off, which gives the time to wait before the next attempt to connect."""
 
     def pause(self) -> float:
         """Return the seconds to wait after one more failure."""
@@ -50,8 +53,8 @@ async def serve(
 ) -> NoReturn:
     """Keep the plugin connected to the runtime at ``socket``, until cancelled.
 
-    A runtime that restarts makes another socket at the same path. Each new connection begins with
-    ``Plugin.synchronize``, so nothing has to be remembered over a lost one.
+    A restarted runtime creates a new socket at the same path. Each new connection begins with
+    ``Plugin.synchronize``, so no state has to be carried over from a lost connection.
     """
     while True:
         session, tried = _Session(plugin, observer, environment=environment), _stamp(socket)
@@ -60,14 +63,14 @@ async def serve(
         except OSError as error:
             reason = f"{socket}: {error.strerror or error}"
         if being_cancelled():
-            # It came together with the loss of the connection.
+            # The cancellation arrived just as the connection was lost, and the session swallowed it.
             raise asyncio.CancelledError
         observer.disconnected(reason)
         if session.synchronized:
             pauses.reset()
         with suppress(TimeoutError):
             async with asyncio.timeout(pauses.pause()):
-                while _stamp(socket) in (None, tried):  # noqa: ASYNC110 - its directory may be missing, too
+                while _stamp(socket) in (None, tried):  # noqa: ASYNC110 - inotify needs an existing directory
                     await asyncio.sleep(LOOK_SECONDS)
                 pauses.reset()
 
@@ -82,7 +85,7 @@ def _stamp(socket: Path) -> tuple[int, int] | None:
 
 
 class _Session:
-    """One connection, from the first byte to the last."""
+    """One connection to the runtime, from connecting until it is closed."""
 
     def __init__(self, plugin: Plugin, observer: Observer, *, environment: Environment | None) -> None:
         self._plugin = plugin
@@ -93,7 +96,7 @@ class _Session:
         return self._answers.synchronized.is_set()
 
     async def run(self, socket: Path, identity: Identity) -> str:
-        """Connect and serve; return why it has ended. ``OSError`` if there is no runtime."""
+        """Connect and serve, and return why the connection ended. Raises ``OSError`` if connecting fails."""
         reader, writer = await asyncio.open_unix_connection(socket)
         reason = ""
         try:
@@ -102,7 +105,8 @@ class _Session:
                 server = Server(Sender(writer, PLUGIN_STREAM), self._answers.answer, spawn=group.create_task)
                 receivers = {PLUGIN_STREAM: server.receive, RUNTIME_STREAM: client.receive}
                 group.create_task(_read(reader, receivers))
-                # The runtime may send its first call before it answers this one.
+                # Read before registering, because the runtime may send its first call before it responds to
+                # RegisterPlugin.
                 await _register(client, identity)
                 await self._answers.synchronized.wait()
                 group.create_task(self._plugin.reconcile(self._answers.repeated.push))

@@ -68,9 +68,10 @@ def encode_variables(variables: Mapping[str, str]) -> bytes:
 
 
 def encode_updates(message: type[_HasUpdates], updates: Iterable[Update]) -> bytes:
-    """Return the encoded message with only these updates.
+    """Return an encoded message of the given type that contains only these updates.
 
-    Hundreds of containers get the same pool, so the bytes around their ids are encoded once.
+    Hundreds of containers get the same shared CPUs, so their updates differ only in the container id. The
+    bytes before and after the id are therefore encoded once, and reused.
     """
     frames: dict[tuple[int, str, str, int], tuple[bytes, bytes]] = {}
     parts: list[bytes] = []

@@ -1,6 +1,7 @@
-"""ttrpc's messages (containerd/ttrpc ``PROTOCOL.md``): a header of 10 bytes, and data.
+"""The wire format of ttrpc messages (containerd/ttrpc ``PROTOCOL.md``): a 10-byte header, then the data.
 
-The header is the data's length and the call's id (both 32 bits), a type and flags (8 bits each), big-endian.
+The header has the data's length and the call's id (32 bits each), then a type and flags (8 bits each). It is
+big-endian.
 """
 
 from __future__ import annotations
@@ -17,24 +18,24 @@ REQUEST, RESPONSE = 1, 2
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """``data`` is ``None`` for a message above ``MAX_DATA_BYTES``, which is read and dropped."""
+    """One message. ``data`` is ``None`` if it exceeded ``MAX_DATA_BYTES`` and was discarded."""
 
     call: int
     type: int
     data: bytes | None
 
     def payloads(self) -> tuple[bytes, bytes]:
-        """Return the two frames in which a message is sent.
+        """Return the header and the data, which must be sent as two separate frames (see ``mux``).
 
-        The runtime's reader takes the header out of a buffer of 4096 bytes, and fails when a frame is longer
-        than that; the data after it is read in one call of its length.
+        The runtime reads the header through a buffer of 4096 bytes, and fails if the frame is longer than
+        that. It then reads the data with a single read of the data's length.
         """
         data = self.data or b""
         return HEADER.pack(len(data), self.call, self.type, 0), data
 
 
 class Assembler:
-    """Puts messages together from pieces that may be cut anywhere."""
+    """Reassembles messages from chunks of bytes, which may be split at any position."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
@@ -42,7 +43,7 @@ class Assembler:
 
     @property
     def missing_bytes(self) -> int:
-        """How much of the data is to come of a message whose header is there."""
+        """The number of bytes that have yet to arrive for a message whose header has been received."""
         if len(self._buffer) < HEADER.size:
             return self._left_to_drop
         return HEADER.size + int(HEADER.unpack_from(self._buffer)[0]) - len(self._buffer)

@@ -1,9 +1,11 @@
-"""Several streams over one connection, as nri ``pkg/net/multiplex`` does it.
+"""Multiplexes several streams over one connection, as NRI's ``pkg/net/multiplex`` does.
 
-A frame is the stream's id, the payload's length (both 32 bits, big-endian) and the payload. Streams are not
-opened or closed by messages. The runtime queues 256 frames per stream and closes the connection when there
-are more, and it reads a frame whole or fails: whoever writes has to cut frames where the reader's calls end
-(``numaplace.adapters.nri.ttrpc``).
+A frame consists of the stream's id, the payload's length (32 bits each, big-endian) and the payload. No
+message opens or closes a stream.
+
+The runtime queues 256 frames for each stream, and closes the connection if there are more. Each of its reads
+must take a whole frame, or it fails. A writer must therefore split its data into frames that match the
+runtime's reads (``messages.Message.payloads``).
 """
 
 from __future__ import annotations
@@ -16,12 +18,15 @@ from numaplace.util.errors import PeerError
 
 HEADER = struct.Struct(">II")
 MAX_PAYLOAD_BYTES = 10 + (4 << 20)
-"""A ttrpc message with its header: what runtimes send, and since v0.12.5 what they accept."""
+"""The size of the largest ttrpc message with its header.
+
+Runtimes send frames up to this size, and accept them from NRI v0.12.5.
+"""
 
 PLUGIN_STREAM = 1
-"""The runtime calls the plugin."""
+"""The stream on which the runtime calls the plugin."""
 RUNTIME_STREAM = 2
-"""The plugin calls the runtime."""
+"""The stream on which the plugin calls the runtime."""
 
 Receiver = Callable[[bytes], None]
 
@@ -38,9 +43,9 @@ class Sender:
         self._stream = stream
 
     async def send(self, *payloads: bytes) -> None:
-        """Send each payload as a frame; frames of other calls do not come between them.
+        """Send each payload as a frame, without frames of other calls between them.
 
-        ``PeerError`` if the connection is lost.
+        Raises ``PeerError`` if the connection is lost.
         """
         try:
             self._writer.write(b"".join(frame(self._stream, payload) for payload in payloads if payload))
@@ -50,9 +55,10 @@ class Sender:
 
 
 async def read_frames(reader: asyncio.StreamReader, receivers: Mapping[int, Receiver]) -> None:
-    """Hand payloads to the receivers of their streams, until the peer closes the connection.
+    """Pass each payload to the receiver of its stream, until the peer closes the connection.
 
-    Frames of other streams are dropped, as the runtime does it. ``PeerError`` for what cannot be a frame.
+    Frames of unknown streams are dropped, as in the runtime. Raises ``PeerError`` if a frame is too long or
+    incomplete, or if the connection is lost.
     """
     try:
         while True:

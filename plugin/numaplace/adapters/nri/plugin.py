@@ -1,4 +1,4 @@
-"""What a plugin is asked, and what it says of itself."""
+"""The interfaces that an NRI plugin implements, and the identity with which it registers."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _INDEX = re.compile(r"[0-9]{2}")
 
 
 class Event(IntEnum):
-    """Upstream's numbers of the events that a plugin gets here. Runtimes know more."""
+    """The events to which the plugin subscribes, with NRI's numbers. Runtimes have further events."""
 
     STOP_POD = 2
     REMOVE_POD = 3
@@ -32,9 +32,9 @@ SUBSCRIBED = sum(1 << (event - 1) for event in Event)
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """A plugin's name, and its place among others: they are asked in the order of their two digits.
+    """A plugin's name and its two-digit index. The runtime calls plugins in the order of their indexes.
 
-    A later plugin sees what an earlier one has set. Names are not checked for being unique.
+    A later plugin sees the changes of an earlier one. The runtime does not check that names are unique.
     """
 
     name: str
@@ -48,30 +48,31 @@ class Identity:
 
 
 class Plugin(Protocol):
-    """Runs on the event loop. The runtime waits for each answer, and starts no other container meanwhile.
+    """Handles the runtime's events, on the event loop.
 
-    An exception, or an answer that is late, is answered for the plugin with "no change". Only
-    ``PodRefusedError`` fails the runtime's operation.
+    The runtime waits for each response, and starts no other container meanwhile. If a method raises an
+    exception or takes too long, the runtime gets a response that requests no change. Only ``PodRefusedError``
+    fails the runtime's operation.
     """
 
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
-        """Take the state of a runtime that is connected from now on: everything that exists."""
+        """Receive all existing pods and containers at the start of a connection, and return updates."""
 
     async def create_container(self, pod: Pod, container: Container) -> Created: ...
 
     async def start_container(self, pod: Pod, container: Container) -> None:
-        """Note that a container has started. Its creation may have been missed."""
+        """Note that a container has started. The plugin may not have seen its creation."""
         del pod, container
 
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
-        """Return changes; one of the container itself goes before what is requested."""
+        """Return updates. An update of this container itself overrides the ``requested`` resources."""
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
-        """Note that a container has ended, in whatever way, and return changes of others."""
+        """Note that a container has stopped, for any reason, and return updates of other containers."""
 
     async def remove_container(self, pod: Pod, container: Container) -> None: ...
 
@@ -82,9 +83,10 @@ class Plugin(Protocol):
     async def remove_pod(self, pod: Pod) -> None: ...
 
     async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
-        """Run from ``synchronize`` until the connection ends.
+        """Do background work. This is started after ``synchronize``, and cancelled when the connection ends.
 
-        Updates passed to ``push`` are sent at once if the runtime allows it, else with the next response.
+        Updates that are passed to ``push`` are sent at once if the runtime allows it, and otherwise with the
+        next response.
         """
         del push
 
@@ -95,24 +97,28 @@ class Environment(Protocol):
     async def missing(
         self, key: tuple[str, str], name: str, *, uid: str, env: Iterable[str], limit_seconds: float
     ) -> Mapping[str, str]:
-        """Return the variables to add to a container, in time. ``key`` is its pod's namespace and name.
+        """Return the variables to add to the container ``name``, within ``limit_seconds``.
 
-        ``env`` has its ``NAME=value`` items, including those from earlier plugins. None of these names may be
-        returned: the runtime fails a container if two plugins set one variable.
+        ``key`` is the pod's namespace and name. ``env`` has the container's ``NAME=value`` items, including
+        those from earlier plugins. The result must not contain any of these names, because the runtime fails
+        a container if two plugins set the same variable.
         """
 
 
 class Observer(Protocol):
-    """Is told how it goes: for logs and metrics."""
+    """Receives connection events and the outcomes of calls, for logs and metrics."""
 
     def connected(self, runtime: Runtime) -> None:
-        """Note a runtime whose state the plugin has taken; events follow."""
+        """Note that the plugin has synchronized with a runtime, and will receive its events from now on."""
 
     def disconnected(self, reason: str) -> None:
-        """Note the end of a connection, or of an attempt to get one."""
+        """Note that a connection has ended, or that an attempt to connect has failed."""
 
     def answered(self, method: str, outcome: str, seconds: float) -> None:
-        """Note an answer: ``ok``, ``rejected``, ``late``, ``failed``, ``undecodable`` or ``unknown``."""
+        """Note the outcome of a call.
+
+        It is ``ok``, ``rejected``, ``late``, ``failed``, ``undecodable`` or ``unknown``.
+        """
 
     def failed(self, method: str, error: Exception) -> None:
-        """Note an exception of the plugin."""
+        """Note an exception that the plugin has raised."""

@@ -1,7 +1,8 @@
-"""Updates of containers that are starting: the runtime may lose them, so they are sent again afterwards.
+"""Repeats the updates of starting containers once they have started, because the runtime may lose them.
 
-containerd skips an update of a container that it has not stored yet. Until the container runs it changes only
-the spec, which runc may have read already (``updateContainerResources``). It reports neither.
+containerd skips an update of a container that it has not stored yet. After that, and until the container
+runs, an update changes only the OCI spec, which runc may have read already (``updateContainerResources``). In
+neither case does containerd report an error.
 """
 
 from __future__ import annotations
@@ -14,7 +15,10 @@ from typing import NoReturn
 from numaplace.adapters.nri.values import Runtime, Update
 
 _UNASKED_SINCE = (0, 12, 1)
-"""Before this version of NRI, a plugin's own UpdateContainers could deadlock the runtime (nri#301)."""
+"""The first NRI version in which a plugin can safely send unsolicited updates.
+
+In older versions, a plugin's call of UpdateContainers could deadlock the runtime (nri#301).
+"""
 
 
 def takes_unasked_updates(runtime: Runtime) -> bool:
@@ -23,14 +27,19 @@ def takes_unasked_updates(runtime: Runtime) -> bool:
 
 
 class RepeatedUpdates:
-    """Those of one connection. What is due goes with the next answer, unless ``send_unasked`` is sooner."""
+    """The updates that must be repeated, or have yet to be sent, on one connection.
+
+    An update is *due* when it is ready to be sent. Due updates are added to the next response to the runtime,
+    unless ``send_unasked`` sends them first in an UpdateContainers call.
+    """
 
     def __init__(self) -> None:
+        # For each container that may lose updates now, the merged updates that it has been sent meanwhile.
         self._unsure: dict[str, Update | None] = {}
         self._due: dict[str, Update] = {}
         self._any_due = asyncio.Event()
         self.between_calls = asyncio.Event()
-        """Cleared during a call of the runtime, whose response can carry what is due."""
+        """Cleared while the runtime waits for a response, because that response can carry the due updates."""
         self.between_calls.set()
 
     def starting(self, container: str) -> None:
@@ -43,18 +52,21 @@ class RepeatedUpdates:
             self._any_due.set()
 
     def push(self, updates: Iterable[Update]) -> None:
-        """Make updates due that no call of the runtime has caused."""
+        """Queue updates that the plugin makes by itself, and not in response to a call of the runtime."""
         for update in updates:
             self._due[update.container_id] = _on_top(self._due.get(update.container_id), update)
             self._any_due.set()
 
     def forget(self, container: str) -> None:
-        """Repeat nothing for a container that has ended, or whose CPUs somebody else sets."""
+        """Drop the updates of a container that has stopped, or whose CPUs another component sets."""
         self._unsure.pop(container, None)
         self._due.pop(container, None)
 
     def with_due(self, updates: Sequence[Update]) -> Sequence[Update]:
-        """Return what an answer is to carry: the plugin's updates, on top of those that are due."""
+        """Return the updates for a response: the due ones, merged with the plugin's new ``updates``.
+
+        Where both set a field of the same container, the new update wins.
+        """
         if not self._due and self._unsure.keys().isdisjoint([update.container_id for update in updates]):
             return updates
         found, self._due = self._due, {}
@@ -66,13 +78,14 @@ class RepeatedUpdates:
         return tuple(found.values())
 
     async def send_unasked(self, send: Callable[[Sequence[Update]], Awaitable[None]]) -> NoReturn:
-        """Send what becomes due, one call at a time, until cancelled."""
+        """Send due updates as unsolicited UpdateContainers calls, one at a time, until cancelled."""
         while True:
             await self._any_due.wait()
             await self.between_calls.wait()
             self._any_due.clear()
             if due := self.with_due(()):
-                # An answer may overtake the call: what it says of these containers is repeated as well.
+                # The runtime may apply a later response before this call, which would then overwrite newer
+                # values. So treat these containers as starting, to repeat any such update afterwards.
                 for one in due:
                     self.starting(one.container_id)
                 await send(due)
@@ -81,6 +94,7 @@ class RepeatedUpdates:
 
 
 def _on_top(older: Update | None, newer: Update) -> Update:
+    """Merge two updates of one container. The fields that ``newer`` sets win."""
     if older is None:
         return newer
     return Update(

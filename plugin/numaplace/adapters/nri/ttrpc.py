@@ -1,7 +1,7 @@
-"""Unary ttrpc calls, both sides: NRI uses no other kind.
+"""A ttrpc client and server for unary calls, which are the only kind that NRI uses.
 
-Status codes are gRPC's. A call has no message that cancels it: an answer that comes after its caller has
-given up is dropped.
+The status codes are those of gRPC. ttrpc has no message that cancels a call, so a response that arrives after
+its caller has given up is dropped.
 """
 
 from __future__ import annotations
@@ -21,11 +21,14 @@ INVALID_ARGUMENT, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED = 3, 8,
 _NANO = 10**9
 
 MAX_CALLS = 64
-"""A runtime waits for each answer before its next call, but for a few events."""
+"""The most calls that the runtime may have in flight.
+
+Except for a few events, a runtime waits for each response before its next call.
+"""
 
 
 class Client:
-    """Calls the peer. ``receive`` is fed with what comes on the stream."""
+    """Calls the peer. The bytes that arrive on the client's stream must be passed to ``receive``."""
 
     def __init__(self, sender: Sender) -> None:
         self._sender = sender
@@ -40,7 +43,11 @@ class Client:
                 waiting.set_result(message)
 
     async def call(self, service: str, method: str, payload: bytes, *, timeout_seconds: float) -> bytes:
-        """Return the answer's payload; ``PeerError`` with a status code, or ``DEADLINE_EXCEEDED``."""
+        """Return the response's payload.
+
+        A failure raises ``PeerError``, with the response's status code, or with ``DEADLINE_EXCEEDED`` after
+        the timeout.
+        """
         request = pb.Request(
             service=service, method=method, payload=payload, timeout_nano=int(timeout_seconds * _NANO)
         )
@@ -76,7 +83,7 @@ def _payload_of(answer: Message, method: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call by the peer. ``timeout_seconds`` is what it had left when it was sent; 0 for no limit."""
+    """A call from the peer. ``timeout_seconds`` is its remaining time when it was sent, or 0 for no limit."""
 
     service: str
     method: str
@@ -85,7 +92,7 @@ class Call:
 
 
 class StatusError(Exception):
-    """The answer to a call is this status instead of a payload."""
+    """Raised by a handler to respond with this error status instead of a payload."""
 
     def __init__(self, code: int, message: str) -> None:
         self.code = code
@@ -93,7 +100,7 @@ class StatusError(Exception):
 
 
 class Server:
-    """Answers the peer's calls with ``handle``, each in a task made by ``spawn``."""
+    """Responds to the peer's calls. Each runs ``handle`` in a task that ``spawn`` creates."""
 
     def __init__(
         self,
@@ -109,7 +116,7 @@ class Server:
         self._calls = 0
 
     def receive(self, piece: bytes) -> None:
-        """Take what comes on the stream; ``PeerError`` if the peer calls without taking answers."""
+        """Process bytes from the stream; raise ``PeerError`` if the peer has too many calls in flight."""
         for message in self._assembler.feed(piece):
             if message.type == REQUEST:
                 if self._calls >= MAX_CALLS:

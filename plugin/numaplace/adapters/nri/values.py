@@ -1,7 +1,7 @@
-"""What a runtime says of pods and containers, and what a plugin answers.
+"""The pods and containers that a runtime reports, and the changes with which a plugin responds.
 
-Cpusets are text in the kernel's list format (``0-3,8``). In an answer, an empty one changes nothing: NRI has
-no way to take a cpuset away.
+Cpusets are strings in the kernel's list format (``0-3,8``). In a response, an empty cpuset changes nothing,
+because NRI has no way to remove a cpuset.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ NO_QUOTA = -1
 
 
 class ContainerState(IntEnum):
-    """A container's state; runtimes may send others."""
+    """A container's state. Runtimes may also send values that are not listed here."""
 
     UNKNOWN = 0
     CREATED = 1
@@ -27,7 +27,7 @@ class ContainerState(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """Who is on the other side. ``nri_version`` is empty before NRI v0.12."""
+    """The connected container runtime. ``nri_version`` is empty before NRI v0.12."""
 
     name: str
     version: str
@@ -35,18 +35,19 @@ class Runtime:
 
     @property
     def forgets_updates(self) -> bool:
-        """Return whether, after its restart, it shows containers with the resources of their creation.
+        """Whether a restart makes the runtime report each container's original resources, without updates.
 
-        CRI-O does (``ContainerServer.UpdateContainerLinuxResources``, v1.34.0).
+        CRI-O does that (``ContainerServer.UpdateContainerLinuxResources``, v1.34.0).
         """
         return self.name == "cri-o"
 
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """A pod's sandbox. ``cgroup_parent`` names its QoS class where the kubelet made it.
+    """A pod's sandbox. If the kubelet created it, ``cgroup_parent`` shows the pod's QoS class.
 
-    ``cpu_shares`` are those of the whole pod when the sandbox was created; 0 if the runtime does not say.
+    ``cpu_shares`` are those of the whole pod when the sandbox was created, or 0 if the runtime does not
+    report them.
     """
 
     id: str
@@ -60,10 +61,10 @@ class Pod:
 
 @dataclass(frozen=True, slots=True)
 class Resources:
-    """A container's limits in the kernel's units; 0 where nothing is said, and for no memory limit.
+    """A container's limits in the kernel's units. A number is 0 if it is not set, as for unlimited memory.
 
-    ``cpu_quota`` is microseconds of CPU time in ``cpu_period`` microseconds, negative for no limit.
-    ``hugepages`` are limits in bytes by page size, such as ``2MB``.
+    ``cpu_quota`` is the CPU time in microseconds that the container may use in each ``cpu_period``, and is
+    negative for no limit. ``hugepages`` has the limit in bytes for each page size, such as ``2MB``.
     """
 
     cpu_shares: int = 0
@@ -77,9 +78,9 @@ class Resources:
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """A container; ``state`` is a ``ContainerState`` where it is a known one.
+    """A container. ``state`` is a ``ContainerState``, unless the runtime sent an unknown value.
 
-    ``cgroups_path`` is that of its OCI spec.
+    ``cgroups_path`` comes from the container's OCI spec.
     """
 
     id: str
@@ -93,7 +94,7 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Adjustment:
-    """What a container that is being created gets. A ``cpu_quota`` of 0 changes nothing."""
+    """The changes to a container that is being created. A ``cpu_quota`` of 0 changes nothing."""
 
     cpus: str = ""
     mems: str = ""
@@ -102,9 +103,10 @@ class Adjustment:
 
 
 class Update(Struct, frozen=True, gc=False):
-    """A change of a container that exists. One that has ended meanwhile is no failure.
+    """A change to an existing container. It is not an error if the container has stopped meanwhile.
 
-    Not a dataclass: that is several times slower to make, and a response has hundreds.
+    This is not a dataclass, because a dataclass is several times slower to create, and a response can have
+    hundreds of updates.
     """
 
     container_id: str
@@ -115,7 +117,7 @@ class Update(Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class Created:
-    """The answer to ``create_container``; ``updates`` are for other containers only."""
+    """The result of ``create_container``. ``updates`` may concern only other containers."""
 
     adjustment: Adjustment = field(default_factory=Adjustment)
     updates: Sequence[Update] = ()
