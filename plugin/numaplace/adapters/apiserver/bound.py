@@ -1,4 +1,9 @@
-"""The node's pods as schedulers count them: those that exist, ended ones too, once they have begun to run."""
+"""The node's bound pods, as needed for the fingerprint of pods in its NodeResourceTopology object.
+
+A scheduler computes the same fingerprint to check which pods the object accounts for
+(``core.state.pods_fingerprint``). It counts every pod that has begun to run and still exists, even if the pod
+has terminated.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from numaplace.core.state.pods_fingerprint import UNREADABLE, ExclusiveRequests,
 
 @dataclass(frozen=True, slots=True)
 class BoundPod:
-    """``pending``: none of its containers runs yet."""
+    """A bound pod with its requests for exclusive resources. It is ``pending`` until a container runs."""
 
     uid: PodUid
     pending: bool
@@ -19,7 +24,7 @@ class BoundPod:
 
 
 def bound_pod(known: KnownPod, before: BoundPod | None) -> BoundPod:
-    """Return how the pod counts. Its spec is parsed only if ``before`` is not the same pod."""
+    """Convert a pod. If ``before`` is an earlier version of the same pod, its spec is not parsed again."""
     if before is not None and before.uid == known.uid:
         return BoundPod(known.uid, known.pending, before.exclusive)
     pod = known.read()

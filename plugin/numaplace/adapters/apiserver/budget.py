@@ -1,7 +1,8 @@
-"""The memory for objects from the API server. Tenants and drivers choose their number and size.
+"""Limits the memory for objects from the API server, whose number and size tenants and drivers choose.
 
-Each kind has its own share, so that none can displace another. An object beyond its share is dropped, on the
-list path as on the watch path. While a list is read, its objects and the former ones are counted apart.
+Each kind of object has its own share of the budget, so that no kind can displace another. An object that does
+not fit into its share is dropped, whether it comes from a list or from a watch. While a new list is read, its
+objects are counted separately from those that it will replace.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class Share(Enum):
 
 SHARE_BYTES = {
     Share.ACTIVE_PODS: 6 << 20,
-    # Pods are garbage collected from 12,500 ended ones on, and one node may have them all.
+    # Kubernetes garbage collects terminated pods only above 12,500, and they may all be on one node.
     Share.ENDED_PODS: 12 << 20,
     Share.SPECS: BUDGET_BYTES,
     Share.LARGE_SPECS: BUDGET_BYTES,
@@ -41,7 +42,7 @@ SHARE_BYTES = {
 }
 
 MAX_DROPPED = 10_000
-"""Dropped objects are counted up to this number: each needs memory until it is deleted."""
+"""Dropped objects are counted only up to this number, because remembering each of them needs memory too."""
 
 
 class Budget:
@@ -58,7 +59,7 @@ class Budget:
         return len(self._dropped)
 
     def take(self, key: Hashable, share: Share, size_bytes: int) -> bool:
-        """Count an object in place of its former version; return whether it may be kept."""
+        """Charge an object to its share, in place of its previous version; return whether it fits."""
         self.release(key)
         if self._taken[share] + size_bytes > SHARE_BYTES[share]:
             self.drop(key)
@@ -68,7 +69,7 @@ class Budget:
         return True
 
     def drop(self, key: Hashable) -> None:
-        """Count an object as dropped until it is taken or released."""
+        """Count an object as dropped, until ``take`` or ``release`` is called for it."""
         self.release(key)
         if len(self._dropped) < MAX_DROPPED:
             self._dropped.add(hash(key))

@@ -39,9 +39,9 @@ def retry_after_seconds(error: PeerError) -> float:
 
 
 class ApiClient:
-    """Calls one API server. Every failure is a ``PeerError`` with a code as in ``responses``.
+    """Calls one API server. Every failure raises a ``PeerError`` with one of the codes in ``responses``.
 
-    The package is imported inside the context that ``importing`` returns.
+    ``importing`` returns a context manager, which is held while the ``kubernetes`` package is imported.
     """
 
     def __init__(
@@ -72,9 +72,10 @@ class ApiClient:
         content_type: str = JSON,
         limit_bytes: int | None = None,
     ) -> bytearray:
-        """Return the body of the response; ``body`` is sent as JSON of type ``content_type``.
+        """Return the body of the response. ``body`` is sent as JSON with the given ``content_type``.
 
-        ``path`` is already percent-encoded. ``limit_bytes`` replaces ``Limits.body_bytes`` for this response.
+        ``path`` must already be percent-encoded. ``limit_bytes`` replaces ``Limits.body_bytes`` for this
+        response.
         """
         await self._import()
         from numaplace.adapters.apiserver.connection import failures, read_body
@@ -93,7 +94,7 @@ class ApiClient:
     async def lines(
         self, path: str, query: Mapping[str, str], *, silence_seconds: float
     ) -> AsyncIterator[AsyncIterator[bytes]]:
-        """Yield the lines of a response as they arrive, until it ends or has none for ``silence_seconds``."""
+        """Provide the lines of a streamed response, until it ends or is silent for ``silence_seconds``."""
         await self._import()
         from numaplace.adapters.apiserver.connection import Lines, failures
 
@@ -120,7 +121,8 @@ class ApiClient:
             return
         async with self._opening:
             if not self._imported:
-                # A module is in ``sys.modules`` while another thread still imports it.
+                # Import in either case, because a module is in ``sys.modules`` even while another thread is
+                # still importing it.
                 async with nullcontext() if _LIBRARY in sys.modules else self._importing():
                     await in_thread(lambda: importlib.import_module(_LIBRARY), name="imports")
                 self._imported = True

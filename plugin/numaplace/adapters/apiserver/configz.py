@@ -1,4 +1,4 @@
-"""Read a node: its UID and parts of its status from the API server, and the kubelet's ``/configz``."""
+"""Reads a Node's UID and parts of its status from the API server, and the kubelet's ``/configz``."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ from numaplace.core.model.quantity import parse_quantity
 from numaplace.util.errors import PeerError
 
 MAX_BYTES = 4 << 20
-"""A node's object lists its images, and may have large annotations."""
+"""The size limit of a response. A Node lists its images, and may have large annotations."""
 
 PORT_SECONDS = 4.0
-"""Limit for the kubelet's own port, to which a network policy may drop packets."""
+"""The timeout for the kubelet's own port. It is short because a network policy may drop packets to it."""
 
 _LARGEST_AMOUNT = (1 << 63) - 1
 _SECTION = "kubeletconfig"
@@ -85,7 +85,7 @@ class _Identity(msgspec.Struct):
 
 
 class _AtKubelet(Credentials):
-    """The API server's credentials and authority, for a kubelet's URL and without a proxy."""
+    """The API server's credentials and CA, for calling a kubelet's URL directly, without a proxy."""
 
     def __init__(self, credentials: Credentials, url: str, *, verified: bool) -> None:
         self.server, self.source = url, credentials.source
@@ -102,11 +102,13 @@ class _AtKubelet(Credentials):
 async def fetch_configz(
     client: ApiClient, node_name: str, *, credentials: Credentials, verified: bool
 ) -> Mapping[str, Any]:
-    """Return the KubeletConfiguration as JSON values, flags and drop-in files included.
+    """Return the running kubelet's configuration as JSON values, including its flags and drop-in files.
 
-    It comes from the kubelet's own port (``get`` on ``nodes`` and ``nodes/configz``), or else through the API
-    server (``nodes/proxy``). ``verified`` requires a certificate of the cluster's authority at that port.
-    If both fail, the ``PeerError`` is that of the port, if it was tried.
+    The kubelet's own port is tried first, which needs ``get`` on ``nodes`` and ``nodes/configz``. The
+    fallback is the API server's proxy, which needs ``nodes/proxy``. With ``verified``, the kubelet's port
+    must present a certificate that the cluster's CA has signed.
+
+    If both fail, the ``PeerError`` is the one from the kubelet's port, provided that the port was tried.
     """
     url, failure = "", None
     try:
@@ -126,7 +128,7 @@ async def fetch_configz(
 
 
 def _kubelet_url(status: _Status) -> str:
-    """Return the URL of the node's own internal address; empty if it has none, or the kubelet is too old."""
+    """Return the kubelet's URL at the node's internal IP; empty without one, or for a kubelet before 1.33."""
     address = next((one.address for one in status.addresses if one.type == "InternalIP"), "")
     port = status.daemon_endpoints.kubelet_endpoint.port
     if not (0 < port < 1 << 16 and _FINE_GRAINED.match(status.node_info.kubelet_version)):
@@ -139,9 +141,11 @@ def _kubelet_url(status: _Status) -> str:
 
 
 async def _from_port(url: str, credentials: Credentials, *, verified: bool) -> Mapping[str, Any]:
-    """Verify the certificate. Unless ``verified``, accept one of another issuer, as kubelets sign their own.
+    """Read ``/configz`` from the kubelet's own port.
 
-    A certificate that the cluster's authority signed for another address is never accepted.
+    The certificate is always checked first. Unless ``verified`` is set, a certificate from an unknown issuer
+    is then accepted, because kubelets often sign their own. A certificate that the cluster's CA has signed
+    for another address is never accepted.
     """
 
     async def get(*, verify: bool) -> Mapping[str, Any]:
@@ -177,7 +181,7 @@ async def _get_configz(client: ApiClient, path: str) -> Mapping[str, Any]:
 
 
 async def fetch_kubelet_version(client: ApiClient, node_name: str) -> ReportedVersion:
-    """Return ``status.nodeInfo.kubeletVersion`` of the node. Needs ``get`` on ``nodes``; ``PeerError``."""
+    """Return the Node's kubelet version. Needs ``get`` on ``nodes``; raises ``PeerError``."""
     status = await _fetch_status(client, node_name)
     # Other conditions may be written by other programs, such as the node problem detector.
     heartbeat = next((one.last_heartbeat_time for one in status.conditions if one.type == "Ready"), None)
@@ -187,7 +191,10 @@ async def fetch_kubelet_version(client: ApiClient, node_name: str) -> ReportedVe
 
 
 async def fetch_extended_resources(client: ApiClient, node_name: str) -> Amounts:
-    """Return those with an amount in ``status.allocatable``. Needs ``get`` on ``nodes``; ``PeerError``."""
+    """Return the extended resources that have a positive amount in the Node's ``status.allocatable``.
+
+    Needs ``get`` on ``nodes``; raises ``PeerError``.
+    """
     amounts = {}
     for name, quantity in (await _fetch_status(client, node_name)).allocatable.items():
         with suppress(ValueError):
@@ -206,7 +213,7 @@ async def _fetch_status(client: ApiClient, node_name: str) -> _Status:
 
 
 async def fetch_node_uid(client: ApiClient, node_name: str) -> str:
-    """Return ``metadata.uid`` of the node. Needs ``get`` on ``nodes``; ``PeerError``."""
+    """Return the Node's ``metadata.uid``. Needs ``get`` on ``nodes``; raises ``PeerError``."""
     path = f"/api/v1/nodes/{quote(node_name, safe='')}"
     body = await client.request("GET", path, limit_bytes=MAX_BYTES)
     try:

@@ -1,7 +1,8 @@
-"""aiohttp's client with limits, for the API server and for daemons.
+"""An aiohttp client with size limits, for calls to the API server and to numaplace's daemons.
 
-A broken server or proxy must cost neither memory nor the event loop's time. The limits in bytes are here; the
-limits in seconds are the caller's. Importing aiohttp takes 8 MiB, so import this module where it is used.
+A broken server or proxy must not exhaust the memory or occupy the event loop. This module enforces the limits
+in bytes, and the caller sets the timeouts. Importing aiohttp takes 8 MiB, so import this module only in the
+function that needs it.
 """
 
 from __future__ import annotations
@@ -26,19 +27,22 @@ from numaplace.util.errors import PeerError
 TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
 
 MAX_FRAMING_BYTES = 32 * 1024
-"""Bytes in a row that are not body: headers, interim responses, chunk extensions, trailers."""
+"""The most consecutive bytes that are not body: headers, interim responses, chunk extensions or trailers."""
 
 LEAST_PIECE_BYTES = 256
-"""A shorter piece of a body counts as this long: many small chunks cost time, not memory."""
+"""A shorter chunk of a body counts as this long. Many tiny chunks need little memory, but much time."""
 
 _KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
-"""A server that vanished is noticed after a minute, on a silent watch too."""
+"""TCP keep-alive settings, which detect a lost server after a minute, even during a silent watch."""
 
 _CUT_OFF = "the server closed the connection in mid-response"
 
 
 class _Handler(ResponseHandler):
-    """One connection. aiohttp alone reads interim responses and chunk extensions without end."""
+    """The protocol of one connection, which enforces ``MAX_FRAMING_BYTES``.
+
+    aiohttp itself would read interim responses and chunk extensions without any limit.
+    """
 
     _framing_bytes = 0
 
@@ -74,7 +78,10 @@ class _Handler(ResponseHandler):
         self.set_exception(error)
 
     def is_connected(self) -> bool:
-        """Unrequested data is not the response to the next request: proxies send 408 before they close."""
+        """Return whether the connection can be reused. It cannot if unrequested data has arrived.
+
+        That data would be mistaken for the next response. For example, proxies send 408 before they close.
+        """
         if self.transport is None or not super().is_connected() or self.should_close:
             return False
         unread = select.poll()
@@ -82,7 +89,7 @@ class _Handler(ResponseHandler):
         return not unread.poll(0)
 
     def close(self) -> None:
-        """Close without the TLS shutdown, for which a dead server would have to answer."""
+        """Close without the TLS shutdown, which would wait for a server that may be dead."""
         self.abort()
 
 
@@ -116,7 +123,7 @@ def session_options(connector: Connector) -> dict[str, Any]:
 
 
 async def fetch(url: str, *, limit_bytes: int, timeout_seconds: float) -> tuple[int, bytes]:
-    """Return status and body of a GET, on a connection of its own. ``url`` is already percent-encoded."""
+    """Send a GET on a new connection, and return status and body. ``url`` must be percent-encoded."""
     with failures():
         async with (
             asyncio.timeout(timeout_seconds),
@@ -129,7 +136,7 @@ async def fetch(url: str, *, limit_bytes: int, timeout_seconds: float) -> tuple[
 async def _piece(response: aiohttp.ClientResponse) -> bytes:
     """Return the next piece of the body, empty at its end."""
     while not response.content.at_eof():
-        # Buffered chunks are returned without a turn of the event loop.
+        # ``readchunk`` returns buffered chunks without yielding to the event loop, so yield here.
         await asyncio.sleep(0)
         piece, _ = await response.content.readchunk()
         if piece:
@@ -150,7 +157,10 @@ async def read_body(response: aiohttp.ClientResponse, *, limit_bytes: int) -> by
 
 
 class Lines:
-    """The lines of a response that are not empty. Silence ends them; TCP keep-alive detects a dead server."""
+    """Iterates over the non-empty lines of a response, and stops after ``silence_seconds`` without one.
+
+    Silence is not an error. A dead server is detected by TCP keep-alive instead.
+    """
 
     def __init__(self, response: aiohttp.ClientResponse, silence_seconds: float, *, limit_bytes: int) -> None:
         self._response = response
@@ -197,7 +207,10 @@ def _unreadable(reason: object) -> PeerError:
 
 @contextmanager
 def failures() -> Iterator[None]:
-    """Turn the server's failures into ``PeerError``. Never wrap the caller's code in it."""
+    """Turn network and HTTP errors into ``PeerError``.
+
+    Never run the caller's own code in this context, or its errors would be blamed on the server.
+    """
     try:
         yield
     except TimeoutError as exc:
@@ -205,7 +218,8 @@ def failures() -> Iterator[None]:
     except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError) as exc:
         raise PeerError(_CUT_OFF, code=UNAVAILABLE) from exc
     except aiohttp.ClientConnectorError as exc:
-        # aiohttp's own text has the address of the SSLContext, which differs from one log line to the next.
+        # aiohttp's own message contains the SSLContext's memory address, so equal errors would look different
+        # in the log.
         raise PeerError(str(exc.__cause__ or exc), code=UNAVAILABLE) from exc
     except (aiohttp.ClientResponseError, HttpProcessingError) as exc:
         raise _unreadable(exc.message) from exc

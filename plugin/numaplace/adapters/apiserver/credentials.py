@@ -1,7 +1,8 @@
-"""Which credentials are used for the API server: a pod's, or those of ``$KUBECONFIG``.
+"""Finds the credentials for the API server: the pod's service account, or the files in ``$KUBECONFIG``.
 
-The ``kubernetes`` package reads them (``adapters.apiserver.library``); finding them does not import it.
-``~/.kube/config`` is never read: a daemon tried out on a laptop must not talk to the cluster that it names.
+The ``kubernetes`` package reads them (``adapters.apiserver.library``), but finding them does not import it.
+``~/.kube/config`` is never read, so that a daemon that is tried out on a laptop does not call the user's
+cluster.
 """
 
 from __future__ import annotations
@@ -22,25 +23,28 @@ NODE_NAME_ENV = "NODE_NAME"
 """The name of the Kubernetes node; the chart sets it."""
 
 CREDENTIALS = "CREDENTIALS"
-"""``PeerError.code`` when there are no valid credentials now."""
+"""The ``PeerError.code`` for credentials that cannot be loaded or are invalid."""
 
 MAX_TOKEN_BYTES = 64 * 1024
 
 EXPIRY_MARGIN_SECONDS = 120.0
-"""A plugin runs again this long before its result expires, since a session uses it for a minute."""
+"""A credential plugin is run again this long before its result expires.
+
+The margin is needed because a session keeps using the credentials for a minute.
+"""
 
 
 class Credentials:
-    """``server`` is for logs: the server's address, or the kubeconfig that has it.
+    """A source of credentials. ``server`` is for logs: the server's address, or the kubeconfig that has it.
 
-    The methods return what is valid now, since tokens and certificates are rotated. They block (files,
-    perhaps a program), and raise ``PeerError``.
+    Tokens and certificates are rotated, so each call returns the current ones. The methods block, because
+    they read files and may run a credential plugin. They raise ``PeerError``.
     """
 
     server: str
     source: str
     in_pod = False
-    """Whether they are a service account's. A kubeconfig may be an administrator's."""
+    """Whether these are a service account's credentials. A kubeconfig may hold an administrator's."""
 
     def _load(self) -> Any:
         raise NotImplementedError
@@ -62,7 +66,7 @@ class Credentials:
 
     @contextmanager
     def failures(self) -> Iterator[None]:
-        """Turn every exception into ``PeerError``: the package raises many kinds for a malformed file."""
+        """Turn any exception into ``PeerError``: ``kubernetes`` raises many types for a malformed file."""
         try:
             yield
         except Exception as exc:
@@ -70,7 +74,7 @@ class Credentials:
 
 
 def find_credentials(env: Mapping[str, str], *, service_account: Path = SERVICE_ACCOUNT) -> Credentials:
-    """Return the pod's credentials, else those of ``$KUBECONFIG``; ``InputError`` says what is missing."""
+    """Return the pod's credentials, or else those of ``$KUBECONFIG``; ``InputError`` without either."""
     host, port = env.get(HOST_ENV, ""), env.get(PORT_ENV, "")
     token = service_account / "token"
     if host and port.isdecimal() and token.exists():
@@ -116,13 +120,14 @@ class _KubeconfigCredentials(Credentials):
             try:
                 loaded = self._loaded = from_kubeconfig(self._files)
             except Exception:
-                # As client-go's ``cachingTokenSource``: the last credentials count until they are rejected.
+                # Like client-go's ``cachingTokenSource``, keep the last credentials until the server rejects
+                # them.
                 if loaded is None:
                     raise
         return copy.deepcopy(loaded[0])
 
 
 def _check_header(text: str) -> None:
-    """Raise ``ValueError``, without the text, if it is not a valid header value."""
+    """Raise ``ValueError`` if the text is not a valid header value. The message omits the secret text."""
     if len(text) > MAX_TOKEN_BYTES or not (text.isascii() and text.isprintable()) or text.endswith(" "):
         raise ValueError("the token is empty, too long, or has control characters")

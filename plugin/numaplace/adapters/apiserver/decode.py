@@ -1,4 +1,4 @@
-"""JSON from the API server."""
+"""Decodes JSON from the API server."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 def decode(text: bytes | bytearray | msgspec.Raw, into: type[T]) -> T:
-    """Return the value; ``ValueError`` if the text is something else, or nested too deeply."""
+    """Decode the text as the given type; raise ``ValueError`` if it is invalid or nested too deeply."""
     try:
         return msgspec.json.decode(text, type=into)
     except RecursionError:

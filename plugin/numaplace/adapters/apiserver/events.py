@@ -1,4 +1,4 @@
-"""Events on pods, as core/v1 has them (``kubectl describe pod`` and ``kubectl get events`` show these)."""
+"""Builds core/v1 Events about pods, which ``kubectl describe pod`` and ``kubectl get events`` show."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ MAX_NAME_LENGTH = 253
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """The Event on one container of a pod, or on the pod (an empty ``container``); ``warning`` sets its type.
+    """The content of an Event about one container, or about the whole pod if ``container`` is empty.
 
-    ``identity`` deduplicates: of two notes with one identity the server stores one.
+    ``warning`` selects the type Warning instead of Normal. ``identity`` removes duplicates: of several notes
+    with the same pod, container, reason and identity, the API server stores only the first.
     """
 
     namespace: str
@@ -31,14 +32,14 @@ class Note:
 
 
 def event_name(note: Note) -> str:
-    """Return the Event's name: the same for the same note, so the server refuses a duplicate."""
+    """Return the Event's name. It follows from the note, so that the API server rejects a duplicate."""
     text = "\n".join((note.uid, note.container, note.reason, note.identity))
     digest = hashlib.sha256(text.encode()).hexdigest()[:16]
     return f"{note.pod[: MAX_NAME_LENGTH - len(digest) - 1]}.{digest}"
 
 
 def event_object(note: Note, *, node_name: str, at: datetime) -> dict[str, object]:
-    """Return the Event as JSON values; ``at`` is a time with a zone."""
+    """Return the Event as JSON values. ``at`` must have a time zone."""
     time = at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     message = escaped(note.message[: MAX_MESSAGE_LENGTH + 1])
     if len(message) > MAX_MESSAGE_LENGTH:

@@ -1,7 +1,7 @@
-"""The only user of the ``kubernetes`` package: its configuration loaders and asyncio client, without models.
+"""The only module that imports the ``kubernetes`` package, for its configuration loaders and asyncio client.
 
-Importing it takes 26 MiB and 0.4 s, so ``adapters.apiserver.client`` imports it in a thread, at the first
-request.
+The package's model classes are not used. Importing it takes 26 MiB and 0.4 s, so
+``adapters.apiserver.client`` imports this module in a thread, at the first request.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ def in_cluster(env: Mapping[str, str], service_account: Path) -> Any:
 def from_kubeconfig(files: str) -> tuple[Any, float]:
     """Return a kubeconfig's ``Configuration``, and the Unix time until which it may be reused. Blocks.
 
-    As in client-go, only a credential plugin's result is reused, and ``tokenFile`` overrides ``token``. The
-    package's asyncio loader would read files on the event loop.
+    As in client-go, only a credential plugin's result is reused, and ``tokenFile`` overrides ``token``. This
+    uses the package's blocking loader, because its asyncio loader would read files on the event loop.
     """
     document = KubeConfigMerger(files).config
     loader = KubeConfigLoader(document, config_base_path=None)
@@ -57,7 +57,7 @@ def from_kubeconfig(files: str) -> tuple[Any, float]:
     configuration.api_key = {key: value.strip() for key, value in configuration.api_key.items()}
     if not (user.get("exec") or user.get("auth-provider")):
         return configuration, 0.0
-    # The package only logs a plugin's failure.
+    # If a credential plugin fails, the package only logs that, so check the result here.
     if not (configuration.api_key or configuration.cert_file):
         raise ValueError("the credential plugin returned neither a token nor a certificate")
     return configuration, loader.expiry.timestamp() if hasattr(loader, "expiry") else math.inf
@@ -67,7 +67,8 @@ class Session:
     """The package's client for one ``Configuration``. Construct it in a thread: it reads certificates."""
 
     def __init__(self, configuration: Any, *, user_agent: str, limits: Limits) -> None:
-        # Python 3.13 requires extensions that many clusters' own authorities lack; Go's clients do not.
+        # Python 3.13 requires certificate extensions that many clusters' CAs lack. Go's clients do not
+        # require them.
         configuration.disable_strict_ssl_verification = True
         self._api = ApiClient(configuration)
         self._api.user_agent = user_agent
@@ -123,13 +124,16 @@ class Session:
         request: aiohttp.ClientRequest,
         send: Callable[[aiohttp.ClientRequest], Awaitable[aiohttp.ClientResponse]],
     ) -> aiohttp.ClientResponse:
-        """Raise ``StatusError`` from status 300 on. A middleware runs before aiohttp would redirect."""
+        """Raise ``StatusError`` for a status of 300 or more.
+
+        This is a middleware, so that it runs before aiohttp would follow a redirect.
+        """
         response = await send(request)
         if response.status < 300:
             return response
         body = bytearray()
         try:
-            # The status is reported even if the body fails.
+            # Report the status even if the body cannot be read.
             with suppress(PeerError), failures():
                 async with asyncio.timeout(self._limits.refusal_seconds):
                     body = await read_body(response, limit_bytes=self._limits.refusal_bytes)

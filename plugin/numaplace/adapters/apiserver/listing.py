@@ -1,4 +1,4 @@
-"""What the API server says about a node once, for a command that does not stay."""
+"""Lists a node's pods once, without a watch, for commands that exit afterwards."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from numaplace.core.model.pod import Pod
 
 
 async def fetch_pods(client: ApiClient, node_name: str) -> tuple[Pod, ...]:
-    """Return the pods of a node that have not ended; ``PeerError`` without an answer that can be read.
+    """Return the node's pods that have not terminated.
 
-    Needs ``list`` on pods.
+    Needs ``list`` on pods. Raises ``PeerError`` if there is no valid response.
     """
     store = PodStore()
     await Lister(client, Selection.on_node(node_name)).fill(store, cached=False)

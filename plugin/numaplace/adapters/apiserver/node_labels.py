@@ -28,7 +28,7 @@ async def fetch_labels(client: ApiClient, node_name: str) -> Mapping[str, str]:
 async def patch_labels(
     client: ApiClient, node_name: str, changes: Mapping[str, str | None]
 ) -> Mapping[str, str]:
-    """Set these labels, remove those with ``None``, and return all labels of the Node."""
+    """Set these labels, remove those whose value is ``None``, and return all labels of the Node."""
     return await _request(client, node_name, {"metadata": {"labels": changes}})
 
 

@@ -1,8 +1,8 @@
-"""A pod's JSON as values: only the fields that matter here are read, the rest is skipped unparsed.
+"""Decodes the API server's JSON for pods, lists and watch events, and skips the fields that are not needed.
 
-``msgspec`` does that in one pass and makes no objects of what is skipped: managed fields, environment and
-volumes are most of a pod's text. A spec is parsed only where it is needed: most events change a status, and
-of a pod that has ended nothing counts but its name.
+Managed fields, environment variables and volumes make up most of a pod's JSON. ``msgspec`` skips them in one
+pass, without creating objects. The spec is kept as raw text, and parsed only on demand: most events change
+only the status, and of a terminated pod usually only the name matters.
 """
 
 from __future__ import annotations
@@ -48,10 +48,10 @@ from numaplace.core.scheduling.choice import (
 )
 
 MAX_RESOURCES_BYTES = 16 * 1024
-"""Limit for the JSON of a container's resources, a pod's resources or its overhead."""
+"""The size limit for the JSON of a container's resources, a pod's resources or its overhead."""
 
 MAX_POD_RESOURCES_BYTES = 256 * 1024
-"""The same for all containers together; checked before they are parsed."""
+"""The size limit for the resources of all containers together. It is checked before they are parsed."""
 
 _CACHED_RESOURCES_BYTES = 512
 
@@ -75,7 +75,7 @@ class _Owner(msgspec.Struct):
 
 
 class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
-    """The labels of a pod that decide and show which node affinity it gets."""
+    """The pod labels that choose which node affinity numaplace adds, and that record the added one."""
 
     choice: str | None = msgspec.field(default=None, name=CHOICE_LABEL)
     added: str | None = msgspec.field(default=None, name=ADDED_LABEL)
@@ -200,7 +200,7 @@ class _Status(msgspec.Struct, rename="camel"):
 
     @property
     def resize_pending(self) -> bool:
-        """Before Kubernetes 1.33, ``resize`` has the state in place of a condition."""
+        """Whether a resize is pending. Before Kubernetes 1.33, ``resize`` shows that, not a condition."""
         return self.resize in ("Proposed", "Deferred", "Infeasible") or any(
             (condition.type, condition.status) == ("PodResizePending", "True")
             for condition in self.conditions or ()
@@ -234,15 +234,17 @@ class _Failure(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class KnownPod:
-    """A pod as the API server has it. ``terminal``: it has ended. ``spec`` is its spec's text.
+    """A pod as the API server reports it. ``spec`` is raw JSON, which ``read`` parses.
 
-    ``reason`` is that of its status: the kubelet's reason for refusing the pod, where it did.
-    ``rejected``: the status shows a rejection by one of the kubelet's managers.
-    ``pending``: no container runs yet. ``guaranteed`` is ``None`` where the server does not say the class.
-    ``annotations`` are those of numaplace. ``created`` is when it was made, as the API server writes it.
-    ``owner`` is the UID of its first owner, if it has one.
-    ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
-    ``resizing`` is its status while a resize is pending.
+    - ``terminal``: the pod has succeeded or failed. ``pending``: no container runs yet.
+    - ``reason`` is ``status.reason``, where the kubelet says why it rejected the pod.
+    - ``rejected``: the status shows a rejection by one of the kubelet's resource managers.
+    - ``guaranteed``: the QoS class is Guaranteed. It is ``None`` if the status has no class.
+    - ``annotations`` has only numaplace's own annotations.
+    - ``created`` is the unparsed ``creationTimestamp``, and ``address`` is the pod's IP.
+    - ``owner`` is the UID of the pod's first owner, if it has one.
+    - ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
+    - ``resizing`` is the pod's status while a resize is pending, and ``None`` otherwise.
     """
 
     uid: PodUid
@@ -271,7 +273,7 @@ class KnownPod:
 
     @property
     def digest(self) -> bytes:
-        """What is the same as long as ``read`` returns the same."""
+        """A hash of the spec and related fields. While it stays the same, ``read`` need not be repeated."""
         digest = hashlib.blake2b(memoryview(self.spec), digest_size=16)
         others = (self.uid, sorted(self.annotations.items()), self.generated_claims, self.extended_claim)
         digest.update(repr(others).encode(errors="replace"))
@@ -282,7 +284,10 @@ class KnownPod:
 
     @property
     def redirected(self) -> bool:
-        """Whether it is a device plugin that registers with numaplace, by a hostPath or KUBELET_SOCKET."""
+        """Whether this is a device plugin that was redirected to register with numaplace.
+
+        The redirection is a hostPath volume or the variable KUBELET_SOCKET.
+        """
         if not _REDIRECTION.search(memoryview(self.spec)):
             return False
         try:
@@ -352,9 +357,9 @@ class KnownPod:
 
 @dataclass(frozen=True, slots=True)
 class Page(Generic[T]):
-    """A part of a list. ``following`` is the token of the next one, empty at the end.
+    """One page of a list. ``following`` is the continue token for the next page, and empty on the last.
 
-    ``items`` decodes one object in each step, and raises ``ValueError`` for a malformed one.
+    ``items`` decodes the objects lazily, and raises ``ValueError`` for a malformed one.
     """
 
     version: str
@@ -366,7 +371,7 @@ class Page(Generic[T]):
 class Change(Generic[T]):
     """One event of a watch. ``item`` is ``None`` for a bookmark, and for an object without a name.
 
-    ``error`` is the HTTP status of an ERROR event, else 0, and ``message`` says more.
+    For an ERROR event, ``error`` is the HTTP status and ``message`` explains it. Otherwise ``error`` is 0.
     """
 
     version: str = ""
@@ -441,7 +446,7 @@ def _known(item: _Pod) -> KnownPod | None:
 
 
 def _is_replica(item: _Pod) -> bool:
-    """Leave out the pods of DaemonSets and static pods, which belong to their node."""
+    """Return whether the pod is a replica. DaemonSet pods and static pods are not: they belong to a node."""
     kinds = {owner.kind for owner in item.metadata.owner_references or ()} - {"DaemonSet", "Node"}
     if not kinds:
         return False
@@ -454,7 +459,10 @@ def _is_replica(item: _Pod) -> bool:
 
 
 def _as_allocated(pod: Pod, status: _Status) -> Pod:
-    """Kubernetes 1.32 has no ``allocatedResources``; the applied requests stand for them."""
+    """Return the pod with the resources that the kubelet has allocated, instead of those in its spec.
+
+    Kubernetes 1.32 has no ``allocatedResources``, so the requests in each container's status are used there.
+    """
     allocated = {
         found.name: _amounts(found.allocated_resources)
         or _container(_Container(found.name, found.resources), ContainerKind.APP).requests
@@ -468,7 +476,7 @@ def _amounts(text: msgspec.Raw) -> Amounts:
 
 
 def _unix_seconds(text: str) -> int:
-    """Return the time of ``2026-12-24T01:35:00Z``; 0 for anything else."""
+    """Convert a timestamp such as ``2026-12-24T01:35:00Z`` to Unix time; 0 if it is invalid."""
     try:
         return int(datetime.fromisoformat(text).timestamp())
     except (ValueError, OverflowError):
@@ -491,7 +499,10 @@ def _container(found: _Container, kind: ContainerKind) -> Container:
 
 @lru_cache(maxsize=1024)
 def _with_resources(text: bytes) -> Container:
-    """Return a container without a name: most containers of a node share a few texts."""
+    """Return an unnamed container with these resources.
+
+    The result is cached, because most containers of a node have one of a few resource sections.
+    """
     found = decode(text, _Resources)
     return container_of("", requests=_texts(found.requests), limits=_texts(found.limits))
 

@@ -30,7 +30,10 @@ _ENTRY_BYTES, _RESOURCE_BYTES = 768, 128
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """A rejected pod with the kubelet's reason. ``owner`` is its controller's UID, or else its own name."""
+    """A pod that the kubelet has rejected, with the kubelet's reason.
+
+    ``owner`` is the UID of the pod's controller, or the pod's name if it has none.
+    """
 
     pod: Pod
     reason: str
@@ -39,9 +42,15 @@ class Refused:
 
 @dataclass(slots=True)
 class _Seen:
-    """Each active pod's UID and its spec's digest, the specs in budget, and each ended pod's UID.
+    """The content of a ``PodStore``, by namespace and name.
 
-    ``bound`` is empty unless ``counted``.
+    - ``marks`` has the UID and the spec's digest of each active pod, and ``ended`` the UID of each terminated
+      pod.
+    - ``pods`` has the parsed specs of the active pods, as far as they fit into the memory budget.
+    - ``initialized`` are the pods whose init containers have finished, and ``redirected`` the device plugins
+      that register with numaplace.
+    - ``bound`` is filled only if ``counted`` is set.
+    - ``entries`` is the memory budget for the pods without their specs, and ``specs`` that for the specs.
     """
 
     counted: bool
@@ -58,7 +67,7 @@ class _Seen:
         return self.marks[key][0] if key in self.marks else self.ended.get(key)
 
     def put(self, known: KnownPod, before: _Seen) -> None:
-        """Take a pod in, if it fits. A spec that ``before`` has is not parsed again."""
+        """Store a pod if it fits into the budget. If ``before`` has the same spec, it is not parsed again."""
         key = known.key
         bound = bound_pod(known, before.bound.get(key)) if self.counted else None
         mark = None if known.terminal else (known.uid, known.digest)
@@ -71,7 +80,7 @@ class _Seen:
         pod = before.pods.get(key) if same else None
         if mark is not None and pod is None:
             pod = known.read()
-        # A changed pod keeps its place in the order of the bindings.
+        # A changed pod keeps its position in ``pods``, whose order is the order in which they were bound.
         self.drop(key, keep_spec=pod is not None and self.uid_of(key) == known.uid)
         size = _ENTRY_BYTES + sum(map(len, (*key, known.uid)))
         size += sum(_RESOURCE_BYTES + len(name) for name in bound.exclusive.extended) if bound else 0
@@ -115,24 +124,27 @@ class _Seen:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A list that comes in parts. ``complete`` replaces the store's pods."""
+    """Receives the pages of a list. ``complete`` then replaces the store's pods with the listed ones."""
 
     put: Callable[[KnownPod], None]
     complete: Callable[[], None]
 
     def take(self, pods: Iterable[KnownPod]) -> Generator[None, None, None]:
-        """Take some pods in, one in each step."""
+        """Store the pods, and yield after each one so that other tasks can run."""
         for known in pods:
             self.put(known)
             yield
 
 
 class PodStore:
-    """Known pods by (namespace, name). On the event loop; known pods stay while the server is unavailable.
+    """The node's pods by namespace and name. They are kept while the API server is unavailable.
 
-    ``on_change`` is called when a pod comes, goes, changes or initializes; ``on_refused`` for each pod that
-    one of the kubelet's managers has rejected, once, but not for those that were rejected before the
-    first list. ``on_bound``, if given, is called when schedulers count the pods otherwise (``bound``).
+    Use the store only on the event loop. It has three callbacks:
+
+    - ``on_change`` is called when a pod is added, removed or changed, or its init containers finish.
+    - ``on_refused`` is called once for each pod that one of the kubelet's resource managers rejects. Pods
+      that were rejected before the first list are not reported.
+    - ``on_bound``, if given, is called when ``bound`` may have changed.
     """
 
     kind = POD
@@ -153,7 +165,7 @@ class PodStore:
 
     @property
     def specs(self) -> Specs:
-        """All of them, as they are now."""
+        """The current specs of all active pods."""
         return Specs(self._seen.pods, self._seen.initialized, self._lists, self.dropped)
 
     @property
@@ -176,7 +188,7 @@ class PodStore:
         return self._seen.entries.dropped + self._seen.specs.dropped
 
     async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
-        """Return once all these pods are known, at the latest after the time limit."""
+        """Wait until all these pods are known, or until the timeout."""
         with suppress(TimeoutError):
             async with patient_timeout(timeout_seconds):
                 while not self._seen.marks.keys() >= set(keys):
@@ -189,11 +201,12 @@ class PodStore:
         listed.complete()
 
     def listing(self) -> Listing:
-        """Return what takes in a whole list; no change may come before it is complete."""
+        """Begin a new list. Do not call ``apply`` until the returned listing is complete."""
         seen = _Seen(self._seen.counted)
 
         def put(known: KnownPod) -> None:
-            # Reported at once: otherwise the specs of all rejected pods would be kept until the list ends.
+            # Report a rejected pod at once. Otherwise the specs of all rejected pods would have to be kept
+            # until the list is complete.
             if self._lists and known.terminal and known.rejected:
                 if self._seen.uid_of(known.key) != known.uid:
                     self._seen.drop(known.key)
@@ -213,7 +226,7 @@ class PodStore:
         if known is None:
             return
         key, uid = known.key, seen.uid_of(known.key)
-        # A pod of the same name may exist already.
+        # Ignore the end of an old pod if a new pod with the same name has already replaced it.
         if uid not in (None, known.uid) and (change.deleted or (known.terminal and key in seen.marks)):
             return
         version, ended, bound = seen.version_of(key), seen.ended.get(key), seen.bound.get(key)
@@ -249,7 +262,10 @@ class _Pod(msgspec.Struct):
 
 
 async def may_be_bound(client: ApiClient, pod: Pod, node_name: str) -> bool:
-    """Return whether the pod is bound to the node, or still can be. A list needs no further permission."""
+    """Return whether the pod is bound to the node, or can still be bound.
+
+    This lists pods instead of getting one, so that it needs no additional permission.
+    """
     path = f"/api/v1/namespaces/{quote(pod.namespace, safe='')}/pods"
     text = await client.request("GET", path, query={"fieldSelector": f"metadata.name={pod.name}"})
     try:

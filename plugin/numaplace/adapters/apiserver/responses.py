@@ -10,10 +10,10 @@ from numaplace.util.errors import PeerError
 MAX_REASON_LENGTH: Final = 500
 
 UNAVAILABLE: Final = "UNAVAILABLE"
-"""``PeerError.code`` when there is no answer in HTTP; otherwise it is the status, such as ``403``."""
+"""The ``PeerError.code`` if there is no HTTP response. Otherwise the code is the status, such as ``403``."""
 
 TOO_LARGE: Final = "TOO_LARGE"
-"""``PeerError.code`` when an answer has more bytes than we take."""
+"""The ``PeerError.code`` for a response that exceeds its size limit."""
 
 MAX_RETRY_AFTER_SECONDS: Final = 600
 
@@ -30,11 +30,14 @@ class StatusError(PeerError):
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Limits of one response in bytes; ``line``: of a watch, ``refusal``: of an error's body.
+    """The timeouts and size limits of the API client.
 
-    etcd takes objects of up to 1.5 MiB, and their JSON is longer. ``idle_seconds``: how long a connection is
-    kept without a request; a burst shares one, but thousands of nodes must not hold an idle one each.
-    ``renew_seconds``: after this time, as in client-go, token and certificates are read again.
+    - ``body_bytes`` limits a response, and ``line_bytes`` one event of a watch. etcd stores objects of up to
+      1.5 MiB, and their JSON is longer.
+    - ``refusal_bytes`` and ``refusal_seconds`` limit the reading of an error response's body.
+    - ``idle_seconds`` is how long a connection is kept without a request. A burst of requests shares one
+      connection, but thousands of nodes must not each hold an idle one.
+    - ``renew_seconds`` is the time after which the token and certificates are read again, as in client-go.
     """
 
     request_seconds: float = 30.0

@@ -1,8 +1,9 @@
-"""Sends Events, one at a time, slowly, from a bounded queue: ``put`` never waits.
+"""Sends Events one at a time, at a limited rate, from a bounded queue. ``put`` never waits.
 
-A node may send ``BURST`` at once and then one in ``REFILL_SECONDS``: a burst of pods gets its Events, and a
-crash loop of placements does not flood the API server. What cannot be sent is retried with pauses, and
-dropped when it is old: the log has the same information, and more.
+A node may send ``BURST`` Events at once, and then one every ``REFILL_SECONDS``. So a burst of pods gets its
+Events, but a crash loop does not flood the API server. An Event that cannot be sent is retried with a
+back-off, and dropped when it is too old. Little is lost then, because the log has the same information and
+more.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ FIRST_PAUSE_SECONDS: Final = 1.0
 LONGEST_PAUSE_SECONDS: Final = 60.0
 
 REFUSALS: Final = 3
-"""This many refusals in a row are retried: a server that has just started has no roles yet."""
+"""This many consecutive 403 responses are retried, because a new API server has not loaded its roles yet."""
 
 SENT, DUPLICATE, FAILED, DROPPED = "sent", "duplicate", "failed", "dropped"
 _FORBIDDEN = "403"
@@ -37,7 +38,11 @@ _PASSING = frozenset({UNAVAILABLE, "401", "429", "500", "502", "503", "504", "CR
 
 @dataclass(frozen=True, slots=True)
 class SenderClocks:
-    """``monotonic`` is in seconds, ``wall`` a time with a zone; ``chance`` gives numbers from 0 to 1."""
+    """The sender's sources of time and randomness, which tests replace.
+
+    ``monotonic`` is in seconds, ``wall`` returns a time with a time zone, and ``chance`` a random number from
+    0 to 1.
+    """
 
     monotonic: Callable[[], float]
     wall: Callable[[], datetime]
@@ -46,7 +51,11 @@ class SenderClocks:
 
 
 class EventSender:
-    """``counted`` gets the result of each note (``sent`` …), ``failed`` the error of one not sent."""
+    """Sends the queued notes as Events while ``run`` is running.
+
+    ``counted`` receives the result for each note: ``sent``, ``duplicate``, ``failed`` or ``dropped``.
+    ``failed`` receives the errors of failed attempts.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,7 @@
-"""Recognises a gate on the host network by its token: an overlay network hides the address of its node."""
+"""Authenticates the binding gate by its service account token, if the gate runs on the host network.
+
+Its address does not identify it then, because an overlay network can hide the address of its node.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,11 @@ from numaplace.adapters.apiserver.decode import decode
 from numaplace.util.errors import PeerError
 
 AUDIENCE = "numaplace.io/turn"
-"""The API server accepts no token of this audience, so one that is read on the network only starts turns."""
+"""The audience of the gate's token.
+
+The API server does not accept this audience as a credential. A token that is captured on the network can
+therefore only announce pods to a daemon, as the gate does.
+"""
 
 KNOWN_SECONDS, RETRY_SECONDS, REVIEW_SECONDS = 30.0, 5.0, 2.0
 
@@ -33,7 +40,10 @@ class _Review(msgspec.Struct):
 
 
 class Tokens:
-    """Sends one TokenReview at a time. After a failed one, the client's address has to wait."""
+    """Checks tokens with one TokenReview at a time, and caches the valid ones.
+
+    After a failed review, the client's address gets no further review for ``RETRY_SECONDS``.
+    """
 
     def __init__(self, client: ApiClient, clock: Callable[[], float]) -> None:
         self._client = client

@@ -1,15 +1,16 @@
-"""List, then watch, a selection of objects (as client-go's Reflector does).
+"""Lists and then watches a selection of objects, as client-go's Reflector does.
 
-- The first list may come from the server's cache (``resourceVersion=0``): 5,000 nodes that start at once do
-  not reach etcd. After 410 Gone it is a consistent one, since the cache was what was too old.
-- The cache may answer with everything at once, whatever limit is asked for. So a list that is too large for
-  us is asked for again, page by page, from etcd.
-- A watch resumes from its last event or bookmark. 410 Gone leads to a new list, and so do several watches in
-  a row that deliver nothing: a server may be unable to serve a version without saying 410, as after a
-  restore of etcd.
-- After each failure a longer pause, with jitter: the nodes of a cluster must not reconnect all at once.
-  Without permission, or if the API is not served, the pauses are longest. One refusal proves
-  nothing: a server that has just started refuses all clients until it has loaded its roles.
+- The first list may come from the server's cache (``resourceVersion=0``), so that 5,000 nodes that start at
+  once do not all reach etcd. After 410 Gone, the list is a consistent read, because the cache may be the part
+  that is too old.
+- The cache may ignore the requested limit, and respond with all objects at once. If that response is too
+  large, the list is requested again from etcd, page by page.
+- A watch resumes from its last event or bookmark. 410 Gone causes a new list. So do several consecutive
+  watches that deliver nothing, because a server may be unable to serve a version without responding with 410,
+  for example after etcd was restored.
+- The pause grows after each failure, and has jitter, so that the nodes of a cluster do not all reconnect at
+  once. The pauses are longest if a permission is missing or the API is not served. A single 401 or 403 does
+  not count, because a server that has just started rejects all clients until it has loaded its roles.
 """
 
 from __future__ import annotations
@@ -35,19 +36,25 @@ DECODE = "DECODE"
 NOT_PERMITTED = frozenset({"401", "403"})
 
 MAX_EMPTY_WATCHES = 6
-"""With the pauses, about half a minute: a restart of the API server must not make all nodes list."""
+"""After this many consecutive watches without an event, list again.
+
+With the pauses, they take about half a minute, so a restart of the API server does not make all nodes list.
+"""
 
 _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
-"""Failures to open a watch that a new list would not cure."""
+"""The errors in opening a watch that a new list would not fix."""
 
 REST = 4.0
-"""A pause of so many times its CPU time follows an event. Elapsed time would slow a busy node's watch."""
+"""After each event, the watch sleeps for this multiple of the CPU time that the event took.
+
+Using the elapsed time instead would slow the watch down on a busy node.
+"""
 
 MAX_PAGE_BYTES = 16 << 20
-"""A response is held whole, and is split into its objects in one step."""
+"""The size limit of a page. A page is held in memory as a whole, and is split into objects in one step."""
 
 PAGES = (500, 50, 5, 1)
-"""Objects in one response: where one is too large, the next number is tried, and kept."""
+"""The page sizes, in objects. If a response is too large, the next smaller size is used from then on."""
 
 MAX_PAGES = 5000
 
@@ -57,10 +64,14 @@ T_contra = TypeVar("T_contra", contravariant=True)
 
 @dataclass(frozen=True, slots=True)
 class WatchTimes:
-    """Seconds. A watch ends after ``watch`` to twice that, or after ``silence`` without an event.
+    """The durations of a watch, in seconds.
 
-    Silence is no error: the server sends bookmarks only while the cluster's objects change. Pauses grow from
-    ``first_pause`` to one of the others. With ``rests``, a pause of ``REST`` follows each event.
+    A watch lasts for a random time between ``watch`` and twice that. It also ends after ``silence`` without
+    an event. Silence is not an error, because the server sends bookmarks only while the cluster's objects
+    change.
+
+    The pause between attempts grows from ``first_pause`` to ``longest_pause``, or to ``not_permitted_pause``
+    if a permission or the API is missing. With ``rests``, the watch sleeps after each event (see ``REST``).
     """
 
     watch: float = 300.0
@@ -73,10 +84,11 @@ class WatchTimes:
 
 @dataclass(frozen=True, slots=True)
 class WatchObserver:
-    """Callbacks.
+    """The callbacks of a watch, for logs and metrics.
 
-    ``called``: each list and watch (``list``, ``watch``) with its code, ``OK`` or as in ``PeerError``;
-    ``connected`` and ``ended``: a watch's begin and end; ``failed``: an error.
+    ``called`` receives the verb (``list`` or ``watch``) and the result of each request, which is ``OK`` or a
+    ``PeerError`` code. ``connected`` and ``ended`` are called when a watch begins and ends. ``failed``
+    receives errors.
     """
 
     called: Callable[[str, str], None]
@@ -102,7 +114,7 @@ class Selection:
 
 
 class Listing(Protocol[T_contra]):
-    """Takes the pages of a list, one object per step; ``complete`` replaces the store's content."""
+    """Receives the pages of a list. ``take`` yields after each object; ``complete`` updates the store."""
 
     def take(self, items: Iterable[T_contra], /) -> Generator[None, None, None]: ...
 
@@ -164,7 +176,7 @@ class Lister:
 
 
 class Watch(Generic[T]):
-    """Keeps ``store`` up to date. ``chance`` gives numbers from 0 to 1."""
+    """Keeps ``store`` up to date. ``chance`` returns random numbers from 0 to 1, for jitter."""
 
     def __init__(
         self,
@@ -213,11 +225,13 @@ class Watch(Generic[T]):
                     self._observer.failed(error)
             if self._empty_watches >= MAX_EMPTY_WATCHES:
                 self._version, self._from_cache = "", False
-            # A server that ends each watch at once is treated like one that refuses it.
+            # Reset the back-off only after a watch that has lasted. A server that ends each watch at once is
+            # thus treated like one that rejects it.
             if clock() - began > times.longest_pause:
                 backoff.reset()
             if resumed and code == GONE:
-                # Usual after the server's restart. The pause before this watch has spread the nodes.
+                # This is usual after the server has restarted. A short pause is enough, because the pause
+                # before this watch has already spread the nodes out.
                 pause = times.first_pause * (0.5 + self._chance())
             else:
                 lasting = (refused and refused_before) or code == NOT_FOUND
@@ -254,7 +268,8 @@ class Watch(Generic[T]):
                     self._take(line)
                     self._empty_watches = 0
                     if self._times.rests:
-                        # What somebody does to a pod many times a second must leave decisions their time.
+                        # A pod that changes many times a second must not take the event loop away from
+                        # placement decisions.
                         await asyncio.sleep(REST * (time.thread_time() - began_at))
         except PeerError as error:
             if not began and error.code not in _NOT_ABOUT_THE_VERSION:
@@ -270,7 +285,7 @@ class Watch(Generic[T]):
         try:
             change = self._store.kind.read_change(line)
         except ValueError as error:
-            # What was missed is unknown: list again.
+            # There is no way to know what the event changed, so list again.
             self._version = ""
             raise PeerError(f"an event of the watch cannot be read: {error}", code=DECODE) from error
         if change.error:
