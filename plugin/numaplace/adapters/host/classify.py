@@ -1,4 +1,7 @@
-"""Classifies resources with the host's facts, for the daemon and for ``doctor`` alike."""
+"""Finds out from sysfs whether each resource is a GPU or a NIC, and where its devices are on the PCI bus.
+
+The daemon and ``doctor`` both use this, so that they agree.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,10 @@ from numaplace.core.model.pci import DeviceKind
 def classify(
     roots: HostRoots, devices: Mapping[ResourceName, Collection[Device]], *, sockets: Collection[str]
 ) -> LocatedResources:
-    """``sockets`` are the names of the plugins' sockets on the node. Reads files; never raises."""
+    """Classify and locate the devices of each resource. This reads files, and never raises.
+
+    ``sockets`` are the names of the device plugins' sockets on the node.
+    """
     ids = {name: [device.id for device in found] for name, found in devices.items()}
     places = places_by_resource(roots, ids, sockets=sockets)
     return {

@@ -1,4 +1,4 @@
-"""What a running container may use, as the kernel has it in the container's cgroup."""
+"""Reads a running container's cpuset and CPU quota from its cgroup."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from numaplace.adapters.host.files import read_text, to_int
 
 _SLICE = ".slice"
 _CRUN_GROUP = "container"
-"""crun may run the container in a group of this name below its own."""
+"""crun may run the container in a child cgroup with this name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """``cpus`` and ``mems`` are lists in the kernel's format; empty where none were set.
+    """A cgroup's limits. ``cpus`` and ``mems`` are in the kernel's list format, or empty if not set.
 
-    ``cpu_quota`` is microseconds of CPU time in ``cpu_period`` microseconds; 0 for no limit. The period is
-    0 if the cgroup has no CPU controller.
+    ``cpu_quota`` is the CPU time in microseconds that may be used in each ``cpu_period``, or 0 for no limit.
+    The period is 0 if the cgroup has no CPU controller.
     """
 
     cpus: str = ""
@@ -30,10 +30,11 @@ class Limits:
 
 
 def cgroup_of(cgroups_path: str) -> str:
-    """Return the folder of a container's cgroup from the path in its OCI spec; empty for a wrong one.
+    """Convert the ``cgroupsPath`` of an OCI spec to the cgroup's directory; empty if it is invalid.
 
-    That is the folder, or with systemd ``slice:prefix:name``, where each dash of the slice is a folder more
-    (``systemd.slice(5)``).
+    With the cgroupfs driver, the path is the directory. With systemd, it is ``slice:prefix:name``, and each
+    dash in the slice adds a level (``systemd.slice(5)``). For example, ``a-b.slice:cri:id`` is
+    ``a.slice/a-b.slice/cri-id.scope``.
     """
     parent, *scope = cgroups_path.split(":")
     folders = parent.strip("/").split("/")
@@ -45,7 +46,7 @@ def cgroup_of(cgroups_path: str) -> str:
 
 
 def read_limits(sysfs: Path, cgroup: str) -> Limits | None:
-    """Return what a container's cgroup says; ``None`` if there is none. Never raises."""
+    """Return the limits of a container's cgroup; ``None`` if the cgroup does not exist. Never raises."""
     base = sysfs / "fs/cgroup"
     own = base / cgroup
     if not cgroup:
@@ -72,6 +73,9 @@ def _first(groups: Iterable[Path], name: str) -> str:
 
 
 def _own(group: Path, name: str) -> str:
-    """Return a list on cgroup version 1, where a group that was given none has a copy of its parent's."""
+    """Return a cpuset on cgroup v1, or an empty string if it equals the parent's.
+
+    On v1, a cgroup whose cpuset was never set has a copy of its parent's.
+    """
     text = read_text(group / name)
     return text if text != read_text(group.parent / name) else ""

@@ -1,8 +1,8 @@
-"""Sockets, cores and last-level caches of the host's CPUs, as the kubelet has them from cAdvisor.
+"""Reads the sockets, cores and last-level caches of the host's CPUs, as the kubelet gets them from cAdvisor.
 
-Reimplements cAdvisor ``utils/sysinfo`` (``GetNodesInfo``, ``getCoresInfo``, ``addCacheInfo``), ``machine``
-(``GetSockets``) and kubelet ``cpumanager/topology`` (``Discover``), quirks included: what matters is not the
-machine but what the kubelet sees.
+This reimplements cAdvisor's ``utils/sysinfo`` (``GetNodesInfo``, ``getCoresInfo``, ``addCacheInfo``) and
+``machine`` (``GetSockets``), and the kubelet's ``cpumanager/topology`` (``Discover``). It includes their
+quirks, because predictions need the kubelet's view of the machine, even where that view is wrong.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _SHARED_LEVEL = 3
 
 
 class _OddError(Exception):
-    """A file holds what cAdvisor fails on; a kubelet does not start on such a machine."""
+    """A sysfs file has content that makes cAdvisor fail. A kubelet does not start on such a machine."""
 
 
 @dataclass(slots=True)
@@ -43,10 +43,10 @@ class _Cache:
 
 
 def read_cpu_topology(sysfs: Path, *, procfs: Path | None = None) -> CpuTopology | None:
-    """Return the CPUs that are online; ``None`` where a kubelet would not find any. Never raises.
+    """Return the topology of the online CPUs; ``None`` if a kubelet would find none. Never raises.
 
-    Without NUMA nodes in ``sysfs`` every socket is one, as it is for the kubelet. The number of sockets is
-    that of ``procfs``/cpuinfo where that names any.
+    If ``sysfs`` has no NUMA nodes, each socket counts as one, as it does for the kubelet. The number of
+    sockets comes from ``cpuinfo`` in ``procfs`` if that file has socket ids, and otherwise from ``sysfs``.
     """
     system = sysfs / "devices/system"
     cpuinfo = "" if procfs is None else read_text(procfs / "cpuinfo")
@@ -69,12 +69,12 @@ def read_cpu_topology(sysfs: Path, *, procfs: Path | None = None) -> CpuTopology
             num_cores=sum(map(len, nodes.values())),
             num_sockets=len(set(_PHYSICAL_ID.findall(cpuinfo))) or _count_sockets(system / "cpu"),
         )
-    except (_OddError, InputError, ValueError):  # a node id that no affinity mask can hold is a ValueError
+    except (_OddError, InputError, ValueError):  # ValueError: a NUMA node id is too high for a mask
         return None
 
 
 def _count_cpus(system: Path, nodes: Mapping[int, Sequence[_Core]]) -> int:
-    """Return the number of CPUs; where the kernel shows no NUMA nodes, those that are offline count, too."""
+    """Return the number of CPUs. If the kernel shows no NUMA nodes, offline CPUs are counted too."""
     if any(_numbered(_NODE, system / "node")):
         return sum(len(core.threads) for cores in nodes.values() for core in cores)
     return sum(1 for _ in _numbered(_CPU, system / "cpu"))
@@ -97,7 +97,7 @@ def _cores_by_node(system: Path) -> dict[int, list[_Core]]:
 
 
 def _cores(cpus: Iterable[tuple[int, Path]]) -> list[_Core]:
-    """Return the cores of one NUMA node: threads with one core id and one socket id."""
+    """Group the CPUs of one NUMA node into cores. A core's threads share their core id and socket id."""
     cores: dict[tuple[int, int], _Core] = {}
     for cpu, path in cpus:
         core_id = _topology(path, "core_id")
@@ -118,9 +118,10 @@ def _topology(cpu: Path, name: str) -> int | None:
 
 
 def _add_caches(cpus: Path, cores: list[_Core]) -> None:
-    """Note the cache that a core shares with some of its NUMA node only; one of the whole node is left out.
+    """Set each core's uncore cache, which is an L3 or higher cache that only part of the NUMA node shares.
 
-    The first core whose caches cannot be read ends it: the cores after it have none.
+    A cache of the whole NUMA node does not count. If a core's caches cannot be read, that core and all later
+    ones get no uncore cache.
     """
     for core in cores:
         caches = _caches(cpus / f"cpu{core.threads[0]}/cache")
@@ -149,7 +150,7 @@ def _caches(folder: Path) -> list[_Cache] | None:
 
 
 def _count_sockets(cpus: Path) -> int:
-    """Return how many socket ids the online CPUs have; a CPU without one counts as 0."""
+    """Return how many different socket ids the online CPUs have. A missing id counts as socket 0."""
     is_online = _Online(cpus)
     return len(
         {
@@ -161,7 +162,7 @@ def _count_sockets(cpus: Path) -> int:
 
 
 class _Online:
-    """Whether a CPU is online; all are on a kernel without CPU hotplug."""
+    """Tests whether a CPU is online. On a kernel without CPU hotplug, all CPUs are."""
 
     def __init__(self, cpus: Path) -> None:
         self._all = not exists(cpus / "online")
@@ -172,7 +173,7 @@ class _Online:
 
 
 def _numbered(pattern: re.Pattern[str], folder: Path) -> Iterator[tuple[int, Path]]:
-    """Yield the ids and paths of what is in a folder, in the order of the names, as cAdvisor reads them."""
+    """Yield the number and path of each matching entry, sorted by name, as cAdvisor reads them."""
     for name in names_in(folder):
         match = pattern.fullmatch(name)
         if match:

@@ -1,4 +1,7 @@
-"""The cpuset of the cgroup of all pods. On cgroup version 1, a container with a larger one does not start."""
+"""Reads the cpuset of the parent cgroup of all pods.
+
+On cgroup v1, a container does not start if its cpuset exceeds this one.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ _DEPTH = 3
 
 @dataclass(frozen=True, slots=True)
 class Cpuset:
-    """CPUs and the NUMA nodes of memory. Empty: not known."""
+    """A set of CPUs, and a set of NUMA nodes for memory. An empty set means that it is unknown."""
 
     cpus: frozenset[int] = frozenset()
     mems: frozenset[int] = frozenset()
@@ -38,7 +41,7 @@ def read_pods_cpuset(sysfs: Path) -> Cpuset:
 def _pods_group(root: Path) -> Path:
     """Find ``kubepods`` (cgroupfs driver) or ``[PARENT-]kubepods.slice`` (systemd); else return the root.
 
-    A change of the driver leaves the former cgroup behind, so the cgroup with the most pods counts.
+    A change of the driver leaves the old cgroup behind, so choose the cgroup with the most pods.
     """
     level = [root]
     for _ in range(_DEPTH):
@@ -49,7 +52,11 @@ def _pods_group(root: Path) -> Path:
 
 
 def _is_group(name: str) -> bool:
-    """Skip the kernel's files, and systemd's services and scopes: they all have a dot."""
+    """Return whether an entry may be a parent of pods' cgroups.
+
+    The kernel's control files and systemd's services and scopes cannot be, and they all have a dot in their
+    names.
+    """
     return "." not in name.removesuffix(".slice")
 
 

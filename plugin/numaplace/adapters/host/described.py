@@ -1,4 +1,7 @@
-"""Reads the PCI address, position and RDMA names of GPUs and NICs for the variables. Never raises."""
+"""Reads the PCI address, PCI path, NUMA node and RDMA names of GPUs and NICs. Never raises.
+
+These facts become the ``NUMAPLACE_GPU_*`` environment variables of containers (``core.variables``).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,10 @@ _VERBS = "class/infiniband_verbs"
 
 
 class HostFunctions:
-    """One reading of the host, which has these ``numa_nodes``. A topology file counts."""
+    """Describes the PCI functions of a host that has these ``numa_nodes``.
+
+    A topology file, if there is one, is read once at construction, and is applied as in ``PciPlaces``.
+    """
 
     def __init__(self, roots: HostRoots, numa_nodes: Collection[int], *, switch_ports: SwitchPorts) -> None:
         self._switch_ports = switch_ports
@@ -32,9 +38,14 @@ class HostFunctions:
         self._places.refresh()
 
     def completed(self, stated: Collection[Function]) -> list[Function]:
-        """Return the devices with the host's facts. Their own records count where the host has none."""
+        """Return the devices with the facts that the host has about them.
+
+        A device keeps its stated PCI path, if it has one. Its stated NUMA nodes are used only if the host has
+        none.
+        """
         ids = [DeviceId(one.id) for one in stated if one.id != one.address]
-        # The rules read the files of every GPU, which VFs do not need.
+        # Resolving an id to an address reads the files of every GPU. A VF's id is its address, so VFs skip
+        # that.
         addresses = dict(by_any_rule(self._roots, ids)) if ids else {}
         function_at = cache(self._function_at)
         completed = []
@@ -47,7 +58,7 @@ class HostFunctions:
         return completed
 
     def rdma_nics(self, names: Iterable[str]) -> list[Function]:
-        """Return the NICs behind verbs devices (``uverbs0``) or PCI addresses, if they reach a network."""
+        """Return the NICs for these verbs devices (``uverbs0``) or PCI addresses, if they reach a network."""
         addresses = {name if PCI_ADDRESS.fullmatch(name) else self._behind(name) for name in names}
         nics = (self._function_at(address) for address in addresses if PCI_ADDRESS.fullmatch(address))
         active = (nic for nic in nics if nic.rdma_names and not self._is_down(nic))

@@ -1,9 +1,11 @@
-"""Reads of sysfs, procfs and devfs that never fail.
+"""Reads sysfs, procfs and devfs without ever raising an error.
 
-Anything there can vanish, be unreadable or hold garbage between two reads; every function here answers
-with an empty value then, and the caller decides what that means. Whether something is really not there, or
-could only not be read, ``noting_trouble`` says. With ``noting_reads``, a caller can check later whether
-anything that it read has changed.
+Any file there can vanish, become unreadable or contain garbage between two reads. Every function here then
+returns an empty value, and the caller decides what that means.
+
+Two context managers give more detail. ``noting_trouble`` collects the errors, so that a caller can tell a
+missing file from an unreadable one. ``noting_reads`` records the reads, so that a caller can check later
+whether anything that it read has changed.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from numaplace.config.yamlfile.files import read_regular
 StrPath = str | os.PathLike[str]
 
 MAX_FILE_BYTES = 1 << 20
-"""Files of the kernel have a few KiB."""
+"""The size limit of a file. The kernel's files have only a few KiB."""
 
 _CHUNK_BYTES = 1 << 16
 _SHORT_BYTES = 256
@@ -34,7 +36,7 @@ _NOT_THERE = frozenset(
         errno.ENODEV, errno.ENXIO, errno.EOPNOTSUPP, errno.ENODATA, errno.EFBIG,
     }
 )  # fmt: skip
-"""What the kernel says of a file, link or attribute that does not exist. Any other error proves nothing."""
+"""The errors that prove that a file, link or attribute does not exist. After other errors, it may exist."""
 
 _trouble: ContextVar[list[str] | None] = ContextVar("trouble", default=None)
 
@@ -43,13 +45,13 @@ _T = TypeVar("_T", bound=Hashable)
 
 
 class Reads:
-    """Reads of the host, each with its result."""
+    """A recording of reads and their results."""
 
     def __init__(self) -> None:
         self.calls: dict[Hashable, tuple[Callable[[], object], object]] = {}
 
     def unchanged(self) -> bool:
-        """Repeat the reads; return whether there are any, and all have their former results."""
+        """Repeat the reads, and return whether all results are the same. An empty recording returns False."""
         return bool(self.calls) and all(read() == result for read, result in self.calls.values())
 
 
@@ -58,7 +60,7 @@ _reads: ContextVar[Reads | None] = ContextVar("reads", default=None)
 
 @contextmanager
 def noting_reads() -> Iterator[Reads]:
-    """Collect the reads of this module while the context is open."""
+    """Record the reads that go through this module while the context is open."""
     found = Reads()
     token = _reads.set(found)
     try:
@@ -72,7 +74,8 @@ def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
     def noting(*args: _P.args, **kwargs: _P.kwargs) -> _T:
         result = read(*args, **kwargs)
         if (reads := _reads.get()) is not None:
-            # With the result in the key, a file that changes between two reads never counts as unchanged.
+            # The result is part of the key, so that both results are kept if a file changes between two
+            # reads. The recording then never counts as unchanged.
             reads.calls[read, args, result] = partial(read, *args, **kwargs), result
         return result
 
@@ -81,7 +84,7 @@ def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
 
 @contextmanager
 def noting_trouble() -> Iterator[list[str]]:
-    """Collect what could not be read though it may be there. An enclosing context gets it too."""
+    """Collect the errors of files that may exist but cannot be read. An enclosing context gets them too."""
     found: list[str] = []
     token = _trouble.set(found)
     try:
@@ -100,10 +103,10 @@ def _note(path: StrPath, error: OSError) -> None:
 
 @_noted
 def read_text(path: StrPath) -> str:
-    """Return the file's text without surrounding blanks; empty when it cannot be read, or has no end.
+    """Return the file's text, stripped of surrounding whitespace; empty if it is unreadable or too large.
 
-    A scan reads many hundreds of tiny files: plain system calls take a third of the time of a file
-    object costs.
+    This uses plain system calls, which take a third of the time of a file object. That matters because a scan
+    reads many hundreds of tiny files.
     """
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -126,7 +129,7 @@ def read_text(path: StrPath) -> str:
 
 @_noted
 def read_foreign(path: StrPath, *, max_bytes: int) -> bytes:
-    """Return a file that is not the kernel's, as ``read_regular`` does; empty when it cannot be read."""
+    """Read a file that another program has written, with the checks of ``read_regular``; empty on errors."""
     try:
         return read_regular(path, max_bytes=max_bytes)
     except OSError as error:
@@ -135,7 +138,7 @@ def read_foreign(path: StrPath, *, max_bytes: int) -> bytes:
 
 
 def read_pairs(path: StrPath, separator: str) -> dict[str, str]:
-    """Return what the file's lines of a key, the separator and a value say; empty when it cannot be read."""
+    """Parse a file whose lines have a key, the separator and a value; empty if it cannot be read."""
     pairs = (line.partition(separator) for line in read_text(path).splitlines())
     return {key.strip(): value.strip() for key, _, value in pairs}
 
@@ -159,7 +162,7 @@ def _read_short(path: StrPath) -> bytes:
 
 
 def to_int(text: str, *, base: int = 10) -> int | None:
-    """Return the number as the kernel writes one, of 64 bits at most; ``None`` for any other text."""
+    """Parse a number of at most 64 bits, as the kernel writes it; ``None`` for any other text."""
     if len(text) > _MOST_DIGITS or "_" in text or not text.isascii():
         return None
     try:
@@ -175,7 +178,7 @@ def link_name(path: StrPath) -> str:
 
 @_noted
 def link_target(path: StrPath) -> str:
-    """Return where the link leads, as it is written; empty without a link."""
+    """Return the link's target without resolving it; empty if the path is not a link."""
     try:
         return os.readlink(path)
     except OSError as error:
@@ -195,7 +198,7 @@ def names_in(path: StrPath) -> tuple[str, ...]:
 
 @_noted
 def exists(path: StrPath) -> bool:
-    """Return whether the path exists, following links; False when that cannot be read."""
+    """Return whether the path exists, following links; False also if that cannot be determined."""
     try:
         os.stat(path)
     except OSError as error:
@@ -206,7 +209,7 @@ def exists(path: StrPath) -> bool:
 
 @_noted
 def file_stamp(path: StrPath) -> tuple[int, ...] | None:
-    """Return what changes when the file does; ``None`` when that cannot be read."""
+    """Return a value that changes whenever the file does; ``None`` if the file is not accessible."""
     try:
         found = os.stat(path)
     except OSError as error:

@@ -1,8 +1,8 @@
 """Detects a virtual machine that hides the PCIe switches between its GPUs and NICs.
 
 On such a *flat* bus, all NICs of a NUMA node seem equally near to a GPU, so wrong pairs look perfect. Real
-machines without switches, such as Grace, have the same levels. The root ports tell the two apart: a real GPU
-card is below a real root port, while a hypervisor shows none (Hyper-V, EC2) or an emulated one.
+machines without switches, such as Grace, show the same distances. The root ports tell the two apart: a real
+GPU card is below a real root port, while a hypervisor shows none (Hyper-V, EC2) or an emulated one.
 """
 
 from __future__ import annotations
@@ -15,13 +15,14 @@ from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, Site
 
 _EMULATED_PORT_VENDORS = ("0x1b36", "0x15ad")
-"""QEMU and VMware."""
+"""The PCI vendor ids of the root ports that QEMU and VMware emulate."""
 
 
 def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
-    """Return whether the pairs of these devices are unknown for lack of a topology file. Reads files."""
+    """Return whether the bus is flat and no valid topology file shows the GPU-NIC pairs. Reads files."""
     gpus, nics = _sites(located, DeviceKind.GPU), _sites(located, DeviceKind.NIC)
-    # With one card of a kind there are no pairs to mix up. An integrated GPU has no root port either.
+    # With only one GPU or one NIC, there are no pairs to mix up. This also excludes a single integrated GPU,
+    # which has no root port even on a real machine.
     if len(gpus) < 2 or len(nics) < 2:
         return False
     if {gpu[GPUDIRECT] for gpu in gpus} & {nic[GPUDIRECT] for nic in nics}:

@@ -1,4 +1,7 @@
-"""Which PCI function a vendor's device id leads to. Nothing is guessed: other ids are left out."""
+"""Resolves the device ids of vendors' plugins to PCI functions.
+
+Each *rule* understands one format of id. Nothing is guessed: an id that no rule understands is left out.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +19,9 @@ from numaplace.adapters.host.roots import HostRoots
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.vendors import known_ids, own_plugin_at
 
-# Leading zeros of the domain are no part of the name in sysfs.
+# sysfs pads a PCI domain to only four digits, so further leading zeros are dropped.
 _ADDRESS = re.compile(rf"(?<![0-9a-f:.])0*({PCI_ADDRESS.pattern})(?![0-9a-f])")
-# RDMA and network devices by their names, such as mlx5_0 and ens1f0.
+# The name of an RDMA or network device, such as mlx5_0 or ens1f0.
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,31}", re.ASCII)
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _IOMMU_GROUP = re.compile(r"[0-9]{1,9}")
@@ -29,9 +32,10 @@ Found = Iterator[tuple[DeviceId, str]]
 
 
 def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the one address that is in an id, as in those of the SR-IOV plugin and of AMD's.
+    """Resolve ids that contain exactly one PCI address, as those of the SR-IOV and AMD plugins do.
 
-    AMD's plugin names only the first partition of a GPU so; the others (``amdgpu_xcp_1``) have its address.
+    AMD's plugin uses the address only for a GPU's first partition. Further partitions, such as
+    ``amdgpu_xcp_1``, resolve to the address of their GPU.
     """
     partitions = addresses_by_partition(roots.sysfs)
     for id_ in ids:
@@ -41,9 +45,9 @@ def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 
 
 def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the NVIDIA GPU that an id names, whole or in part, by its UUID or its device node."""
+    """Resolve ids that name an NVIDIA GPU, or a part of one, by its UUID or its device node."""
     addresses = addresses_by_name(roots.procfs)
-    # GKE's nvidia0/gi1/vgpu0 is a share of an instance of a card.
+    # Resolve two levels, because GKE's nvidia0/gi1/vgpu0 is a share of a MIG instance of a card.
     parts = {id_: known.card for id_, known in known_ids(ids).items()}
     cards = {part: known.card for part, known in known_ids(set(parts.values())).items()}
     for id_ in ids:
@@ -53,7 +57,7 @@ def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 
 
 def by_parent_id(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the card that an id names, in the sysfs class of its format."""
+    """Resolve ids that contain the name of a card, through the sysfs class that their format implies."""
     for id_, known in known_ids(ids).items():
         name, directory = known.card or id_, known.format.sysfs_class
         if directory and _NAME.fullmatch(name):
@@ -61,7 +65,7 @@ def by_parent_id(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 
 
 def by_name(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the function behind an RDMA or network device."""
+    """Resolve ids that are the name of an RDMA or network device."""
     for id_ in filter(_NAME.fullmatch, ids):
         for folder in ("infiniband", "net"):
             if address := _function_behind(f"{roots.sysfs}/class/{folder}/{id_}/device"):
@@ -69,16 +73,19 @@ def by_name(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 
 
 def by_mediated_device(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the parent of a mediated device, such as a vGPU, by the device's UUID."""
+    """Resolve ids that are the UUID of a mediated device, such as a vGPU, to its parent."""
     for id_ in filter(_UUID.fullmatch, ids):
         yield id_, _mediated_parent(roots, id_)
 
 
 def by_iommu_group(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find the card in each IOMMU group. Many plugins number their devices, so this is not among ``RULES``.
+    """Resolve ids that are the number of an IOMMU group to the card in that group.
 
-    A group may also hold the bridges above the card, and further functions such as a GPU's audio. A group
-    with several cards does not tell which of them the id stands for.
+    This rule is not in ``RULES``, because many plugins simply number their devices, and those ids look the
+    same.
+
+    A group may also contain the bridges above the card, and further functions such as a GPU's audio. If it
+    contains several cards, the id is ambiguous, and is left out.
     """
     for id_ in filter(_IOMMU_GROUP.fullmatch, ids):
         functions = [
@@ -97,7 +104,7 @@ def _mediated_parent(roots: HostRoots, uuid: str) -> str:
 
 
 def _function_behind(link: str) -> str:
-    """Return the address of the PCI function that a link leads to; empty if it leads to none."""
+    """Return the address of the PCI function that a link points to; empty if it points to something else."""
     name = os.path.basename(os.path.realpath(link))
     return name if re.fullmatch(PCI_ADDRESS, name) else ""
 
@@ -107,7 +114,7 @@ RULES: tuple[Rule, ...] = (by_pci_address, by_gpu_uuid, by_parent_id, by_name, b
 
 
 def by_any_rule(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Find each id's function by the first rule that leads to a function of this host."""
+    """Resolve each id with the first rule that finds a PCI function which exists on this host."""
     found: dict[DeviceId, str] = {}
     for rule in RULES:
         for id_, address in rule(roots, [id_ for id_ in ids if id_ not in found]):
@@ -119,7 +126,7 @@ def by_any_rule(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def find_places(
     roots: HostRoots, ids: Collection[DeviceId], rule: Rule = by_any_rule
 ) -> Mapping[DeviceId, Place]:
-    """Return where the devices are on the PCI bus, those whose ids lead to a function. Never raises."""
+    """Return where each device is on the PCI bus, leaving out ids that do not resolve. Never raises."""
     places = PciPlaces(roots)
     places.refresh()
     place_of = cache(places.place_of)
@@ -129,7 +136,10 @@ def find_places(
 def places_by_resource(
     roots: HostRoots, ids: Mapping[ResourceName, Collection[DeviceId]], *, sockets: Collection[str]
 ) -> PlacesByResource:
-    """Locate the devices of several resources. ``sockets`` show the plugins whose ids are IOMMU groups."""
+    """Locate the devices of several resources.
+
+    ``sockets`` are the names of the plugins' sockets, which identify the plugins whose ids are IOMMU groups.
+    """
     common = find_places(roots, [id_ for some in ids.values() for id_ in some])
     found = {name: {id_: common[id_] for id_ in some if id_ in common} for name, some in ids.items()}
     for name in ids:

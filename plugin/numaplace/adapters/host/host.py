@@ -18,9 +18,10 @@ _MAX_ID = (1 << 16) - 1
 def read_topology(sysfs: Path) -> NumaTopology:
     """Return the NUMA nodes with their CPUs and distances. Never raises.
 
-    Node ids may be sparse. A kernel without NUMA has no node directory: one node 0 with all online CPUs.
-    Unreadable parts are empty (CPUs) or the defaults (distances); ids above 63 are beyond what the kubelet
-    can name and are dropped. Source: Linux ``Documentation/ABI/stable/sysfs-devices-node``.
+    Node ids may have gaps. A kernel without NUMA has no node directory, and the result is then node 0 with
+    all online CPUs. An unreadable CPU list is empty, and unreadable distances get their defaults. Nodes above
+    63 are dropped, because the kubelet's masks cannot hold them. The files are described in Linux's
+    ``Documentation/ABI/stable/sysfs-devices-node``.
     """
     base = sysfs / _NODES
     online = _node_ids(base)
@@ -36,12 +37,12 @@ def read_topology(sysfs: Path) -> NumaTopology:
 
 
 def read_nodes(sysfs: Path) -> tuple[int, ...]:
-    """Return only the ids of ``read_topology``."""
+    """Return the ids of the NUMA nodes that ``read_topology`` would return."""
     return _nameable(_node_ids(sysfs / _NODES)) or (0,)
 
 
 def parse_cpulist(text: str) -> frozenset[int]:
-    """Return the ids of a kernel list such as ``0-3,8``; other parts are skipped."""
+    """Return the ids in a kernel list such as ``0-3,8``. Invalid parts are skipped."""
     ids: set[int] = set()
     # Some kernels end the file with a NUL byte.
     for part in text.replace("\0", "").split(","):
@@ -51,7 +52,7 @@ def parse_cpulist(text: str) -> frozenset[int]:
 
 
 def _node_ids(base: Path) -> tuple[int, ...]:
-    """Return the online nodes that have a directory; the directories alone if the list is unusable."""
+    """Return the online nodes that have a directory. If ``online`` is unusable, return all that have one."""
     present = {
         number
         for name in names_in(base)
@@ -66,7 +67,11 @@ def _nameable(nodes: tuple[int, ...]) -> tuple[int, ...]:
 
 
 def _distances(base: Path, node: int, online: tuple[int, ...]) -> dict[int, int]:
-    """Return one row; empty (the defaults) unless it has one positive number per online node."""
+    """Return a node's distances to all nodes.
+
+    Unless the file has one positive number for each online node, the result is empty, which selects the
+    defaults.
+    """
     row = [to_int(word) for word in read_text(base / f"{_PREFIX}{node}/distance").split()]
     numbers = [number for number in row if number is not None and number > 0]
     if not len(row) == len(numbers) == len(online):

@@ -1,7 +1,7 @@
-"""Which network devices carry the host's default route: given to a pod, they would cut the node off.
+"""Finds the network devices that carry the host's default route. Giving one to a pod would cut the node off.
 
-Follows the SR-IOV network device plugin's ``HasDefaultRoute``, and also looks below bonds, bridges, VLANs and
-Open vSwitch, where that one sees the upper device only.
+This follows ``HasDefaultRoute`` of the SR-IOV network device plugin. That function sees only the route's own
+device, while this module also finds the devices below bonds, bridges, VLANs and Open vSwitch.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ from numaplace.adapters.host.files import exists, names_in, read_text, to_int
 from numaplace.adapters.host.roots import HostRoots
 
 _HOST_NET = "1/net"
-"""Below procfs: the network namespace of the host's first process."""
+"""The path, below procfs, of the network namespace of the host's PID 1."""
 _UP, _REJECT = 0x1, 0x200
 _IFF_UP = 0x1
 _LOWER = "lower_"
 _OPEN_VSWITCH = "ovs-system"
-"""Holds the ports of every bridge of Open vSwitch; the bridge's own device shows none of them."""
+"""The device that holds the ports of all Open vSwitch bridges. A bridge's own device lists none of them."""
 
 
 def default_route_carriers(roots: HostRoots) -> Mapping[str, str] | None:
-    """Return the network devices below the host's default routes, each with the route's device.
+    """Map each network device that carries a default route to the device that the route itself names.
 
-    ``None``: the host's routes cannot be read from here.
+    Return ``None`` if the host's routes are not visible from here.
     """
     folder = roots.procfs / _HOST_NET
     if not exists(folder / "route"):
@@ -56,7 +56,7 @@ def _by_ipv4(folder: Path) -> Iterator[str]:
 def _by_ipv6(folder: Path) -> Iterator[str]:
     for line in read_text(folder / "ipv6_route").splitlines():
         fields = line.split()
-        # The kernel's own entry for "no route" is one to lo.
+        # The kernel's own entry for "no route" is a default route through lo.
         if len(fields) == 10 and fields[1] == "00" and _used(fields[8]) and fields[9] != "lo":
             yield fields[9]
 

@@ -1,9 +1,10 @@
-"""The devices of one resource as published, from scan to scan.
+"""Tracks the published devices of one resource from scan to scan.
 
-A scan may be wrong for a moment: a driver is being rebound, a file is being replaced. So what was published
-changes only after several scans agree, and a device that a pod holds stays whatever the scans say: its
-network device is in the pod's namespace, or its PF's is
-(k8snetworkplumbingwg/sriov-network-device-plugin#565).
+A scan may be wrong for a moment, for example while a driver is being rebound or a file is being replaced. So
+a published device changes its health, or is removed, only after several scans agree.
+
+A device that is allocated to a pod is kept even if the scans miss it. Its network device, or that of its PF,
+may have moved into the pod's network namespace (k8snetworkplumbingwg/sriov-network-device-plugin#565).
 """
 
 from __future__ import annotations
@@ -20,11 +21,12 @@ from numaplace.core.model.names import MAX_DEVICE_ID_LENGTH, DeviceId
 
 @dataclass(frozen=True, slots=True)
 class Hysteresis:
-    """How many scans in a row, over how long, confirm a change.
+    """How many consecutive scans, over how much time, are needed to confirm a change.
 
-    Both limits apply: events can cause several scans within milliseconds. A device turns healthy or
-    unhealthy after ``turn``; one that is not seen turns unhealthy after ``turn`` and goes after ``remove``.
-    A new device is published at once, with the health it shows.
+    Both limits must be reached, because file events can cause several scans within milliseconds. A device's
+    health changes after ``turn_scans`` and ``turn_seconds``. A missing device becomes unhealthy after the
+    same limits, and is removed after ``remove_scans`` and ``remove_seconds``. A new device is published at
+    once, with the health that the scan shows.
     """
 
     turn_scans: int = 2
@@ -41,7 +43,11 @@ class Hysteresis:
 
 @dataclass(frozen=True, slots=True)
 class Tracked:
-    """A device as published, and for how many scans in a row (0: none) it has looked different or missing."""
+    """A device as it is published, with a change that is waiting for confirmation.
+
+    ``scans`` counts the consecutive scans, beginning at ``since_seconds``, in which the device was
+    ``missing`` or had a different health. It is 0 if the last scan agreed with the published device.
+    """
 
     device: Device
     scans: int = 0
@@ -51,7 +57,7 @@ class Tracked:
 
 @dataclass(frozen=True)
 class Inventory:
-    """What one resource offers. A value: ``update`` returns the next one."""
+    """The devices that one resource offers. It is immutable: ``update`` returns the next inventory."""
 
     rules: Hysteresis = field(default_factory=Hysteresis)
     tracked: Mapping[DeviceId, Tracked] = field(default_factory=dict)
@@ -65,7 +71,7 @@ class Inventory:
 
     @property
     def unsettled(self) -> bool:
-        """Whether some device waits for further scans: scan again soon."""
+        """Whether a change is waiting for confirmation, so that the caller should scan again soon."""
         return any(entry.scans for entry in self.tracked.values())
 
     def update(
@@ -76,10 +82,13 @@ class Inventory:
         now_seconds: float,
         never_seen: frozenset[DeviceId] = frozenset(),
     ) -> InventoryChange:
-        """Take in a scan. ``in_use``: ids that containers hold; ``now_seconds``: any monotonic clock.
+        """Apply a scan. ``in_use`` are the ids that are allocated to containers.
 
-        ``never_seen`` ones are there only because containers hold them, and go with these at once.
-        A failed scan changes nothing. Nothing new gives this same object back.
+        ``never_seen`` are devices that no scan has found, and that are published only because they are
+        allocated. They are removed as soon as they are no longer in use. ``now_seconds`` may come from any
+        monotonic clock.
+
+        A failed scan changes nothing. If nothing changes, the result contains this same object.
         """
         if scan.failed:
             return InventoryChange(self)
@@ -130,10 +139,10 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True)
 class InventoryChange:
-    """The result of an update. ``changed``: the devices to publish, or their container edits, differ.
+    """The result of an update. ``changed`` is true if the published devices or their edits have changed.
 
-    ``without_topology`` are the ids that lack a NUMA node and were not named here before: log them once. A
-    device that was gone is named again.
+    ``without_topology`` are the devices without a NUMA node that no earlier update has reported, so that each
+    is logged only once. A device is reported again if it was removed and has returned.
     """
 
     inventory: Inventory

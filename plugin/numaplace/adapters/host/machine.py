@@ -22,7 +22,10 @@ from numaplace.util.errors import InputError
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """``topology`` has the online CPUs. ``memory`` has the NUMA nodes that the pods' cgroup allows."""
+    """The host's resources. ``topology`` has only the online CPUs.
+
+    ``memory`` has the bytes of each memory type, for the NUMA nodes that the pods' cgroup allows.
+    """
 
     topology: NumaTopology
     memory: Mapping[int, Amounts]
@@ -46,7 +49,7 @@ class Machine:
 
 
 def read_machine(sysfs: Path, procfs: Path, *, memory: bool) -> Machine:
-    """Read the present state; memory only if ``memory`` is set. Never raises."""
+    """Read the host's present state. Memory is read only if ``memory`` is set. Never raises."""
     topology, cpuset, base = read_topology(sysfs), read_pods_cpuset(sysfs), sysfs / "devices/system/cpu"
     listed = frozenset(topology.node_of_cpu())
     online = parse_cpulist(read_text(base / "online")) or listed
@@ -67,8 +70,9 @@ def read_machine(sysfs: Path, procfs: Path, *, memory: bool) -> Machine:
 def _has_gpu_memory(sysfs: Path, procfs: Path) -> bool:
     """Return whether NUMA nodes without CPUs may be the memory of NVIDIA GPUs.
 
-    The driver names one NUMA node per GPU, but MIG instances have further ones. If the driver's files are
-    not visible, a GPU on the PCI bus counts: CUDA does not start without these NUMA nodes.
+    The driver names only one NUMA node per GPU, while MIG instances have further ones. So if it names any,
+    all NUMA nodes without CPUs count. If the driver's files are not visible, any NVIDIA GPU on the PCI bus is
+    enough. That errs on the safe side, because CUDA does not start without these NUMA nodes.
     """
     gpus = procfs / "driver/nvidia/gpus"
     if addresses := names_in(gpus):

@@ -15,9 +15,9 @@ _SUFFIXES = (("Gi", 1 << 20), ("Mi", 1 << 10))
 
 
 def read_memory(sysfs: Path, nodes: tuple[int, ...]) -> Mapping[int, Amounts]:
-    """Return each NUMA node's bytes by type: ``memory`` is all of it, hugepages included. Never raises.
+    """Return the bytes of each memory type on each NUMA node. Never raises.
 
-    NUMA nodes without memory are not in it.
+    The type ``memory`` is the total, including hugepages. NUMA nodes without memory are left out.
     """
     base = sysfs / "devices/system/node"
     found = {node: _amounts(base / f"node{node}") for node in nodes}

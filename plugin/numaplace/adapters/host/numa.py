@@ -1,4 +1,4 @@
-"""Which NUMA nodes a device may be published with."""
+"""Checks a device's NUMA nodes against those of the host, before the device is published."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from numaplace.adapters.host.host import read_nodes
 
 @dataclass(slots=True)
 class NumaCheck:
-    """Drops NUMA node ids that the host does not have, and collects one sentence per unknown id.
+    """Drops NUMA node ids that the host does not have, and adds a warning for each.
 
-    The kubelet must never see -1 or an unknown id: under ``restricted`` and ``single-numa-node`` it would
-    reject pods for it. Such a device has no topology instead (NVIDIA/kubevirt-gpu-device-plugin#86).
+    The kubelet must never see -1 or an unknown id, because it would then reject pods under ``restricted`` and
+    ``single-numa-node``. Such a device is published without topology instead
+    (NVIDIA/kubevirt-gpu-device-plugin#86).
     """
 
     sysfs: Path
@@ -25,7 +26,10 @@ class NumaCheck:
         self._known = frozenset(read_nodes(self.sysfs))
 
     def nodes(self, device_id: str, claimed: Iterable[int | None]) -> tuple[int, ...]:
-        """Return the valid ones of the ``claimed`` ids, ascending. None and negative ids say "unknown"."""
+        """Return the valid ids among ``claimed``, sorted.
+
+        ``None`` and negative ids mean that the NUMA node is unknown, and are dropped without a warning.
+        """
         valid: set[int] = set()
         for node in claimed:
             if node is None or node < 0:

@@ -1,10 +1,10 @@
-r"""The file of NUMA nodes by device id.
+r"""Reads the file in which a user gives the NUMA nodes of each device id.
 
 ::
 
     "card0-0": 0
     "card0-*": [0, 1]      # a pattern: * stands for any characters, ? for one
-    "\x00": 1              # YAML's escapes, for ids that are no text
+    "\x00": 1              # YAML's escapes, for ids with unprintable characters
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def load_numa_file(file: Path) -> dict[str, tuple[int, ...]]:
 
 
 class NumaFile:
-    """The file as it was read last. While it is bad, what it said before stays."""
+    """The cached content of the file. While the file is invalid, its last valid content is kept."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
@@ -55,7 +55,7 @@ class NumaFile:
         self._patterns: list[tuple[re.Pattern[str], tuple[int, ...]]] = []
 
     def refresh(self) -> tuple[str, ...]:
-        """Read the file if it is another one than before; return what is wrong with it now."""
+        """Read the file if it has changed, and return its current problems."""
         stamp = file_stamp(self._file)
         if stamp is not None and stamp == self._stamp:
             return self._problems
@@ -63,12 +63,12 @@ class NumaFile:
         try:
             self._take(load_numa_file(self._file))
         except ConfigError as error:
-            # It may be the reading that failed, not the file: it is read again.
+            # Forget the stamp, so that the next call tries again. The error may have been a transient one.
             self._stamp, self._problems = None, error.problems
         return self._problems
 
     def nodes(self, id_: DeviceId) -> tuple[int, ...]:
-        """Return what the file says of a device: by its own entry, else by the first pattern that fits."""
+        """Return a device's NUMA nodes from its own entry, or else from the first pattern that matches."""
         if id_ in self._exact:
             return self._exact[id_]
         return next((nodes for pattern, nodes in self._patterns if pattern.match(id_)), ())
@@ -76,7 +76,7 @@ class NumaFile:
     def _take(self, entries: dict[str, tuple[int, ...]]) -> None:
         self._exact = entries
         self._patterns = [
-            # fnmatch's sets are no part of our patterns.
+            # Escape "[", because these patterns do not support fnmatch's character sets.
             (re.compile(translate(name.replace("[", "[[]"))), nodes)
             for name, nodes in entries.items()
             if {"*", "?"} & set(name)

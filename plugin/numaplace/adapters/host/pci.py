@@ -1,4 +1,4 @@
-"""What sysfs says about any PCI function."""
+"""Reads the attributes of PCI functions from sysfs."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ PCI_ADDRESS = re.compile(r"[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f]\.[0-7]")
 class PciFunction:
     """One PCI function.
 
-    ``vendor`` and ``device`` are four hexadecimal digits, ``pci_class`` the first four (class and
-    subclass: ``0200`` Ethernet); all are empty when unreadable. ``driver`` and ``physfn`` (the PF of a VF)
-    are empty when there is none. ``numvfs`` is None on functions that are not a PF.
+    ``vendor`` and ``device`` are four hexadecimal digits. ``pci_class`` has the four digits of class and
+    subclass, such as ``0200`` for Ethernet. Each is empty if it is unreadable. ``driver`` and ``physfn`` (the
+    PF of a VF) are empty if there is none. ``numvfs`` is ``None`` unless the function is a PF.
     """
 
     address: str
@@ -36,7 +36,10 @@ class PciFunction:
 
     @property
     def numa_node(self) -> int | None:
-        """As the kernel gives it, None without a number. Read on use: a resource selects few functions."""
+        """The NUMA node as the kernel reports it, which may be -1; ``None`` if it is unreadable.
+
+        It is read on demand, because a resource selects only a few of the functions.
+        """
         return read_int(f"{self.path}/numa_node")
 
     @property
@@ -51,9 +54,10 @@ class PciFunction:
 
 @dataclass(frozen=True, slots=True)
 class _Identity:
-    """What cannot change while a function exists. ``stamp`` tells its entry on the bus from a later one.
+    """The attributes that cannot change while a function exists.
 
-    Without a stamp, something could not be read and is read again.
+    ``stamp`` distinguishes the function from a later one at the same address. It is ``None`` if an attribute
+    could not be read, so that the next scan tries again.
     """
 
     stamp: object
@@ -64,7 +68,7 @@ class _Identity:
 
 
 class PciBus:
-    """The PCI bus of a host. A function's identity is read once, what may change at every scan."""
+    """The PCI bus of a host. Fixed attributes are read once, and changeable ones at every scan."""
 
     def __init__(self, sysfs: Path) -> None:
         self.directory = sysfs / PCI_DEVICES
@@ -77,13 +81,14 @@ class PciBus:
     def functions(
         self, *, classes: Iterable[str], vendor: str = "", all_vfs: bool = False
     ) -> Iterator[PciFunction]:
-        """Yield the functions whose class begins with one of ``classes``, of ``vendor`` if given, by address.
+        """Yield the functions whose class begins with one of ``classes``, sorted by address. Never raises.
 
-        With ``all_vfs``, VFs of other classes, too. Never raises.
+        ``vendor``, if given, must match too. With ``all_vfs``, VFs of other classes are included.
         """
         wanted = tuple(classes)
         known, self._known = self._known, {}
-        # sysfs gives a new entry a new inode. Other file systems reuse inodes, but change the directory.
+        # Detect replaced entries. sysfs gives a new entry a new inode. Other file systems may reuse the
+        # inode, but they change the directory's stamp.
         directory = file_stamp(self.directory)
         for address, inode in inodes_in(self.directory):
             path = f"{self.directory}/{address}"
@@ -95,7 +100,7 @@ class PciBus:
             if vendor not in ("", identity.vendor) or not (selected or all_vfs):
                 self._known[address] = identity
                 continue
-            # The kernel adds the link after the function has appeared on the bus.
+            # Keep checking for physfn, because the kernel adds that link after a VF has appeared on the bus.
             if not identity.physfn and (physfn := link_name(f"{path}/physfn")):
                 identity = replace(identity, physfn=physfn)
             self._known[address] = identity
@@ -130,6 +135,6 @@ def _look(path: str, address: str, identity: _Identity) -> PciFunction:
 
 
 def _hex(path: str, *, digits: int = 4) -> str:
-    """Return a ``0x`` number of sysfs as ``digits`` lower-case digits; empty when it is none."""
+    """Read a ``0x`` number of sysfs as ``digits`` lower-case digits; empty if the file has anything else."""
     text = read_text(path).lower().removeprefix("0x")
     return text if len(text) == digits and _HEX.issuperset(text) else ""

@@ -1,14 +1,15 @@
-"""Where PCI functions are in the PCI Express tree, and what they are.
+"""Finds where PCI functions are in the PCI Express tree, and whether they are GPUs or NICs.
 
-From sysfs: ``/sys/bus/pci/devices/<address>`` is a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``.
-A topology file, if there is one, comes first: inside virtual machines the bus is often flat. Its NUMA
-nodes count only where sysfs has none.
+A function's *path* is the chain of bridges that leads to it. In sysfs, ``/sys/bus/pci/devices/<address>`` is
+a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``. Inside a virtual machine, the bus often shows no
+switches, so the paths of an NCCL topology file take precedence if there is one. The file's NUMA nodes are
+used only where sysfs has none.
 
-Providers' files omit functions, because NCCL completes them from sysfs (``ncclTopoGetXmlFromSys``). A path
-from sysfs shares no part with the file's paths, so such a function is attached to an *anchor* that the file
-names: function 0 of its card, or else the nearest bridge above it. For example, a file lists a switch and
-its NICs only. sysfs has a GPU below that switch, so the GPU gets the switch's path from the file, followed by
-the rest of its own.
+Cloud providers' files omit some functions, because NCCL completes them from sysfs
+(``ncclTopoGetXmlFromSys``). A path from sysfs shares no part with the file's paths, so such a function is
+attached to an *anchor* that the file names: function 0 of its card, or else the nearest bridge above it. For
+example, a file lists only a switch and its NICs. sysfs has a GPU below that switch, so the GPU gets the
+switch's path from the file, followed by the rest of its own.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from numaplace.util.errors import ConfigError
 
 _HOST_BRIDGE = re.compile(r"pci[0-9a-f]{4,8}:[0-9a-f]{2}")
 _KINDS = {"02": DeviceKind.NIC, "03": DeviceKind.GPU, "12": DeviceKind.GPU, "0c06": DeviceKind.NIC}
-"""By PCI class: network (Ethernet, InfiniBand), display, processing accelerator, older InfiniBand cards."""
+"""The kind of each PCI class: network, display, processing accelerator, and older InfiniBand cards."""
 GPU_AND_NIC_CLASSES = tuple(_KINDS)
 
 _VGA = "0300"
@@ -48,15 +49,18 @@ _CONSOLES = (
     "1d0f",  # Amazon EC2
     "80ee",  # VirtualBox
 )
-"""Vendors whose VGA controllers show the console of a server's management chip, or of a virtual machine."""
+"""The vendors whose VGA controllers only show the console of a server's BMC or of a virtual machine."""
 
 _INTEL, _ACCELERATOR = "8086", "12"
-"""Intel's accelerators of this class encode radio signals (FEC); its GPUs are display controllers."""
+"""Intel's processing accelerators encode radio signals (FEC). Its GPUs are in the display class instead."""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a function is, and what it is; empty: not known. The other fields are as in ``Device``."""
+    """A function's PCI path and kind. The path is empty if it is unknown.
+
+    ``hive`` and ``manages_switches`` mean the same as in ``Device``.
+    """
 
     path: PciPath = ()
     kind: DeviceKind = DeviceKind.OTHER
@@ -81,10 +85,10 @@ class PciPlaces:
         self._stated_nodes: Mapping[str, int] = {}
         self._absent_nodes: list[int] = []
         self.problems: tuple[str, ...] = ()
-        """What was wrong with the topology file at the last ``refresh``. What it said before stays."""
+        """The topology file's errors at the last ``refresh``. Meanwhile, its last valid content is kept."""
 
     def refresh(self) -> None:
-        """Read the topology file, if it is another one than before."""
+        """Read the topology file, if it has changed."""
         if self._file is None:
             return
         try:
@@ -94,16 +98,16 @@ class PciPlaces:
                 self._stated, self._stated_nodes = load_topology_file(self._file)
             self._absent_nodes = sorted(set(self._stated_nodes.values()) - set(read_nodes(self._sysfs)))
         except ConfigError as error:
-            # It may be the reading that failed, not the file: it is read again.
+            # Forget the stamp, so that the next call tries again. The error may have been a transient one.
             self._stamp, self.problems = None, error.problems
 
     def path_of(self, address: str, *, physfn: str = "") -> PciPath:
-        """Return a function's path, that of a VF's PF; empty if sysfs does not say."""
+        """Return a function's path, or for a VF the path of its PF; empty if it is unknown."""
         _, path = self._anchored(address, physfn)
         return path or self._sysfs_path(physfn or address)
 
     def _anchored(self, address: str, physfn: str) -> tuple[str, PciPath]:
-        """Return a function's anchor in the topology file, and its path there; both empty without one."""
+        """Return a function's anchor in the topology file, and the resulting path; both empty without one."""
         if not self._stated:
             return "", ()
         function = physfn or address
@@ -115,7 +119,8 @@ class PciPlaces:
         bridges = self._sysfs_path(function)[:-1]
         for index in reversed(range(len(bridges))):
             if (bridge := bridges[index]) in self._stated:
-                # The file's devices are a port away from their switch, even if sysfs has none between them.
+                # In the file's paths, a port always lies between a switch and its device. Add one if sysfs
+                # has none.
                 between = bridges[index + 1 :] or (f"port {first}",)
                 return bridge, (*self._stated[bridge], *between, function)
         return "", ()
@@ -126,10 +131,11 @@ class PciPlaces:
         return () if bridge is None else tuple(parts[bridge:])
 
     def stated_node(self, address: str) -> int | None:
-        """Return the topology file's NUMA node of a function's anchor, unless sysfs has one, as NCCL does.
+        """Return the NUMA node of the function's anchor in the topology file; ``None`` if sysfs has one.
 
-        A file with a NUMA node that the host lacks gives none at all: if only some devices of a resource have
-        a NUMA node, the Topology Manager may reject pods that need the others.
+        NCCL also prefers sysfs. If the file names any NUMA node that the host lacks, all of its NUMA nodes
+        are ignored. Otherwise only some devices of a resource would have a NUMA node, and the Topology
+        Manager might reject pods that need the others.
         """
         if not self._stated_nodes or self._absent_nodes:
             return None
@@ -193,7 +199,7 @@ def topology_file_problems(roots: HostRoots) -> tuple[str, ...]:
 
 
 def kind_of_class(pci_class: str, vendor: str) -> DeviceKind:
-    """Return what a function is. What only shows a console or encodes radio signals is no GPU."""
+    """Return the kind of a PCI function. Console adapters and Intel's FEC accelerators are not GPUs."""
     console = pci_class.startswith(_VGA) and vendor in _CONSOLES
     if console or (pci_class.startswith(_ACCELERATOR) and vendor == _INTEL):
         return DeviceKind.OTHER

@@ -8,11 +8,14 @@ from pathlib import Path
 
 @dataclass(frozen=True, slots=True)
 class HostRoots:
-    """Roots that every read goes through.
+    """The directories through which the host is read.
 
-    They are for reading only: the paths handed to containers (device nodes, mounts) are always the
-    host's own, ``/dev/...``. ``cdi`` are the directories of CDI specifications (the runtimes' defaults).
-    ``topology_file`` says where PCI devices are, in place of ``sysfs`` (``adapters.host.topology_file``).
+    They are only for reading. The paths that containers get for device nodes and mounts are always the host's
+    own, such as ``/dev/...``.
+
+    ``cdi`` are the directories of CDI specifications, by default those that the runtimes use.
+    ``topology_file`` is an NCCL topology file, which overrides the PCI tree in ``sysfs``
+    (``adapters.host.topology_file``).
     """
 
     sysfs: Path = Path("/sys")

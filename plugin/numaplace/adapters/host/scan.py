@@ -1,4 +1,4 @@
-"""What a source reports about the host."""
+"""The interface of a device source, which finds a resource's devices on the host, and a scan's result."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from numaplace.core.model.names import DeviceId
 
 @dataclass(frozen=True, slots=True)
 class LeftOut:
-    """A device that was found and is not offered. ``reason`` is a phrase for the log and ``inspect``.
+    """A device that was found but is not offered. ``reason`` is a phrase for the log and for ``inspect``.
 
-    ``passing``: it may be the resource's, and is in a state that can end: its driver is being bound again.
+    ``passing`` means that the reason may be transient, and that the device may belong to the resource
+    afterwards. For example, its driver is being bound again.
     """
 
     id: str
@@ -25,10 +26,10 @@ class LeftOut:
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """One scan of the host.
+    """The result of one scan of the host. ``warnings`` are complete sentences.
 
-    ``failed``: the source could not scan at all (no PCI bus, a bad file): the devices are
-    unknown, not gone, and an inventory keeps what it has. ``warnings`` are complete sentences.
+    ``failed`` means that the source could not scan at all, for example without a PCI bus or with an invalid
+    file. The devices are then unknown rather than gone, so the inventory keeps those that it has.
     """
 
     devices: tuple[Device, ...] = ()
@@ -38,7 +39,7 @@ class Scan:
 
     @property
     def matched_nothing(self) -> bool:
-        """Whether a scan that worked found no device to offer: most likely a selector is wrong."""
+        """Whether the scan succeeded but found no device to offer. Most likely a selector is wrong."""
         return not self.failed and not self.devices
 
     def without(self, taken: Mapping[DeviceId, str]) -> Scan:
@@ -51,20 +52,21 @@ class Scan:
 
 
 class Source(Protocol):
-    """Where a resource's devices come from."""
+    """Finds the devices of one resource."""
 
     def scan(self) -> Scan:
-        """Scan the host now. Never raises for what the host shows; may block on file reads.
+        """Scan the host now. This may block on file reads, but does not raise, whatever the files contain.
 
-        Every change of the result must show in a read of ``adapters.host.files``: the daemon scans again only
-        then.
+        A source must read everything that affects its result through ``adapters.host.files``. The daemon
+        repeats those reads, and scans again only if one of them has changed.
         """
         ...
 
     @property
     def watch_paths(self) -> tuple[Path, ...]:
-        """Existing directories whose change events should cause a rescan.
+        """The existing directories whose change events should cause a new scan.
 
-        A hint only: a real sysfs sends no events for devices that come and go, so the interval counts.
+        Events are only a hint. A real sysfs sends none when devices appear or disappear, so periodic scans
+        are still needed.
         """
         ...

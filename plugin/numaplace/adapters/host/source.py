@@ -1,4 +1,4 @@
-"""The kinds of sources, and how to make one."""
+"""The table of device sources, and the function that creates a source from its configuration."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ __all__ = ["SOURCES", "LeftOut", "Scan", "Source", "SourceKind", "make_source"]
 
 @dataclass(frozen=True, slots=True)
 class SourceKind:
-    """One kind: its record, and ``make(spec, resource=..., roots=...)``."""
+    """A kind of source: the type of its configuration, and ``make(spec, resource=..., roots=...)``."""
 
     spec: type[SourceSpec]
     make: Callable[..., Source]
@@ -29,10 +29,10 @@ SOURCES: Mapping[str, SourceKind] = {
     "gpu": SourceKind(GpuSpec, GpuSource),
     "declared": SourceKind(DeclaredSpec, DeclaredSource),
 }
-"""By the key that configurations use."""
+"""The kinds of source, by their key in the configuration file."""
 
 
 def make_source(spec: SourceSpec, *, resource: ResourceName, roots: HostRoots) -> Source:
-    """Return the source of the record's kind. Reads nothing yet."""
+    """Create the source that ``spec`` describes. It reads nothing until its first scan."""
     kind = next(kind for kind in SOURCES.values() if kind.spec is type(spec))
     return kind.make(spec, resource=resource, roots=roots)

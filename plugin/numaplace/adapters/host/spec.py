@@ -1,4 +1,4 @@
-"""What a resource's devices are: one frozen record per kind of source; the configuration has checked it."""
+"""The settings of each kind of device source, as frozen records. The configuration has validated them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ __all__ = ["DeclaredSpec", "GpuSpec", "NumaFromSpec", "SourceSpec", "SriovSelect
 
 @dataclass(frozen=True, slots=True)
 class GpuSpec:
-    """All GPUs of one vendor, a key of ``adapters.host.gpu.table``."""
+    """All GPUs of one vendor. ``vendor`` is a key of ``adapters.host.gpu.table.VENDORS``."""
 
     vendor: str
 
@@ -26,9 +26,9 @@ class DeclaredSpec:
 
 @dataclass(frozen=True, slots=True)
 class NumaFromSpec:
-    """Where NUMA nodes come from that a vendor does not publish.
+    """How to find the NUMA nodes of devices that a vendor's plugin publishes without them.
 
-    ``rule`` is a key of ``adapters.host.vendor_numa``'s table; ``file`` is for the rule of that name.
+    ``rule`` is one of ``adapters.host.vendor_numa.RULES``. ``file`` is used only by the rule ``file``.
     """
 
     rule: str

@@ -1,8 +1,9 @@
 """Recognizes the InfiniBand ports that manage the NVSwitches of an HGX B200 or B300 board.
 
 They belong to a ConnectX-7 on the board. They have a NIC's PCI ids and an active link, but reach no network.
-NVIDIA's Fabric Manager User Guide gives their sign: the field ``SMDL=SW_MNG`` in the Vital Product Data
-(VPD). Only two of the card's four functions need to have it, so it counts for the whole card.
+According to NVIDIA's Fabric Manager User Guide, they are identified by the field ``SMDL=SW_MNG`` in the Vital
+Product Data (VPD). It may be present on only two of the card's four functions, so one match counts for the
+whole card.
 
 The kernel lets user 0 read the file ``vpd`` without any capability (``vpd_read`` in ``drivers/pci/vpd.c``).
 If the file cannot be read, the port counts as a NIC.
@@ -22,7 +23,10 @@ _FUNCTIONS_PER_CARD = 8
 
 
 class SwitchPorts:
-    """Reads each card once: its firmware serves the VPD slowly, four bytes at a time. Never raises."""
+    """Finds the management ports, and never raises.
+
+    Each card is read only once, because its firmware serves the VPD slowly, four bytes at a time.
+    """
 
     def __init__(self, sysfs: Path) -> None:
         self._directory = sysfs / PCI_DEVICES
@@ -42,7 +46,10 @@ class SwitchPorts:
         return self._by_card[card]
 
     def _is_infiniband_pf(self, address: str) -> bool:
-        """Other devices' VPD is never read: some firmware hangs on that."""
+        """Return whether this is a Mellanox InfiniBand PF.
+
+        The VPD of any other device is never read, because that makes some firmware hang.
+        """
         directory = f"{self._directory}/{address}"
         return (
             read_text(f"{directory}/class").startswith(_INFINIBAND)
@@ -51,7 +58,7 @@ class SwitchPorts:
         )
 
     def _has_sign(self, address: str) -> bool:
-        # Not through ``adapters.host.files``, whose reads each scan repeats.
+        # Bypass ``adapters.host.files``, because each scan would repeat this slow read.
         try:
             with (self._directory / address / "vpd").open("rb") as file:
                 return _SIGN in file.read(_MAX_VPD_BYTES)

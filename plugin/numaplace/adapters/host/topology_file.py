@@ -1,8 +1,8 @@
-"""Where a virtual machine's devices are, by the XML file that NCCL reads (``NCCL_TOPO_FILE``).
+"""Reads a virtual machine's PCI tree from an NCCL topology file (``NCCL_TOPO_FILE``).
 
-Inside a virtual machine the PCI bus is often flat. Cloud images therefore ship a file with the machine's real
-tree: ``pci`` elements inside each other below a ``cpu``, those that have others inside are switches. Format:
-NCCL's ``src/graph/xml.cc``.
+Inside a virtual machine, the PCI bus often shows no switches. Cloud images therefore ship an XML file with
+the machine's real tree. It has nested ``pci`` elements below each ``cpu`` element, and a ``pci`` element that
+contains others is a switch. The format is defined by NCCL's ``src/graph/xml.cc``.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _LEADING_ZEROS = re.compile(r"^0+(?=[0-9a-f]{4,}:)")
 
 def parse_xml(content: bytes, *, source: str) -> Element:
     """Return the root element. Raises ``ConfigError``."""
-    # In UTF-16, a NUL byte is beside each of these letters.
+    # Remove NUL bytes first, because in UTF-16 there is one beside each of these letters.
     if b"<!ENTITY" in content.replace(b"\0", b""):
         raise ConfigError((f"{source}: must not contain XML entities",))
     try:
@@ -43,7 +43,7 @@ def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, 
     paths: dict[str, PciPath] = {}
     nodes: dict[str, int] = {}
     for number, cpu in enumerate(top.iter("cpu")):
-        # After the CPU, a path has a port and an address for each switch, and then for the device.
+        # A path begins with the CPU, followed by a port and an address for each switch and for the device.
         named = {
             path[index]: path[: index + 1]
             for _, path in devices_below(cpu, (f"cpu{cpu.get('numaid', number)}",))
@@ -61,7 +61,8 @@ def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, 
 def devices_below(parent: Element, above: PciPath) -> Iterator[tuple[Element, PciPath]]:
     """Yield the devices below an element, each with its path, which ends in its address.
 
-    A switch stands for two bridges, as in sysfs: its port towards the CPU, and one towards each device.
+    As in sysfs, a switch adds two bridges to a path: its port towards the CPU, and its port towards the
+    device.
     """
     if len(above) > _MOST_PARTS:
         return

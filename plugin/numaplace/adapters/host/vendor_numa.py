@@ -1,6 +1,8 @@
-"""NUMA nodes of devices that a vendor's plugin lists without any, by a rule of the configuration.
+"""Finds the NUMA nodes of devices that a vendor's plugin lists without topology.
 
-Nothing is guessed: a device whose id leads nowhere, or to no NUMA node of this host, is left out.
+The configuration names a *rule*, which either resolves each device id to a PCI function or looks it up in a
+file. Nothing is guessed: a device is left out of the result if its id does not resolve, or if its NUMA node
+does not exist on this host.
 """
 
 from __future__ import annotations
@@ -27,18 +29,18 @@ from numaplace.core.model.names import DeviceId
 from numaplace.util.errors import InputError
 
 Claim = tuple[DeviceId, Iterable[int | None]]
-"""A device that an id leads to, and its nodes as the kernel or the file gives them."""
+"""A device's id, and its NUMA nodes according to the kernel or the file, before they are checked."""
 
 
 class NumaLookup(Protocol):
-    """Finds NUMA nodes by device id. Reads files, so not on an event loop; one call at a time."""
+    """Finds NUMA nodes by device id. It reads files, so call it in a thread, one call at a time."""
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """What was wrong at the last call, in complete sentences."""
+        """The problems of the last call, as complete sentences."""
 
     def nodes_of(self, ids: Collection[DeviceId]) -> Mapping[DeviceId, tuple[int, ...]]:
-        """Return the nodes, ascending, of those devices whose nodes are known. Never raises."""
+        """Return the sorted NUMA nodes of each device for which they are known. Never raises."""
 
 
 HOST_RULES: Mapping[str, Rule] = {
@@ -46,13 +48,13 @@ HOST_RULES: Mapping[str, Rule] = {
     "gpuUuid": by_gpu_uuid,
     "parentId": by_parent_id,
 }
-"""By the name that configurations use."""
+"""The rules that read the host, by their name in the configuration."""
 
 RULES = (*HOST_RULES, FILE_RULE)
 
 
 def make_numa_lookup(spec: NumaFromSpec, roots: HostRoots) -> NumaLookup:
-    """Return the lookup of a rule. Reads nothing yet. ``InputError`` if there is no such rule."""
+    """Return the lookup for a rule, without reading anything; raise ``InputError`` for an unknown rule."""
     if spec.rule in HOST_RULES:
         return _HostLookup(HOST_RULES[spec.rule], roots)
     if spec.rule == FILE_RULE and spec.file is not None:
@@ -68,7 +70,10 @@ def rule_for(roots: HostRoots, ids: Collection[DeviceId]) -> str:
 
 
 def topology_file_lookup(roots: HostRoots) -> NumaLookup:
-    """Return the lookup without a rule: the topology file's NUMA nodes, where sysfs has none."""
+    """Return the lookup for a resource without a rule.
+
+    It finds NUMA nodes only in the topology file, and only for devices that have none in sysfs.
+    """
     return _HostLookup(by_any_rule, roots, from_sysfs=False)
 
 
@@ -109,7 +114,7 @@ class _FileLookup:
 def _existing(
     claims: Iterable[Claim], sysfs: Path
 ) -> tuple[dict[DeviceId, tuple[int, ...]], tuple[str, ...]]:
-    """Return the devices that have nodes of this host, and a sentence for each claim of another."""
+    """Return the devices with those of their NUMA nodes that exist, and a warning for each that does not."""
     check = NumaCheck(sysfs)
     found: dict[DeviceId, tuple[int, ...]] = {}
     for id_, claimed in claims:

@@ -1,12 +1,12 @@
-"""The file of declared devices.
+"""Parses the YAML file in which a user declares a resource's devices.
 
 ::
 
     devices:
       - id: widget-0               # required, unique, at most 63 characters
-        numaNode: 0                # or numaNodes: [0, 1]; neither: no topology
-        group: board-a             # what it shares hardware with
-        kind: nic                  # or gpu: what it forms pairs as; by default what its name says
+        numaNode: 0                # or numaNodes: [0, 1]; with neither, the device has no topology
+        group: board-a             # devices in the same group share hardware
+        kind: nic                  # or gpu, for GPU-NIC pairs; by default guessed from the resource's name
         pciAddress: 0000:17:00.0   # or pciPath: [pci0000:15, 0000:15:01.0, ..., 0000:17:00.0]
         healthy: true
         deviceNodes: [/dev/widget0, {hostPath: /dev/w, containerPath: /dev/w0, permissions: rw}]
@@ -111,7 +111,7 @@ def _device(keys: Keys) -> Device:
 
 
 def _pci_path(keys: Keys, address: str) -> PciPath:
-    """Return the path; of a device whose address alone is given, only that."""
+    """Return the device's PCI path. If only an address is given, the path consists of that address."""
     path = keys.values("pciPath", PCI_NAME)
     if address and path:
         keys.problem("may not be set together with pciAddress", name="pciPath")

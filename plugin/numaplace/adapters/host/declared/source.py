@@ -1,4 +1,4 @@
-"""The ``declared`` source: reads its file."""
+"""The device source ``declared``, which offers the devices that a YAML file lists."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from numaplace.util.errors import ConfigError
 
 
 class DeclaredSource:
-    """Offers the devices of a file. A bad file is a failed scan: what was read before stays."""
+    """Offers the devices of a file. If the file is invalid, the scan fails, and the old devices are kept."""
 
     def __init__(self, spec: DeclaredSpec, *, resource: ResourceName, roots: HostRoots) -> None:
         self._file = spec.file
@@ -32,7 +32,7 @@ class DeclaredSource:
 
     @property
     def watch_paths(self) -> tuple[Path, ...]:
-        """The file's directory: editors and ConfigMap volumes replace files rather than write them."""
+        """The file's directory, because editors and ConfigMap volumes replace files instead of writing."""
         return existing_directories(self._file.parent)
 
     def scan(self) -> Scan:
@@ -48,14 +48,14 @@ class DeclaredSource:
         return Scan(checked, warnings=(*numa.warnings, *self._places.problems))
 
     def _declared(self) -> tuple[Device, ...]:
-        """Return the devices of the file, which is read when it is another one than before."""
+        """Return the devices of the file. It is read again only if it has changed."""
         stamp = file_stamp(self._file)
         if stamp is None or stamp != self._stamp:
             self._devices, self._stamp = load_declared(self._file), stamp
         return self._devices
 
     def _placed(self, device: Device) -> Device:
-        """Add what follows from a device's PCI address and from the resource's name."""
+        """Fill in the PCI path, NUMA node and kind that follow from the address and the resource's name."""
         path, kind = device.pci_path, device.kind
         if len(path) == 1:
             if not device.nodes and (node := self._places.stated_node(path[0])) is not None:

@@ -1,8 +1,8 @@
 """AMD GPUs: DRM nodes from sysfs, ``/dev/kfd``, and compute partitions from the KFD topology.
 
-The id of a GPU is its PCI address, that of a further partition the name of its platform device, as in ROCm's
-plugin: ``amdgpu_xcp_<n>``, with newer drivers ``amdgpu_xcp.<n>``. The first partition is the GPU's own PCI
-function.
+The ids are those of ROCm's plugin. A GPU's first partition is its own PCI function, and has the PCI address
+as its id. Each further partition has the name of its platform device: ``amdgpu_xcp_<n>``, or
+``amdgpu_xcp.<n>`` with newer drivers.
 """
 
 from __future__ import annotations
@@ -37,21 +37,22 @@ def _units(function: PciFunction, host: GpuHost) -> tuple[Unit, ...] | str:
 
 
 def _left_out(host: GpuHost) -> Iterator[LeftOut]:
-    """Yield the partitions that the driver has made and no GPU uses in its present mode."""
+    """Yield the partitions that the driver has created, but that no GPU uses in its present mode."""
     for name, _, gpu in _partitions(host.roots.sysfs):
         if not gpu:
             yield LeftOut(name, "a compute partition that is not in use")
 
 
 def addresses_by_partition(sysfs: Path) -> dict[str, str]:
-    """Return the PCI address of the GPU of each further partition that is in use."""
+    """Return the GPU's PCI address for each partition that is in use, except for a GPU's first partition."""
     return {name: gpu for name, _, gpu in _partitions(sysfs) if gpu}
 
 
 def _partitions(sysfs: Path) -> Iterator[tuple[str, tuple[DeviceNode, ...], str]]:
-    """Yield each further partition's name and nodes, and the PCI address of its GPU ("" if it is not in use).
+    """Yield the name, the DRM nodes and the GPU's PCI address of each partition after a GPU's first.
 
-    They are platform devices: only the KFD topology says whose they are, and which are in use.
+    The address is empty if the partition is not in use. These partitions are platform devices, so only the
+    KFD topology shows which GPU they belong to, and whether they are in use.
     """
     names = [name for name in names_in(sysfs / "devices/platform") if name.startswith(_PARTITIONS)]
     gpus = _gpu_of_render_nodes(sysfs) if names else {}
@@ -61,7 +62,7 @@ def _partitions(sysfs: Path) -> Iterator[tuple[str, tuple[DeviceNode, ...], str]
 
 
 def _gpu_of_render_nodes(sysfs: Path) -> dict[str, str]:
-    """Return the PCI address of the GPU behind each render node that a KFD node has."""
+    """Return the GPU's PCI address for each render node in the KFD topology."""
     topology = sysfs / "class/kfd/kfd/topology/nodes"
     gpus: dict[str, str] = {}
     for name in names_in(topology):
@@ -74,9 +75,10 @@ def _gpu_of_render_nodes(sysfs: Path) -> dict[str, str]:
 
 
 def _gpu_at(sysfs: Path, slot: str, function: int) -> str:
-    """Return the address of the GPU function that a location id names.
+    """Return the PCI address of the GPU for the slot and function of a KFD location id.
 
-    Older kernels write a partition's number in place of the function's, newer ones into bits 31 to 28.
+    Older kernels write the partition's number in place of the function's, so fall back to function 0 if the
+    address is not a GPU. Newer kernels write it into bits 31 to 28.
     """
     address = f"{slot}.{function}"
     return address if link_name(sysfs / PCI_DEVICES / address / "driver") == _DRIVER else f"{slot}.0"

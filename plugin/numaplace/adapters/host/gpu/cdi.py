@@ -1,7 +1,7 @@
-"""Which CDI devices the container runtime knows.
+"""Lists the CDI devices that the container runtime knows.
 
-A container that asks for an unknown CDI device does not start, so a name is given only if a
-specification lists it. Format: the Container Device Interface specification, SPEC.md.
+A container with an unknown CDI device does not start, so numaplace passes a name on only if a CDI
+specification lists it. The format is defined in SPEC.md of the Container Device Interface.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from numaplace.adapters.host.files import file_stamp, names_in, read_foreign
 from numaplace.config.yamlfile.document import load_plain
 
 MAX_FILE_BYTES = 4 << 20
-"""Those of many GPUs with partitions have some 100 KiB."""
+"""The size limit of a specification. One for many GPUs with partitions has about 100 KiB."""
 
 MAX_NAME_LENGTH = 253
 
@@ -21,7 +21,7 @@ _SUFFIXES = (".yaml", ".yml", ".json")
 
 
 class CdiCatalog:
-    """The names in the specifications of some directories; a file is parsed again when it has changed."""
+    """The device names in the CDI specifications of some directories. Only changed files are parsed again."""
 
     def __init__(self, directories: tuple[Path, ...]) -> None:
         self._directories = directories
@@ -39,7 +39,7 @@ class CdiCatalog:
         return frozenset().union(*(names for _, names in self._parsed.values()))
 
     def _entry(self, path: Path) -> tuple[tuple[int, ...], frozenset[str]] | None:
-        """Return what is known of a file; ``None``, to be asked again, when it cannot be read now."""
+        """Return a file's stamp and device names; ``None`` if it cannot be read, so the next call retries."""
         stamp = file_stamp(path)
         known = self._parsed.get(path)
         if stamp is None or (known and known[0] == stamp):

@@ -1,8 +1,10 @@
 """Intel GPUs: DRM nodes from sysfs.
 
-The id is the PCI address, not the vendor's ``cardN-<share>``: card numbers follow the order in which the
-drivers started and may belong to another GPU after a reboot, while the kubelet stores ids.
-A GPU whose VFs are on offers the VFs and not itself, as Intel's plugin does.
+A device's id is its PCI address, and not ``cardN-<share>`` as in Intel's plugin. Card numbers follow the
+order in which the drivers started, so an id that the kubelet has stored could mean another GPU after a
+reboot.
+
+A GPU with VFs enabled offers the VFs instead of itself, as in Intel's plugin.
 """
 
 from __future__ import annotations

@@ -1,10 +1,13 @@
-"""NVIDIA GPUs: the kernel driver's procfs gives UUID and device minor without NVML.
+"""NVIDIA GPUs, whose UUIDs and device minors come from the driver's files in procfs, without NVML.
 
-A container gets ``NVIDIA_VISIBLE_DEVICES`` always, which NVIDIA's runtime acts on and others ignore, plus
-one of two things that work with any runtime: the CDI device ``nvidia.com/gpu=<UUID>`` if a CDI
-specification lists it (it carries the driver's libraries too, and the toolkit's specifications switch the
-environment variable off so that nothing is injected twice), else the device nodes that exist.
-GPUs in MIG mode are left to the vendor's plugin.
+A container always gets ``NVIDIA_VISIBLE_DEVICES``, which NVIDIA's runtime acts on and other runtimes ignore.
+It also gets one of two things that work with any runtime:
+
+- The CDI device ``nvidia.com/gpu=<UUID>``, if a CDI specification lists it. That brings the driver's
+  libraries too. The toolkit's specifications disable the environment variable, so nothing is injected twice.
+- Otherwise, the GPU's device nodes, as far as they exist.
+
+GPUs in MIG mode are left to NVIDIA's plugin.
 """
 
 from __future__ import annotations
@@ -79,10 +82,11 @@ def _edits(uuid: str, minor: int | None, host: GpuHost) -> ContainerEdits:
 
 
 def _warnings(host: GpuHost) -> Iterator[str]:
-    """Find a node whose runtime class ``nvidia`` refuses what a container gets from here.
+    """Warn if containers of the runtime class ``nvidia`` cannot start with the GPUs that are offered here.
 
-    NVIDIA's GPU operator has that class look up each device as ``management.nvidia.com/gpu=<UUID>``, in a
-    specification that lists only ``all``. One that lists the GPUs switches the environment variable off.
+    NVIDIA's GPU operator makes that class look up each GPU in ``NVIDIA_VISIBLE_DEVICES`` as
+    ``management.nvidia.com/gpu=<UUID>``, but its CDI specification lists only ``all``. A specification that
+    lists the individual GPUs avoids the lookup, because it disables that variable.
     """
     names = host.cdi.names()
     if "management.nvidia.com/gpu=all" in names and not any(

@@ -1,4 +1,4 @@
-"""The ``gpu`` source: scans the PCI bus for one vendor."""
+"""The device source ``gpu``, which scans the PCI bus for the GPUs of one vendor."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from numaplace.core.model.pci import DeviceKind
 
 
 class GpuSource:
-    """Offers the GPUs of one vendor that its container driver runs. A partition's group is its GPU."""
+    """Offers one vendor's GPUs, if they are bound to a driver with which containers can use them.
+
+    The partitions of one GPU form a group.
+    """
 
     def __init__(self, spec: GpuSpec, *, resource: ResourceName, roots: HostRoots) -> None:
         self._vendor = VENDORS[spec.vendor]
@@ -66,7 +69,7 @@ class GpuSource:
         return Scan(tuple(devices), tuple(left_out), (*numa.warnings, *self._places.problems, *warnings))
 
     def _why_not(self, function: PciFunction) -> str:
-        """Return the reason that is the same for all vendors, or ""."""
+        """Apply the checks that all vendors share, and return why the function is not offered, or ""."""
         if function.is_vf and not self._vendor.offers_vfs:
             return f"a VF of {function.physfn}: VFs are not offered for {self._vendor.name}"
         if function.numvfs:

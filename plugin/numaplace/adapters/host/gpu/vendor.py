@@ -1,4 +1,4 @@
-"""What a vendor's module provides, and what all vendors share."""
+"""The interface of a GPU vendor's module, and helpers that the modules share."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _DRM_NODE = re.compile(r"(card|renderD)\d+", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class GpuHost:
-    """What a vendor's module may read."""
+    """The parts of the host that a vendor's module may read."""
 
     roots: HostRoots
     cdi: CdiCatalog
@@ -36,12 +36,15 @@ class Unit:
 
 @dataclass(frozen=True, slots=True)
 class GpuVendor:
-    """A vendor of GPUs.
+    """How to find and offer the GPUs of one vendor.
 
-    ``classes`` are prefixes of PCI classes (class and subclass), ``drivers`` those that run containers.
-    ``offers_vfs``: a GPU with VFs offers these in place of itself; otherwise VFs are left out.
-    ``units`` says what one GPU offers, or why nothing; ``left_out`` names what belongs to no GPU;
-    ``warnings`` says what keeps containers from using those that are offered.
+    - ``classes`` are prefixes of PCI classes (class and subclass).
+    - ``drivers`` are the kernel drivers with which containers can use the GPU.
+    - With ``offers_vfs``, a GPU that has VFs offers them instead of itself. Otherwise VFs are left out.
+    - ``units`` returns the devices that one GPU offers, or the reason why it offers none.
+    - ``watched`` returns the directories whose changes should cause a new scan.
+    - ``left_out`` returns the devices that belong to no GPU, such as unused partitions.
+    - ``warnings`` returns problems that keep containers from using the offered devices.
     """
 
     name: str

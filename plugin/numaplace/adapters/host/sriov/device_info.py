@@ -29,7 +29,10 @@ class DeviceInfoFiles:
         self._sysfs = sysfs
 
     def write(self, devices: Iterable[Device]) -> None:
-        """Replace the devices' files by renaming: existing ones are read-only, and Multus may be reading."""
+        """Write the devices' files.
+
+        Each is replaced by a rename, because an existing file is read-only, and Multus may be reading it.
+        """
         self.directory.mkdir(mode=0o755, parents=True, exist_ok=True)
         for device in devices:
             file = self.directory / f"{self._prefix}{device.id}{_SUFFIX}"
@@ -40,7 +43,7 @@ class DeviceInfoFiles:
             draft.replace(file)
 
     def remove_except(self, ids: Set[DeviceId]) -> None:
-        """Remove this resource's files of other devices. Other resources share the directory."""
+        """Remove this resource's files, except those of ``ids``. Other resources share the directory."""
         for name in names_in(self.directory):
             id_ = name.removeprefix(self._prefix).removesuffix(_SUFFIX)
             if name == f"{self._prefix}{id_}{_SUFFIX}" and PCI_ADDRESS.fullmatch(id_) and id_ not in ids:

@@ -1,8 +1,9 @@
-"""What a container gets with a network function, as the SR-IOV network device plugin gives it.
+"""The variables and device nodes for a container with a network function, as the SR-IOV plugin sets them.
 
-``PCIDEVICE_<RESOURCE>`` lists the PCI addresses in the kubelet's order; ``PCIDEVICE_<RESOURCE>_INFO`` is a
-JSON object {PCI address: {provider: {key: value}}} (its pkg/infoprovider). Workloads, Multus and
-sriov-cni read both, so names and keys are fixed.
+``PCIDEVICE_<RESOURCE>`` lists the PCI addresses in the kubelet's order. ``PCIDEVICE_<RESOURCE>_INFO`` is a
+JSON object of the form {PCI address: {provider: {key: value}}}. A *provider* describes one aspect of a
+device, such as ``vfio`` or ``rdma`` (``pkg/infoprovider`` of the SR-IOV network device plugin). Workloads,
+Multus and sriov-cni read these variables, so their names and keys must not change.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ VHOST_NODES = ("vhost-net", "net/tun")
 
 @dataclass(frozen=True, slots=True)
 class Provided:
-    """One provider's part. ``problem`` says why a container cannot use the card; the rest is empty then."""
+    """One provider's entry in ``_INFO``, and its device nodes.
+
+    If a container cannot use the card, ``problem`` says why, and the other fields are empty.
+    """
 
     info: Mapping[str, str] = field(default_factory=dict)
     nodes: tuple[DeviceNode, ...] = ()
@@ -36,14 +40,14 @@ class Provided:
 
 
 def variable_of(resource: ResourceName) -> str:
-    """Return ``PCIDEVICE_INTEL_COM_SRIOV_VF`` for ``intel.com/sriov_vf``; hyphens stay, as upstream."""
+    """Return ``PCIDEVICE_INTEL_COM_SRIOV_VF`` for ``intel.com/sriov_vf``. Hyphens are kept, as upstream."""
     return "PCIDEVICE_" + resource.upper().replace("/", "_").replace(".", "_")
 
 
 def edits_of(
     card: NetworkFunction, selectors: SriovSelectors, *, resource: ResourceName, devfs: Path
 ) -> ContainerEdits | str:
-    """Return what a container gets with ``card``, or the reason why the function cannot be used."""
+    """Return the container edits for ``card``, or the reason why it cannot be used."""
     parts = {"generic": Provided({"deviceID": card.address})}
     if driver := DRIVERS.get(card.function.driver):
         name, provide = driver
@@ -72,7 +76,7 @@ def _vfio(card: NetworkFunction) -> Provided:
     group, noiommu = iommu_group(card.function)
     if not group:
         return Provided(problem="bound to vfio-pci without an IOMMU group: enable the IOMMU")
-    # The node's name differs in a no-IOMMU group, the container sees the usual one.
+    # A no-IOMMU group's device node has another name on the host, but the container sees the usual name.
     host = f"/dev/vfio/noiommu-{group}" if noiommu else f"/dev/vfio/{group}"
     inside = f"/dev/vfio/{group}"
     return Provided(
@@ -99,7 +103,7 @@ def _rdma(card: NetworkFunction, devfs: Path) -> Provided:
 
 
 def _vhost(devfs: Path) -> Provided:
-    # A node that is missing on the host would fail the container; upstream adds none of them then.
+    # A device node that is missing on the host would fail the container. As upstream, add none of them then.
     nodes = () if missing_vhost_nodes(devfs) else tuple(DeviceNode.below_dev(name) for name in VHOST_NODES)
     return Provided({"net-mount": "/dev/vhost-net", "tun-mount": "/dev/net/tun"}, nodes)
 
@@ -109,4 +113,4 @@ DRIVERS: Mapping[str, tuple[str, Callable[[NetworkFunction], Provided]]] = {
     "igb_uio": ("uio", _uio),
     "uio_pci_generic": ("uio", _uio),
 }
-"""Userspace drivers: the provider's name in ``_INFO``, and what it adds. Kernel drivers add nothing."""
+"""For each userspace driver, its provider's name in ``_INFO`` and its function. Kernel drivers have none."""

@@ -1,4 +1,4 @@
-"""What sysfs says about a network function: a VF and its PF, or a card that is neither."""
+"""Reads a network function from sysfs. It is a VF with its PF, or a whole card."""
 
 from __future__ import annotations
 
@@ -13,13 +13,16 @@ from numaplace.adapters.host.pci import PciFunction
 _LINK_TYPES = {1: "ether", 32: "infiniband"}  # ARPHRD_* of Linux if_arp.h
 _VIRTFN = re.compile(r"virtfn(\d+)", re.ASCII)
 _VIRTIO = "virtio-pci"
-"""Its network devices are one folder deeper, below the virtio device."""
+"""This driver's network devices are one directory deeper, below the virtio device."""
 _NOIOMMU = "vfio-noiommu"
 
 
 @dataclass(frozen=True)
 class PhysicalFunction:
-    """A PF in one scan: its directory, and its network devices' names and link type (empty: unknown)."""
+    """A PF as one scan saw it: its sysfs directory, and the names and link type of its network devices.
+
+    The names and the link type are empty if they are unknown.
+    """
 
     path: str
     names: tuple[str, ...] = ()
@@ -31,7 +34,7 @@ class PhysicalFunction:
 
     @cached_property
     def indexes(self) -> Mapping[str, int]:
-        """The index of each VF address. The links are listed, not counted: numbers may have gaps."""
+        """The index of each VF, by address. It comes from the link's name, because indexes may have gaps."""
         return {
             link_name(f"{self.path}/{name}"): int(match[1])
             for name in names_in(self.path)
@@ -41,10 +44,10 @@ class PhysicalFunction:
 
 @dataclass(frozen=True, slots=True)
 class NetworkFunction:
-    """A function that may be offered. One that is no VF of a visible PF is its own ``pf``.
+    """A network function that may be offered. If it is not a VF of a visible PF, it is its own ``pf``.
 
-    Its own network devices, which need not be visible, are read when they are asked for: every resource
-    looks at all functions of the host, and selects few.
+    Its own network devices, which may not be visible, are read on demand. That saves time, because every
+    resource examines all functions of the host, but selects only a few.
     """
 
     function: PciFunction
@@ -52,12 +55,12 @@ class NetworkFunction:
 
     @property
     def address(self) -> str:
-        """Its PCI address, which is its device id: Multus and sriov-cni take it so."""
+        """Its PCI address. This is also its device id, as Multus and sriov-cni expect."""
         return self.function.address
 
     @property
     def index(self) -> int | None:
-        """``None`` when the PF does not list it."""
+        """Its index among the VFs of its PF; ``None`` if the PF does not list it."""
         return self.pf.indexes.get(self.address)
 
     def read_names(self) -> tuple[str, ...]:
@@ -74,8 +77,8 @@ class NetworkFunction:
 def read_pf(path: str, *, remembered: PhysicalFunction | None = None) -> PhysicalFunction:
     """Read the PF whose sysfs directory is ``path``.
 
-    A PF's network device vanishes from the host's view when it is moved into a pod's network namespace;
-    the name and link type ``remembered`` from an earlier scan are kept then.
+    A PF's network device vanishes from the host's view when it is moved into a pod's network namespace. In
+    that case, the names and the link type are taken from ``remembered``, the result of an earlier scan.
     """
     names, link_type = _network_devices(path, link_name(f"{path}/driver"))
     if not names and remembered:
@@ -94,14 +97,15 @@ def uio_device(function: PciFunction) -> str:
 
 
 def rdma_devices(function: PciFunction) -> tuple[str, ...]:
-    """Return the names of its RDMA devices that this network namespace sees."""
+    """Return the names of the function's RDMA devices that are visible in this network namespace."""
     return names_in(f"{function.path}/infiniband")
 
 
 def rdma_nodes(function: PciFunction) -> tuple[str, ...]:
-    """Return the names, below ``/dev/infiniband``, of its own RDMA character devices; empty without RDMA.
+    """Return the names of the function's character devices in ``/dev/infiniband``; empty without RDMA.
 
-    Unlike the RDMA device, these stay visible when the device is in a pod's namespace (exclusive mode).
+    In RDMA's exclusive mode, an RDMA device vanishes when it is moved into a pod's namespace, but these names
+    stay visible.
     """
     verbs = names_in(f"{function.path}/infiniband_verbs")
     mad = names_in(f"{function.path}/infiniband_mad")
@@ -109,7 +113,7 @@ def rdma_nodes(function: PciFunction) -> tuple[str, ...]:
 
 
 def _net_folder(path: str, driver: str) -> str:
-    """Return the folder with the function's network devices."""
+    """Return the directory that contains the function's network devices."""
     if driver == _VIRTIO:
         path = next((f"{path}/{name}" for name in names_in(path) if name.startswith("virtio")), path)
     return f"{path}/net"

@@ -1,4 +1,4 @@
-"""The ``sriov`` source: scans the PCI bus."""
+"""The device source ``sriov``, which scans the PCI bus for network functions."""
 
 from __future__ import annotations
 
@@ -25,12 +25,14 @@ ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default
 
 
 class SriovSource:
-    """Offers the network functions that a ``SriovSpec`` selects, by PCI address, grouped by PF.
+    """Offers the network functions that a ``SriovSpec`` selects. Ids are PCI addresses, and groups are PFs.
 
-    These are VFs, and where ``Selection`` allows it cards without VFs, which includes the VFs of a virtual
-    machine; never a function that carries the host's default route.
+    These functions are VFs and, if ``Selection`` allows it, whole cards without VFs. A VF that is passed into
+    a virtual machine looks like a whole card there. A function that carries the host's default route is never
+    offered.
 
-    Keeps each PF's network device name between scans (see ``read_pf``), and which PFs have had VFs.
+    Between scans, the source remembers the names of each PF's network devices (see ``read_pf``), and which
+    PFs have had VFs.
     """
 
     def __init__(self, spec: SriovSpec, *, resource: ResourceName, roots: HostRoots) -> None:
@@ -90,7 +92,7 @@ class SriovSource:
         )
 
     def _read_pfs(self, functions: tuple[PciFunction, ...]) -> dict[str, PhysicalFunction]:
-        """Read each PF once; a function that is no VF counts as its own."""
+        """Read each PF once. A function that is not a VF counts as its own PF."""
         addresses = {
             function.physfn or function.address
             for function in functions
@@ -106,7 +108,8 @@ class SriovSource:
         if function.numvfs:
             return LeftOut(function.address, f"a PF with {function.numvfs} VFs: only they are offered")
         if function.address in self._had_vfs:
-            # Their number changes by way of 0: a pod that asks for a VF just then must not get the card.
+            # To change the number of VFs, an administrator must first set it to 0. A pod that requests a VF
+            # at that moment must not get the whole card.
             return LeftOut(
                 function.address, "a PF whose VFs were removed: restart numaplace to offer it whole"
             )
@@ -114,10 +117,10 @@ class SriovSource:
             return LeftOut(card.address, "no driver is bound", passing=True)
         selectors = self._selection.selected_by(card)
         if selectors == NOT_REQUESTED:
-            # Do not suggest the key for a card that it would not offer.
+            # NOT_REQUESTED suggests wholeCards. That would not help for a card that the host needs.
             return LeftOut(card.address, self._needed_by_host(card) or NOT_REQUESTED)
         if isinstance(selectors, str):
-            # The network device of a PF may be in a pod, too.
+            # The mismatch may be transient: the PF's network device may be in a pod, which hides its name.
             return LeftOut(card.address, selectors, passing=card.function.is_vf and not card.pf.names)
         if reason := self._needed_by_host(card):
             return LeftOut(card.address, reason)
@@ -134,12 +137,12 @@ class SriovSource:
         )
 
     def _needed_by_host(self, card: NetworkFunction) -> str:
-        """Return why the host would be cut off without the card, or ""."""
+        """Return why the host needs the card for its own network, or "" if it does not."""
         if self._routes_error:
             is_up = any(may_carry_routes(name, self._roots) for name in card.read_names())
             return ROUTES_UNKNOWN if is_up else ""
         if self._uplinks is None:
-            # VFs are there to be given away.
+            # The routes are not visible. Offer VFs nevertheless, because they are created for pods.
             return (
                 "" if card.function.is_vf else f"{ROUTES_UNKNOWN}: mount /proc/1/net, or with SELinux /proc"
             )
@@ -150,7 +153,10 @@ class SriovSource:
         return ""
 
     def _unrequested_pfs(self, offered: Iterable[NetworkFunction]) -> Iterator[str]:
-        """Warn of PFs that are offered whole without the key: their VFs may not have been created yet."""
+        """Warn of PFs that are offered as whole cards without an explicit request, such as ``wholeCards``.
+
+        Their VFs may simply not have been created yet.
+        """
         for card in offered:
             selectors = self._selection.selected_by(card) if card.function.is_pf else ""
             if not isinstance(selectors, str) and not selectors.requests_cards:

@@ -1,7 +1,8 @@
-"""Does a network function belong to the resource? One function per selector; each answers why not.
+"""Decides whether a network function belongs to a resource. Each selector returns why it does not match.
 
-All selectors of a set must pass; inside one any entry may match. The semantics are those of the SR-IOV
-network device plugin, except that every entry for a PF counts (there only the first one does).
+A function must match all selectors of a set, and within a selector any one entry. These are the semantics of
+the SR-IOV network device plugin, with one exception: if several entries name the same PF, all of them count,
+while that plugin uses only the first.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ NOT_REQUESTED = "a whole card, and the selectors are for VFs: set wholeCards: tr
 
 
 class Selection:
-    """Selects the functions of one resource from scan to scan.
+    """Selects the functions of one resource, and remembers between scans which sets of selectors are for VFs.
 
-    A pod that requests a VF must not get a whole card. So without ``whole_cards``, a set of selectors offers
-    a card only if it names its address or slot, or if the set is not for VFs.
+    A pod that requests a VF must not get a whole card. So unless ``whole_cards`` is set, a set of selectors
+    offers a card only if the set names the card's address or slot, or if the set is not for VFs.
     """
 
     def __init__(self, spec: SriovSpec) -> None:
@@ -33,7 +34,10 @@ class Selection:
         self._for_vfs: set[SriovSelectors] = set()
 
     def update(self, cards: Collection[NetworkFunction]) -> None:
-        """Note the sets that are for VFs. They stay so: the number of VFs changes by way of 0."""
+        """Note which sets of selectors are for VFs.
+
+        That is never forgotten, because a PF briefly has no VFs while their number is being changed.
+        """
         for selectors in set(self._sets) - self._for_vfs:
             if any(_is_for_vfs(selectors, card) for card in cards):
                 self._for_vfs.add(selectors)
@@ -57,7 +61,11 @@ class Selection:
 
 
 def _is_for_vfs(selectors: SriovSelectors, card: NetworkFunction) -> bool:
-    """Return whether the set matches this VF, or only such properties of this PF as its VFs will have."""
+    """Return whether the card shows that the set is for VFs.
+
+    It does if the card is a VF that matches. It also does if the card is a PF that matches only by properties
+    that its VFs will share, such as the vendor.
+    """
     if card.function.is_vf:
         return not why_not(selectors, card)
     specific = selectors.pf_names or selectors.root_devices or selectors.devices or selectors.drivers
@@ -113,7 +121,7 @@ def _root_devices(selectors: SriovSelectors, card: NetworkFunction) -> str:
 
 
 def _of_pf(key: str, wanted: Sequence[PfSelector], card: NetworkFunction, *, names: Collection[str]) -> str:
-    """Return why no entry means the function, whose PF has these names."""
+    """Return why no entry of ``wanted`` selects the function, or "". ``names`` identify its PF."""
     named = [entry for entry in wanted if entry.name in names]
     if wanted and not named:
         return f"{key}: its PF {'/'.join(names)} is not in [{', '.join(entry.text for entry in wanted)}]"

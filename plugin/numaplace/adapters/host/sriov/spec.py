@@ -1,4 +1,4 @@
-"""Which network functions a resource offers: the selectors, as the configuration has read them."""
+"""The selectors of an SR-IOV resource, as they were read from the configuration."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from numaplace.config.yamlfile.names import PfSelector
 
 @dataclass(frozen=True, slots=True)
 class SriovSelectors:
-    """One set of selectors: all given fields must match, inside a field any entry may; empty: no limit.
+    """One set of selectors. A function must match every field that is not empty, by any one of its entries.
 
-    Hexadecimal fields are folded to lower case. ``rdma`` keeps functions with an RDMA device only and adds
-    its nodes; ``vhost_net`` adds ``/dev/vhost-net`` and ``/dev/net/tun``. ``whole_cards``: whether functions
-    that are not VFs are offered; ``None`` leaves that to ``selectors.Selection``.
+    Hexadecimal fields are converted to lower case. ``rdma`` selects only functions with an RDMA device, and
+    gives containers its device nodes. ``vhost_net`` gives them ``/dev/vhost-net`` and ``/dev/net/tun``.
+    ``whole_cards`` says whether functions that are not VFs are offered. If it is ``None``,
+    ``selectors.Selection`` decides.
     """
 
     pf_names: tuple[PfSelector, ...] = ()
@@ -34,17 +35,17 @@ class SriovSelectors:
 
     @property
     def names_cards(self) -> bool:
-        """Whether anything but VFs may be meant: without a selector only VFs are."""
+        """Whether the set can select functions that are not VFs. A set without any selector cannot."""
         return self != SriovSelectors(rdma=self.rdma, vhost_net=self.vhost_net)
 
     @property
     def requests_cards(self) -> bool:
-        """Whether whole cards are requested explicitly: by the key, or by their address or slot."""
+        """Whether whole cards are requested explicitly: by ``whole_cards``, or by their address or slot."""
         return bool(self.pci_addresses or self.acpi_indexes) if self.whole_cards is None else self.whole_cards
 
 
 @dataclass(frozen=True, slots=True)
 class SriovSpec:
-    """A function is offered if one set selects it; it gets what the first such set asks for."""
+    """A function is offered if any set selects it. The first such set decides ``rdma`` and ``vhost_net``."""
 
     selectors: tuple[SriovSelectors, ...] = (SriovSelectors(),)
