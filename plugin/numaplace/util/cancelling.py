@@ -1,4 +1,4 @@
-"""Who was cancelled: this task, or something that it waits for."""
+"""Tells the cancellation of the current task apart from that of something that it awaits."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ import asyncio
 
 
 def being_cancelled() -> bool:
-    """Return whether the running task was cancelled, and should end.
+    """Return whether the current task has been cancelled, and should therefore exit.
 
-    A ``CancelledError`` alone does not say so: grpcio raises it for a closed channel. Nor does its absence
-    say the opposite: a task group drops it if one of its tasks fails at the same time. A group that has
-    failed also leaves its task looking cancelled. So what may hold a group runs in a task of its own, and
-    whoever awaits that task asks here.
+    ``CancelledError`` is not a reliable sign of that. grpcio also raises it for a closed channel, and a task
+    group swallows it if one of the group's tasks fails at the same time.
+
+    This function has one weakness: a task group that has failed leaves its parent task looking cancelled. So
+    run any code that may use a task group in a separate task, and call this function in the task that awaits
+    it.
     """
     task = asyncio.current_task()
     return task is None or task.cancelling() > 0

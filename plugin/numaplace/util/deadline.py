@@ -1,4 +1,4 @@
-"""Lets a caller with a clock end a computation that has none."""
+"""Lets a caller put a time limit on a pure computation, which has no access to a clock."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 Interrupt = Callable[[], None]
-"""Called between the steps of a computation; it ends the computation by raising."""
+"""A computation calls this between its steps. It aborts the computation by raising an exception."""
 
 
 def never() -> None:
-    """Let a computation take as long as it needs."""
+    """Do nothing. This is the ``Interrupt`` for a computation without a time limit."""
 
 
 @dataclass(slots=True)

@@ -1,7 +1,8 @@
-"""Every exception that numaplace raises on purpose.
+"""The exceptions that numaplace raises on purpose.
 
-The classes follow what the caller does: ``InputError`` is for the user to fix (exit code 2),
-``PeerError`` is a peer's failure (survived and counted), anything else is our bug.
+They are classified by how the caller handles them. The user must fix an ``InputError`` (exit code 2). A
+``PeerError`` is the failure of another component, which numaplace counts and survives. Any exception that is
+not a ``NumaplaceError`` is a bug.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ class NumaplaceError(Exception):
 
 
 class InputError(NumaplaceError):
-    """Bad input of the user: a file, key, flag or value. The message says where and what is allowed."""
+    """The user gave an invalid file, key, flag or value. The message says where, and what is allowed."""
 
 
 MAX_PROBLEMS = 50
@@ -29,7 +30,10 @@ MAX_PROBLEM_LENGTH = 1000
 
 
 class Problems(list[str]):
-    """Complete sentences. Only the first ones are kept, and cut; ``total`` is how many there were."""
+    """The problems found in an input, each as a complete sentence.
+
+    Only the first ``MAX_PROBLEMS`` are kept, and long ones are truncated. ``total`` counts all of them.
+    """
 
     def __init__(self, problems: Iterable[str] = ()) -> None:
         super().__init__()
@@ -38,12 +42,12 @@ class Problems(list[str]):
 
     @property
     def full(self) -> bool:
-        """Whether the next one is only counted: its sentence need not be made."""
+        """Whether further problems are only counted, so that the caller need not build their messages."""
         return len(self) >= MAX_PROBLEMS
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """Those kept in the order of the file, and one that says how many more there are."""
+        """The kept problems sorted by line, followed by a sentence that says how many were left out."""
         more = self.total - len(self)
         return (*sorted(self, key=_line_of), *([f"... and {more} more"] if more else ()))
 
@@ -58,19 +62,19 @@ class Problems(list[str]):
 
 
 def visible(text: str) -> str:
-    """Return a text for a message, with the code and name of each invisible character."""
+    """Replace each invisible character with its code point and name, for use in a message."""
     return INVISIBLE.sub(lambda found: f"<U+{ord(found[0]):04X} {unicodedata.name(found[0]).lower()}>", text)
 
 
 def cut(text: str, length: int) -> str:
-    """Return a text for a message: of a longer one the beginning, and its length."""
+    """Truncate a text that exceeds ``length``, and append its original length, for use in a message."""
     return text if len(text) <= length else f"{text[:length]}… ({len(text)} characters)"
 
 
 class ConfigError(InputError):
-    """A file of the user is refused. ``problems`` has one complete sentence for each, in the file's order.
+    """A user's file is invalid. ``problems`` has one sentence for each problem, in the file's order.
 
-    There are ``total`` of them; after the first 50 a last sentence says how many more.
+    ``total`` is the number of problems. Only the first 50 are listed, and a last sentence counts the others.
     """
 
     subject: ClassVar[str] = "the configuration"
@@ -83,13 +87,13 @@ class ConfigError(InputError):
 
 
 def _line_of(problem: str) -> int:
-    """Return the line that a problem's place names (``file:12: ...``), 0 without one."""
+    """Return the line number at the start of a problem (``file:12: ...``), or 0 if it has none."""
     match = _PLACE.match(problem)
     return int(match[1]) if match else 0
 
 
 class ScenarioError(ConfigError):
-    """A scenario is refused."""
+    """A scenario file of the simulator is invalid."""
 
     subject = "the scenario"
 
@@ -99,15 +103,15 @@ class OptionError(InputError):
 
 
 class PodRefusedError(NumaplaceError):
-    """A pod is refused because the configuration asks for it; the message names the setting and the cause."""
+    """numaplace rejects a pod, as its configuration requires. The message names the setting and the cause."""
 
 
 NO_PEER_ANSWERS = "NO_PEER_ANSWERS"
-"""``PeerError.code`` if no other node's daemon can be read from here."""
+"""The ``PeerError.code`` if none of the other nodes' daemons can be reached from here."""
 
 
 class PeerError(NumaplaceError):
-    """A peer (kubelet, vendor plugin, API server) failed or sent an invalid answer."""
+    """A peer (kubelet, vendor plugin, API server) has failed, or has sent an invalid response."""
 
     def __init__(self, message: str, *, code: str = "UNKNOWN") -> None:
         self.code = code
@@ -115,11 +119,11 @@ class PeerError(NumaplaceError):
 
 
 class AllocationError(NumaplaceError):
-    """A manager refuses a container its devices, CPUs or memory.
+    """A resource manager cannot allocate a container's devices, CPUs or memory.
 
-    ``reason`` is the manager's code (``AllocationFailure``, ``CpuRefusal``, ``MemoryRefusal``);
-    in the kubelet emulator it may be the resource's name. ``out_of`` is set where the kubelet reports
-    ``OutOf<resource>``: from 1.38, for too few exclusive CPUs or too little memory.
+    ``reason`` is the manager's code (``AllocationFailure``, ``CpuRefusal``, ``MemoryRefusal``). In the
+    kubelet emulator, it may instead be the resource's name. ``out_of`` is set if the kubelet reports
+    ``OutOf<resource>``, which it does from 1.38 for a lack of exclusive CPUs or of memory.
     """
 
     def __init__(self, message: str, *, reason: str, out_of: str = "") -> None:

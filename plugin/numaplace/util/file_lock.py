@@ -19,9 +19,11 @@ class FileLocks:
         self._descriptors: dict[Path, int] = {}
 
     def take(self, paths: Collection[Path]) -> bool:
-        """Hold exactly these files. Return False, and add no lock, if another process holds one of them.
+        """Hold the locks of exactly these files, and release all others.
 
-        A file that was deleted meanwhile is locked again. ``OSError`` if one cannot be opened or locked.
+        If another holder has one of the files, return False without acquiring any new lock. A file that was
+        deleted since it was locked is created and locked again. Raises ``OSError`` if a file cannot be opened
+        or locked.
         """
         for path, descriptor in list(self._descriptors.items()):
             if path not in paths or not os.fstat(descriptor).st_nlink:
@@ -44,6 +46,6 @@ class FileLocks:
 
 
 def any_locked(paths: Collection[Path]) -> bool:
-    """Return whether one of the files is locked. ``OSError`` as in ``FileLocks.take``."""
+    """Return whether any of the files is locked. Raises ``OSError`` as ``FileLocks.take`` does."""
     with closing(FileLocks()) as probe:
         return not probe.take(paths)

@@ -1,8 +1,8 @@
-"""What the C library does with freed memory. Other libraries than glibc keep to their own rules.
+"""Tunes when glibc returns freed memory to the system. Other C libraries keep their own behaviour.
 
-By default glibc returns what is free at the end of the heap beyond 128 KiB at once. A reply of the kubelet's
-Pods API has about 1 MiB and is copied three times, so its pages would be returned and faulted in again with
-each decision: three quarters of the processor time that reading it takes.
+By default, glibc returns memory as soon as more than 128 KiB is free at the end of the heap. A response of
+the kubelet's Pods API has about 1 MiB and is copied three times, so its pages would be returned and faulted
+in again for each placement decision. That would be three quarters of the CPU time for reading the response.
 """
 
 from __future__ import annotations
@@ -18,19 +18,22 @@ _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 
 
 def keep_freed() -> None:
-    """Keep up to ``KEPT_BYTES`` of freed memory at the end of one heap for all threads from now on."""
+    """Make all threads share one heap, and keep up to ``KEPT_BYTES`` of freed memory at its end."""
     with suppress(AttributeError):
         libc = ctypes.CDLL(None)
         libc.mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
-        # Larger blocks have pages of their own, which go back with them.
+        # A block above this threshold is mapped separately, and its pages are returned when it is freed.
         libc.mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
-        # Otherwise each thread keeps freed memory in a heap of its own.
+        # Otherwise each thread would keep freed memory in its own heap.
         libc.mallopt(_M_ARENA_MAX, 1)
 
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Keep the garbage collector from searching the block's modules, now and later: they stay to the end."""
+    """Pause the garbage collector during imports, and exclude the imported objects from later collections.
+
+    Modules live until the process exits, so scanning them would be wasted time.
+    """
     gc.disable()
     try:
         yield
@@ -40,7 +43,7 @@ def importing() -> Iterator[None]:
 
 
 def give_back() -> None:
-    """Return all freed memory to the system: it takes some 10 ms, so only when there was unusually much."""
+    """Return all freed memory to the system. This takes about 10 ms, so use it only after an unusual peak."""
     gc.collect()
     with suppress(AttributeError):
         ctypes.CDLL(None).malloc_trim(0)

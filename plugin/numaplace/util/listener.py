@@ -1,4 +1,12 @@
-"""A listening TCP socket whose clients, however many there are, cost the daemon little."""
+"""A TCP listener that limits the resources that its clients can use, however many they are.
+
+When a limit is reached, the listener *evicts* an old connection to make room for a new one. Connections are
+in one of three pools:
+
+- *Ordinary* connections are limited in total and for each client address, and can be evicted.
+- A *kept* connection is exempt from eviction while its request waits, for example until a pod may be bound.
+- Connections from a *trusted* address, such as the binding gate's, are never evicted.
+"""
 
 from __future__ import annotations
 
@@ -18,41 +26,52 @@ from numaplace.util.errors import InputError
 
 MAX_CONNECTIONS: Final = 64
 MAX_OF_ONE_ADDRESS: Final = 16
-"""Of one network by IPv6: a machine may have all the addresses of a /64."""
+"""The limit for one client address. An IPv6 /64 counts as one, because one machine may own all of it."""
 
 PAUSE_SECONDS: Final = 0.01
-"""Follows ``Limits.at_once`` connections: thousands a second must leave the loop time for its work."""
+"""The pause after accepting ``Limits.at_once`` connections.
+
+It leaves the event loop time for its other work, even if thousands of clients connect each second.
+"""
 
 WAIT_SECONDS: Final = 0.05
-"""Pause while connections must wait in the backlog. Each check takes CPU time from the open ones."""
+"""The pause while new connections must wait in the backlog.
+
+Checking more often would take CPU time from the open connections.
+"""
 
 TRUSTED_SECONDS: Final = 900.0
-"""The gate calls each daemon every five minutes."""
+"""How long an address stays trusted. The gate renews that by calling each daemon every five minutes."""
 
 MAX_TRUSTED: Final = 32
 
 EXHAUSTED_SECONDS: Final = 0.5
-"""Pause after a connection that could not be taken, for lack of descriptors or memory."""
+"""The pause after ``accept`` has failed for lack of file descriptors or memory."""
 
 ENOUGH_ACTIVE: Final = 32
 ACTIVE_SECONDS: Final = 0.5
-"""While so many connections have been used within this time, only one more is taken in that time.
+"""If ``ENOUGH_ACTIVE`` connections were used within this time, only one new one is accepted in this time.
 
-An API server dials for each review that finds no free connection, but sends the review on the first one that
-becomes free. A TLS handshake costs the gate as much as three reviews. So a gate that falls behind catches up
-sooner on its open connections. Kept connections do not count, because they do not become free soon.
+This protects the gate's webhook. An API server opens a connection for each admission review that finds no
+free one, but sends the review on the first connection that becomes free. A TLS handshake costs the gate as
+much as three reviews. So a gate that falls behind catches up sooner by serving its open connections. Kept
+connections do not count, because they do not become free soon.
 """
 
 _BACKLOG = 512
 
 Serve = Callable[[socket.socket, str], Awaitable[None]]
-"""Gets a connection, which it need not close, and the client's address."""
+"""Serves one connection, given its socket and the client's address. It need not close the socket."""
 
 
 class Limits(NamedTuple):
-    """``kept``: further connections, which wait for a turn and must not make room for others.
+    """The limits of a listener.
 
-    With ``grace_seconds``, a connection makes room only after it has been idle for that long, because its
+    ``most`` limits the ordinary connections in total, and ``of_one_address`` those of one client. ``kept``
+    limits the kept connections, and separately the trusted ones. ``at_once`` connections are accepted between
+    two pauses.
+
+    With ``grace_seconds``, a connection is evicted only after it has been idle for that long, because its
     client may be sending the next request. New connections wait in the backlog meanwhile, and also while
     ``ENOUGH_ACTIVE`` connections are in use.
     """
@@ -66,21 +85,21 @@ class Limits(NamedTuple):
 
 @dataclass(slots=True)
 class _Activity:
-    """``used_at`` is the time of the connection's start, or of its last use."""
+    """The state of one connection. ``used_at`` is the time when it was accepted or last used."""
 
     client: socket.socket
     used_at: float
     in_request: bool = False
 
     def carries_request(self) -> bool:
-        """Return whether a request is being served, or is unread, as when CPU time is short."""
+        """Return whether a request is being served, or is still unread because CPU time is short."""
         unread = select.poll()
         unread.register(self.client, select.POLLIN)
         return self.in_request or bool(unread.poll(0))
 
 
 def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.socket:
-    """Return a listening socket. An empty host is every address, IPv6 included where the machine has it."""
+    """Return a listening socket. An empty host means all addresses, including IPv6 if it is available."""
     everywhere = not host and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if everywhere or ":" in host else socket.AF_INET
     try:
@@ -90,7 +109,7 @@ def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.
 
 
 def share_of(address: str) -> str:
-    """Return to whose share of the connections a client's address counts."""
+    """Return the key under which a client's connections are counted: its address, or its IPv6 /64."""
     found = ip_address(address.partition("%")[0])
     if isinstance(found, IPv4Address) or found.ipv4_mapped:
         return address
@@ -98,12 +117,14 @@ def share_of(address: str) -> str:
 
 
 class Listener:
-    """Takes connections until ``close``; made on the event loop. Owns the socket.
+    """Accepts connections until ``close``, and owns the socket. Create it on the event loop.
 
-    When an address has its share, or all connections are taken, the oldest one of the address with the most
-    ends. The newest goes first, since a probe of the kubelet sends its request at once, and is answered at
-    once. A trusted address may send a burst: its connections are kept from the start, in a pool of their own.
-    While ``awaits_bursts``, so may an address that has not proved itself yet: only the total is limited.
+    If a client has reached its limit, its own oldest connection is evicted. If the total has been reached,
+    the oldest connection of the client with the most connections is evicted. The new connection always wins,
+    because a probe of the kubelet sends its request at once, and gets its response at once.
+
+    A trusted address may send a burst, because its connections have their own pool. While ``awaits_bursts``
+    returns true, an address that is not trusted yet may send one too: only the total is limited then.
     """
 
     def __init__(
@@ -119,7 +140,7 @@ class Listener:
         self._socket = listening
         self._serve = serve
         self._clients: dict[asyncio.Task[None], str] = {}
-        # Most descriptors are for the kubelet's sockets and for scans of the host.
+        # Leave most file descriptors for the kubelet's sockets and for scans of the host.
         most = max(1, min(limits.most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8))
         self._limits = limits._replace(most=most, kept=limits.kept * most // limits.most)
         self._activity: dict[asyncio.Task[None], _Activity] = {}
@@ -132,7 +153,7 @@ class Listener:
         self._listen()
 
     def duplicate(self) -> socket.socket:
-        """Return the listening socket for a successor: no connection is refused meanwhile."""
+        """Duplicate the socket for the next listener, so that no connection is refused during the change."""
         return self._socket.dup()
 
     @property
@@ -141,7 +162,7 @@ class Listener:
 
     @contextmanager
     def kept(self, task: asyncio.Task[None] | None) -> Iterator[bool]:
-        """Exempt the task's connection from making room; yield False if too many are exempt."""
+        """Exempt the task's connection from eviction meanwhile; yield False if too many are exempt."""
         if task not in self._clients:
             yield task in self._of_trusted
             return
@@ -160,7 +181,7 @@ class Listener:
             self.used(task)
 
     def used(self, task: asyncio.Task[None] | None) -> None:
-        """Restart the grace period of the task's connection, and make it the last to make room."""
+        """Restart the grace period of the task's connection, and make it the last to be evicted."""
         if task in self._clients:
             self._clients[task] = self._clients.pop(task)
             self._activity[task].used_at = self._loop.time()
@@ -247,7 +268,7 @@ class Listener:
             await self._serve(client, address)
 
         def ended(task: asyncio.Task[None]) -> None:
-            # Here and not in the task: one that is cancelled before it begins would leave it open.
+            # Close the socket here and not in the task, which never runs if it is cancelled before it starts.
             client.close()
             self._clients.pop(task, None)
             del self._activity[task]

@@ -1,7 +1,7 @@
-"""Structured logs: one JSON object per line on standard error, one line per event.
+"""Structured logs on standard error: each event is one line with one JSON object.
 
-Lines are rendered and written by a thread: a reader that does not read (a full pipe, a full disk behind the
-container runtime) must not hold up an admission, for which the kubelet would wait for ever.
+A separate thread formats and writes the lines. Writing can block, for example on a full pipe or when the
+container runtime's disk is full. That must not stall an admission, for which the kubelet would wait forever.
 """
 
 from __future__ import annotations
@@ -27,12 +27,15 @@ FLUSH_SECONDS = 1.0
 
 
 MAX_LINE_LENGTH = 16 * 1024
-"""Container runtimes split longer lines; programs could not read the parts."""
+"""Container runtimes split longer lines, and the parts would not be valid JSON."""
 
 MAX_TRACEBACK_LENGTH = 6000
 _LONGEST, _DEEPEST = 2000, 4
 _CUTS = ((100, 1000), (8, 256))
-"""How many items and characters stay of a value, if the line is too long; then, if it still is."""
+"""The limits for the values of a line that is too long, as (items, characters).
+
+The second pair applies if the line is still too long after the first.
+"""
 
 
 def _dumped(line: Mapping[str, object]) -> str:
@@ -44,7 +47,7 @@ def _plain(value: object) -> object:
 
 
 def _shortened(value: object, *, most: int, longest: int, depth: int = 0) -> object:
-    """Return a value for a line: of a long text the beginning, of many items the first ones."""
+    """Truncate each string in the value to ``longest`` characters, and each collection to ``most`` items."""
     if isinstance(value, str):
         return cut(value, longest)
     if not isinstance(value, Mapping | list | tuple | Set):
@@ -86,7 +89,10 @@ class JsonFormatter(logging.Formatter):
 
 
 class EventLog:
-    """Writes events with fields: ``log.info("registered", resource=…)``; values must not change later."""
+    """Logs events with fields, as in ``log.info("registered", resource=…)``.
+
+    The values are formatted later in another thread, so the caller must not modify them afterwards.
+    """
 
     def __init__(self, logger: logging.Logger) -> None:
         self._logger = logger
@@ -98,7 +104,7 @@ class EventLog:
         self._write(logging.WARNING, event, fields)
 
     def error(self, event: str, *, exc: BaseException | None = None, **fields: object) -> None:
-        """Write a failure of ours, with its traceback if ``exc`` is given."""
+        """Log an error of numaplace itself, with its traceback if ``exc`` is given."""
         self._write(logging.ERROR, event, fields, exc)
 
     def _write(
@@ -108,7 +114,7 @@ class EventLog:
 
 
 class ThreadedHandler(logging.Handler):
-    """Writes in a thread, never blocks: records beyond ``max_waiting`` are dropped, and counted."""
+    """Writes records in a thread, and never blocks. It drops and counts those beyond ``max_waiting``."""
 
     def __init__(self, stream: TextIO, *, max_waiting: int = MAX_WAITING_LINES) -> None:
         super().__init__()
@@ -136,7 +142,7 @@ class ThreadedHandler(logging.Handler):
 
     def _write_all(self) -> None:
         while (record := self._waiting.get()) is not None:
-            # A log that cannot be written, or a record that cannot be rendered, cannot be reported.
+            # If the log cannot be written, or a record cannot be formatted, there is nowhere to report that.
             with suppress(Exception):
                 self._stream.write(self.format(record) + "\n")
                 self._stream.flush()
@@ -151,9 +157,10 @@ def _dropped_record(lines: int) -> logging.LogRecord:
 
 @contextmanager
 def logging_to(stream: TextIO | None = None) -> Iterator[EventLog]:
-    """Send all logs of the process to ``stream`` (standard error) as JSON lines while the context is open.
+    """Send all logs of the process to ``stream`` as JSON lines, while the context is open.
 
-    What is written to standard error by others meanwhile, such as gRPC's core, becomes lines of the log.
+    The default is standard error. In that case, anything that other code writes there, such as gRPC's C core,
+    is also turned into log lines.
     """
     root, ours = logging.getLogger(), logging.getLogger("numaplace")
     with ExitStack() as stack:

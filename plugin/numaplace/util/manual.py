@@ -1,4 +1,7 @@
-"""Finds the pages and examples that help and advice name. The wheel and the image install a copy of them."""
+"""Finds the documents and examples that help texts and advice mention.
+
+The wheel and the image install a copy of them.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,10 @@ _MENTION = re.compile(r"(?<![\w/.-])docs/[\w/-]+\.\w+")
 
 
 def with_installed_paths(text: str) -> str:
-    """Replace each ``docs/...`` with its installed file, as a shell word.
+    """Replace each ``docs/...`` with the path of the installed file, quoted for a shell.
 
-    A checkout keeps its own paths. So does a pod, whose output is read on another machine.
+    The text is left unchanged in a source checkout, and also in a pod, whose output is read on another
+    machine.
     """
     if (_CHECKOUT_DOCS / "examples").is_dir() or "KUBERNETES_SERVICE_HOST" in os.environ:
         return text

@@ -1,4 +1,4 @@
-"""A call that may be wanted many times a second, and takes a tenth of the time at most."""
+"""Throttles a callback that may be requested many times a second, to about a tenth of the CPU time."""
 
 from __future__ import annotations
 
@@ -8,13 +8,16 @@ from collections.abc import Callable
 from typing import Final
 
 REST: Final = 9.0
-"""A pause of so many times its CPU time follows a call."""
+"""After each call, pause for this multiple of the CPU time that the call took."""
 
 LONGEST_REST_SECONDS: Final = 1.0
 
 
 class Paced:
-    """Calls at once, or, in a pause, once after it: however often it was wanted meanwhile."""
+    """Runs the callback at once, unless the pause after the previous call is still in progress.
+
+    Any number of requests during a pause result in a single call at its end.
+    """
 
     def __init__(self, call: Callable[[], None]) -> None:
         self._call = call

@@ -1,4 +1,4 @@
-"""How often something may be done, and how long to wait after it has failed. The caller has the clock."""
+"""Rate limits and back-offs. They read no clock and never sleep: the caller does both."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class TokenBucket:
         self._at = now_seconds
 
     def take(self, now_seconds: float) -> float:
-        """Take a token: return 0.0, or, taking none, the seconds until there will be one."""
+        """Take a token and return 0.0. If there is none, return the seconds until there will be one."""
         self._tokens = min(self._burst, self._tokens + (now_seconds - self._at) * self._rate)
         self._at = now_seconds
         if self._tokens >= 1.0:
@@ -45,8 +45,8 @@ class TokenBuckets:
 class Backoff:
     """Pauses that double from ``first_seconds`` up to ``longest_seconds``.
 
-    ``chance`` gives numbers from 0 to 1 and makes each pause half to one and a half times as long, so that
-    the nodes of a cluster do not all come back at once. Without it pauses are exact.
+    ``chance`` returns random numbers from 0 to 1. If it is given, each pause is multiplied by a factor from
+    0.5 to 1.5, so that the nodes of a cluster do not all retry at once.
     """
 
     def __init__(
@@ -58,7 +58,10 @@ class Backoff:
         self._following = first_seconds
 
     def pause(self, *, longest_seconds: float | None = None) -> float:
-        """Return the seconds to wait after one more failure; ``longest_seconds`` holds for this one only."""
+        """Return the seconds to wait after one more failure.
+
+        ``longest_seconds`` replaces the upper limit for this pause only.
+        """
         pause = min(self._following, self._longest if longest_seconds is None else longest_seconds)
         self._following = pause * 2
         return pause if self._chance is None else pause * (0.5 + self._chance())

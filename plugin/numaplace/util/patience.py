@@ -22,10 +22,14 @@ from typing import Any, Self
 
 _STEP_SECONDS = 0.004
 _LONGEST_STEP_SECONDS = 0.006
-"""A punctual step also takes longer than requested: the event loop rounds up to whole milliseconds."""
+"""The most that one step counts, unless the event loop was computing.
+
+It exceeds ``_STEP_SECONDS`` because even a punctual timer fires late: the event loop rounds up to whole
+milliseconds.
+"""
 
 MAX_UNCOUNTED_SECONDS = 8.0
-"""Later waits count in full, so that a limit also expires in a process that hardly ever runs."""
+"""Waiting beyond this total counts in full, so that a limit expires even in a process that hardly runs."""
 
 
 class Stopwatch:
@@ -68,7 +72,7 @@ class Stopwatch:
 
 @asynccontextmanager
 async def patient_timeout(seconds: float) -> AsyncIterator[Stopwatch]:
-    """Act as ``asyncio.timeout``, but by a stopwatch."""
+    """Like ``asyncio.timeout``, but measured with a ``Stopwatch``, so that waits for a CPU do not count."""
     async with asyncio.timeout(None) as timeout:
 
         def expire_in_last_step(counted: float) -> None:
@@ -81,7 +85,7 @@ async def patient_timeout(seconds: float) -> AsyncIterator[Stopwatch]:
 
 
 async def ends_within(task: asyncio.Task[Any], seconds: float) -> bool:
-    """Wait for a task by a stopwatch, and return whether it has ended. The task is not cancelled."""
+    """Wait for a task until a ``patient_timeout``, and return whether it is done. It is not cancelled."""
     if not task.done():
         with suppress(TimeoutError):
             async with patient_timeout(seconds):

@@ -1,4 +1,7 @@
-"""Long work on the event loop, in slices: between them it does whatever else is due."""
+"""Runs long computations on the event loop in short time slices, between which other tasks can run.
+
+A computation is a generator that yields wherever it may be paused.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ _T = TypeVar("_T")
 
 
 async def in_slices(steps: Generator[None, None, _T]) -> _T:
-    """Return what the generator returns. Each of its steps should be short; none is interrupted."""
+    """Run the generator in slices, and return its result. Steps must be short, since none is interrupted."""
     clock = time.perf_counter
     while True:
         end = clock() + SLICE_SECONDS
@@ -26,7 +29,7 @@ async def in_slices(steps: Generator[None, None, _T]) -> _T:
 
 
 def at_once(steps: Generator[None, None, _T]) -> _T:
-    """Return what the generator returns, without a pause."""
+    """Run the generator to its end without pausing, and return its result."""
     while True:
         try:
             next(steps)

@@ -1,6 +1,6 @@
-"""Standard error of a process whose reader may stop reading.
+"""Keeps writes to standard error from blocking when its reader stops reading.
 
-Libraries in C write there from any thread, the event loop's included: a full pipe would hold that up.
+C libraries write there from any thread, including that of the event loop, which a full pipe would stall.
 """
 
 from __future__ import annotations
@@ -20,12 +20,13 @@ _STDERR = 2
 
 @contextmanager
 def own_stderr(on_line: Callable[[str], None]) -> Iterator[TextIO]:
-    """Yield a stream of our own to where standard error leads; ``on_line`` gets what others write to it.
+    """Redirect standard error to ``on_line``, and yield a private stream to its original destination.
 
-    It is called in a thread. They write to a pipe that takes no more when it is full: the rest is lost.
+    ``on_line`` is called in a thread, with each line that other code writes to standard error. Those writes
+    go to a non-blocking pipe, so they are lost when the pipe is full.
     """
     sys.stderr.flush()
-    # Without a buffer: closing one would wait for a thread that is blocked in a write.
+    # Use no buffer, because closing a buffered stream would wait for a thread that is blocked in a write.
     raw = io.FileIO(os.dup(_STDERR), "w")
     with io.TextIOWrapper(raw, encoding="utf-8", errors="backslashreplace", write_through=True) as ours:
         reading, writing = os.pipe2(os.O_CLOEXEC)
@@ -39,7 +40,7 @@ def own_stderr(on_line: Callable[[str], None]) -> Iterator[TextIO]:
             yield ours
         finally:
             faulthandler.disable()
-            # The last one that writes to the pipe: its reader comes to the end.
+            # This closes the pipe's last write end, so the reading thread gets end-of-file and exits.
             os.dup2(ours.fileno(), _STDERR)
 
 
@@ -48,7 +49,7 @@ def _pass_on(reading: int, on_line: Callable[[str], None]) -> None:
         rest = b""
         while data := pipe.read(_READ_BYTES):
             *lines, rest = (rest + data).split(b"\n")
-            # A line without an end is passed on in pieces.
+            # A very long line is passed on in pieces, without waiting for its end.
             lines, rest = ([*lines, rest], b"") if len(rest) > _READ_BYTES else (lines, rest)
             for line in filter(None, lines):
                 on_line(line.decode(errors="replace"))

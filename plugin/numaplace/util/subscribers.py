@@ -9,7 +9,7 @@ _P = ParamSpec("_P")
 
 
 class Subscribers(Generic[_P]):
-    """Calling it calls each subscriber, in the order in which they were added."""
+    """A callable that calls each subscriber, in the order in which they were added."""
 
     def __init__(self) -> None:
         self._callbacks: list[Callable[_P, object]] = []

@@ -24,10 +24,10 @@ async def supervise(
     first_backoff_seconds: float = FIRST_BACKOFF_SECONDS,
     resource: str | None = None,
 ) -> None:
-    """Run ``run()`` again and again until cancelled; a normal return counts as an end too.
+    """Await ``run()``, and restart it whenever it raises or returns, until this function is cancelled.
 
-    ``restarted(task)`` is called at each restart. Only our own cancellation leaves this function: grpcio
-    raises ``CancelledError`` for a closed channel as well.
+    ``restarted(task)`` is called at each restart. A ``CancelledError`` from ``run`` counts as a crash unless
+    this task itself was cancelled, because grpcio also raises it for a closed channel.
     """
     clock = asyncio.get_running_loop().time
     backoff = Backoff(first_seconds=first_backoff_seconds, longest_seconds=LONGEST_BACKOFF_SECONDS)
@@ -43,7 +43,7 @@ async def supervise(
         except Exception as exc:  # noqa: BLE001 - the daemon outlives any of its tasks
             log.error("task failed", exc=exc, task=task, resource=resource)
         if being_cancelled():
-            # It came together with an end of another kind.
+            # The cancellation arrived just as the task ended for another reason, and was swallowed.
             raise asyncio.CancelledError
         if clock() - started >= HEALTHY_AFTER_SECONDS:
             backoff.reset()

@@ -1,6 +1,7 @@
-"""Blocking calls in threads that are left behind when they hang: reads of the host, programs.
+"""Runs blocking calls, such as reads of the host or subprocesses, in threads that are abandoned if they hang.
 
-``asyncio.to_thread`` has few threads for the whole process, and the end of the process waits for them.
+``asyncio.to_thread`` is not suitable: the whole process shares its few threads, and cannot exit until they
+have finished.
 """
 
 from __future__ import annotations
@@ -19,10 +20,11 @@ _T = TypeVar("_T")
 
 
 def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
-    """Run the function in a daemon thread of its own; the future has what it returns or raises.
+    """Run the function in a new daemon thread, and return a future for its result or exception.
 
-    A cancelled future leaves the thread behind. With ``MAX_LEFT_BEHIND`` threads of this name that still run,
-    the function is not called, and the future has a ``TimeoutError``.
+    If the future is cancelled, the thread is *left behind*: it keeps running, and its result is ignored. If
+    ``MAX_LEFT_BEHIND`` such threads of this name are still running, the function is not called, and the
+    future gets a ``TimeoutError``.
     """
     loop = asyncio.get_running_loop()
     future: asyncio.Future[_T] = loop.create_future()
@@ -38,9 +40,9 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     def run() -> None:
         try:
             call = partial(future.set_result, function())
-        except BaseException as exc:  # noqa: BLE001 - it is the caller's
+        except BaseException as exc:  # noqa: BLE001 - it is passed on to the caller
             call = partial(future.set_exception, exc)
-        # A loop that is closed waits for nothing any more.
+        # If the event loop has been closed, nothing waits for the result any more.
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, call)
 
@@ -48,7 +50,8 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
         if future.cancelled():
             thread.name = _LEFT_BEHIND + name
         else:
-            # Whoever waits may have been cancelled in the same moment: nobody looks then.
+            # Mark the exception as retrieved. The waiting task may have just been cancelled, and asyncio
+            # would then log the exception.
             future.exception()
 
     thread = threading.Thread(target=run, name=name, daemon=True)
@@ -60,10 +63,10 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
 async def in_thread_until_done(
     function: Callable[[], _T], *, name: str, late_seconds: float, on_late: Callable[[], object]
 ) -> _T:
-    """Act as ``in_thread``, but repeat a call that is late, each time with twice the limit.
+    """Like ``in_thread``, but start another call whenever none has finished within ``late_seconds``.
 
-    A late call either hangs, or its process is short of CPU. In the second case each repetition would be late
-    too, so the earlier calls still count, and the first result wins.
+    The limit doubles each time. A late call either hangs, or its process is short of CPU. In the second case
+    each new call would be late too, so the earlier calls keep running, and the first result wins.
     """
     calls: list[asyncio.Future[_T]] = []
     try:

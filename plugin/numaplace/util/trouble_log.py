@@ -1,4 +1,4 @@
-"""Logs a problem once, and its end once."""
+"""Logs a persistent problem once when it begins, and once when it ends."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from numaplace.util.logs import EventLog
 
 
 class TroubleLog:
-    """One kind of trouble, logged as ``event``; its end as ``over``, if given.
+    """Logs one kind of problem as ``event``, and its end as ``over``, if that is given.
 
-    While it lasts, it is logged again when its key is another one, and after ``repeat_seconds``. A trouble
-    that comes and goes is logged once in ``quiet_seconds``. ``clock`` is monotonic, in seconds.
+    A key distinguishes variants of the problem, such as error codes, and a new key is always logged. While
+    the problem lasts, the same key is logged again after ``repeat_seconds``. If it ends and returns, it is
+    logged at most once in ``quiet_seconds``. ``clock`` is monotonic, in seconds.
     """
 
     def __init__(
@@ -37,11 +38,11 @@ class TroubleLog:
 
     @property
     def key(self) -> str | None:
-        """What happened last."""
+        """The key of the most recent problem."""
         return self._key
 
     def happened(self, key: str = "", *, exc: BaseException | None = None, **fields: object) -> None:
-        """Note the trouble. With ``exc`` it is a failure of ours, logged with its traceback."""
+        """Report that the problem has occurred. With ``exc``, it is logged as an error with a traceback."""
         now = self._clock()
         limit = self._repeat_seconds if self._lasts else self._quiet_seconds
         if key == self._key and now - self._logged_at < limit:
