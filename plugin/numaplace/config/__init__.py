@@ -1,7 +1,7 @@
-"""The daemon's configuration: file, environment and flags into one frozen record.
+"""The daemon's configuration, merged from the file, the environment and the flags into one frozen record.
 
-``load_config`` is the way in; the records are in ``schema``, and everything else (flags, environment
-variables, messages, the documentation's completeness test) is derived from them.
+``load_config`` is the entry point. The records are defined in ``schema``. Flags, environment variables, error
+messages and the test that the documentation is complete are all derived from them.
 """
 
 from numaplace.config.load import Loaded, load_config

@@ -1,4 +1,8 @@
-"""Which resources the relay takes without an entry in ``resources``."""
+"""Decides which vendors' resources numaplace relays without an entry in ``resources``.
+
+To *relay* a resource is to forward the kubelet's calls to its device plugin. Either the plugin registers with
+numaplace (``relay.accept``), or numaplace attaches to it (``relay.attach``).
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,10 @@ from numaplace.core.model.names import ResourceName
 
 
 def accepted(patterns: Sequence[str], name: ResourceName) -> bool:
-    """Return whether one of the patterns stands for the name; never for one that is no extended resource's.
+    """Return whether the name is a valid extended resource name that matches one of the patterns.
 
-    Domain and name are compared each by itself: a wildcard does not stand for a slash, but for ``*`` alone.
+    The parts before and after the slash are matched separately, so a wildcard never matches the slash. The
+    exception is the pattern ``*``, which matches every name.
     """
     try:
         RESOURCE_NAME.parse(name)

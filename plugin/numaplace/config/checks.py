@@ -1,4 +1,7 @@
-"""Rules over more than one setting: contradictions are refused, what does nothing is warned about."""
+"""Checks that involve several settings.
+
+A contradiction is an error, and a setting that has no effect gets a warning.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +29,19 @@ from numaplace.config.yamlfile.files import read_regular
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MARKER, MEMORY, Strategy
 
 HOST_SOURCES = ("sriov", "gpu", "declared")
-"""Those that numaplace itself scans."""
+"""The device sources for which numaplace scans the host itself."""
 SOURCES = (*HOST_SOURCES, "relay")
 NO_RESOURCES = "resources: none are configured, so no devices are served"
 _USUAL_NUMA_NODES = 8
 MOST_BYTES = 1 << 26
-"""Of a file that the configuration names."""
+"""The size limit for a file that the configuration refers to."""
 
 
 def entry_problems(top: Section) -> Iterator[str]:
-    """Yield what is wrong between the ``resources`` entries as written, even if other parts are refused."""
+    """Yield the errors in the sources and names of the ``resources`` entries.
+
+    This checks the raw YAML, so that it works even if other parts of the configuration are invalid.
+    """
     entries = top.entries.get("resources")
     first: dict[str, str] = {}
     for number, entry in enumerate(entries.items if isinstance(entries, Items) else ()):
@@ -104,7 +110,7 @@ def _numa_files(config: Config, top: Section) -> Iterator[str]:
 
 
 def missing_files(config: Config, top: Section) -> Iterator[str]:
-    """Yield the files that the node has to have and this machine lacks, or cannot read."""
+    """Yield a problem for each file that the configuration refers to and that is not readable here."""
     for number, resource in enumerate(config.resources):
         for section, key, file in (
             ("declared", "file", resource.declared.file if resource.declared else None),
@@ -144,7 +150,10 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
 
 
 def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]:
-    """``written``: a file with settings was read, so the lack of resources is intended."""
+    """Yield the warnings about a valid configuration.
+
+    ``written`` means that a file with settings was read. A lack of resources is then taken to be intended.
+    """
     if not config.serves and config.nri.mode is NriMode.OFF and not written:
         yield f"{top.where}: {NO_RESOURCES}"
     strategies = {config.strategy, *(one.strategy for one in config.resources if one.strategy is not None)}
@@ -250,7 +259,7 @@ def _live_list(config: Config, top: Section) -> Iterator[str]:
 
 
 def _unpaired(config: Config, top: Section) -> Iterator[str]:
-    """Yield the pairs of which numaplace chooses neither device."""
+    """Warn of each pair in ``closeness`` for which numaplace chooses neither device."""
     ours = {resource.name for resource in config.resources}
     for number, pair in enumerate(config.closeness.stated or ()):
         if not any(name in ours or may_relay(config.relay, name) for name in pair.resources):
@@ -259,7 +268,7 @@ def _unpaired(config: Config, top: Section) -> Iterator[str]:
 
 
 def _unsteered(config: Config, top: Section) -> Iterator[str]:
-    """Yield the requests that steering cannot act on."""
+    """Warn of each request in ``steering.requests`` that has none of numaplace's resources."""
     ours = {resource.name for resource in config.resources}
     for number, request in enumerate(config.steering.requests):
         wanted = [name for name, amount in request.items() if amount]
@@ -270,5 +279,5 @@ def _unsteered(config: Config, top: Section) -> Iterator[str]:
 
 
 def where(top: Section, *path: str | int) -> str:
-    """Return where the node at ``path`` was written; the nearest known place above it if it was not."""
+    """Return the source location of the value at ``path``, or of its nearest parent if it is not set."""
     return nearest(top, *path).where

@@ -1,4 +1,4 @@
-"""A configuration back into the file's form: what is in effect, whichever source it came from."""
+"""Converts the effective configuration back to the file's form, whichever source each value came from."""
 
 from __future__ import annotations
 
@@ -12,14 +12,17 @@ from numaplace.config.readers import CpuOptionsReader, RequestsReader
 from numaplace.config.yamlfile.readers import ListOf
 
 _ALWAYS_SHOWN = ("sharedMin",)
-"""Keys that had a default in a release: without a value they are null, so that JSON readers find them."""
+"""Keys that had a default in an earlier release.
+
+If they are unset, they are shown as null, so that programs that read the JSON still find them.
+"""
 
 
 def as_document(record: msgspec.Struct, *, defaults: bool = True) -> dict[str, Any]:
-    """Return the mapping that, written as YAML or JSON, loads as this record.
+    """Return a mapping that loads as this record when it is written as YAML or JSON.
 
-    It has every key that has a value, or only those that differ from the default. Durations and paths are
-    text as in the file; truth values and numbers are themselves.
+    With ``defaults``, it has every key that has a value, and otherwise only those that differ from their
+    default. Durations and paths become strings, as in the file. Booleans and numbers keep their types.
     """
     document: dict[str, Any] = {}
     for field in fields_of(type(record)):

@@ -1,4 +1,4 @@
-"""Reads the schema's records: the keys, and what each holds."""
+"""Inspects the records of ``config.schema``, to find their keys and the type of each key's value."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ from numaplace.config.yamlfile.readers import Reader
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """One key of a record: a leaf (``reader``), a section or a list of sections (``section``).
+    """One key of a record. ``name`` is the attribute, and ``key`` its spelling in the file.
 
-    ``lone``: a list of one section may be written as that section. So it is where a list is optional.
+    A *leaf* has a ``reader`` that parses its value. Otherwise ``section`` is the type of a nested record, and
+    ``repeated`` means that the key holds a list of them. ``lone`` means that a list with one item may be
+    written as just that item, which is allowed for every optional list.
     """
 
     name: str
@@ -52,14 +54,14 @@ def _field(info: msgspec.structs.FieldInfo) -> Field:
 
 
 def _without_none(annotation: Any) -> tuple[Any, bool]:
-    """Return the type without ``None``, and whether it had that."""
+    """Return the type without ``None``, and whether it was optional."""
     if typing.get_origin(annotation) not in (types.UnionType, typing.Union):
         return annotation, False
     return next(one for one in typing.get_args(annotation) if one is not type(None)), True
 
 
 def leaves(record: type[msgspec.Struct], *, prefix: str = "") -> Iterator[tuple[str, Field]]:
-    """Yield (key path, field) of every leaf; a list of sections shows as ``resources[]``."""
+    """Yield the key path and field of every leaf. A list of sections appears in a path as ``resources[]``."""
     for field in fields_of(record):
         key = f"{prefix}{field.key}"
         if field.reader is not None:

@@ -1,4 +1,4 @@
-"""Recognises the files of other programs, which users give in place of numaplace's configuration."""
+"""Recognises other files that users pass by mistake in place of numaplace's configuration."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ _CONVERT = "convert it with `numaplace config convert`"
 
 
 def foreign_file(top: Section) -> str:
-    """Return whose file it is and what to do, or "" if it may be numaplace's configuration."""
+    """Return what kind of file this is and what to do, or "" if it may be numaplace's configuration."""
     keys = top.entries.keys()
     kind = top.entries.get("kind")
     if any(key.casefold() == "resourcelist" for key in keys):

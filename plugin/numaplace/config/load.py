@@ -26,20 +26,22 @@ _PLUGIN_DIRECTORY_ENTRY = re.compile(r"""\bdevicePluginDirectory["']?:\s*["']?(/
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """An accepted configuration, and warnings about it."""
+    """A valid configuration, and the warnings about it."""
 
     config: Config
     warnings: tuple[str, ...] = ()
     empty: bool = False
-    """Whether there is a file, with nothing in it: perhaps it is just being written."""
+    """Whether the file exists but is empty. A write to it may be in progress."""
 
 
 def load_config(file: Path | None, *, env: Mapping[str, str], flags: Mapping[str, str | None]) -> Loaded:
-    """Read, check and merge the sources; precedence is flag, environment, file.
+    """Read, merge and check the configuration. Flags override the environment, which overrides the file.
 
-    ``flags`` is keyed by key path (``kubelet.configFile``); None means not given. Raises ``ConfigError`` with
-    every problem found; each names its source (file and line, flag, environment variable), key, value and
-    what is allowed. Files that it names have to exist.
+    The keys of ``flags`` are key paths, such as ``kubelet.configFile``, and ``None`` means that the flag was
+    not given. The files that the configuration refers to must exist.
+
+    Raises ``ConfigError`` with all problems. Each names its source (file and line, flag or environment
+    variable), the key, the value and what is allowed.
     """
     if file is None:
         return _load(Section("the configuration"), Problems(), env=env, flags=flags, on_node=True)
@@ -67,7 +69,11 @@ def likely_plugin_directories(
 
 
 def load_each_config(file: Path, *, on_node: bool) -> dict[str, Loaded]:
-    """Load a configuration under the key "", or those of a chart's values file under their keys there."""
+    """Load each configuration in a file, by its key in that file.
+
+    A values file of the chart may contain several. A plain configuration file has one, under the key "".
+    Unless ``on_node`` is set, a missing file that a configuration refers to is only a warning.
+    """
     top, found = _read(file)
     if not is_chart_values(top):
         _reject_foreign(file, top)
@@ -78,7 +84,7 @@ def load_each_config(file: Path, *, on_node: bool) -> dict[str, Loaded]:
             loaded[key] = _load(section, Problems(), env={}, flags={}, on_node=on_node)
         except ConfigError as error:
             problems += error.problems
-    # Each entry inherits the problems of the common configuration.
+    # Remove duplicates, because each entry of nodeConfigs inherits the common configuration's problems.
     found.extend(dict.fromkeys(problems))
     if found:
         raise ConfigError(found)

@@ -1,4 +1,4 @@
-"""The reader of ``closeness``: which resources form pairs."""
+"""Reads the setting ``closeness``, which names the pairs of resources whose devices belong close together."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _parse_word(text: str) -> Closeness:
 
 @dataclass(frozen=True, slots=True)
 class ClosenessReader:
-    """A word, or a list of pairs."""
+    """Reads ``auto``, ``off``, or a list of pairs."""
 
     scalar: ClassVar[bool] = False
     help: str
@@ -75,7 +75,7 @@ class ClosenessReader:
 
 
 def closeness_document(closeness: Closeness) -> str | list[Any]:
-    """Return the value that, written to a file, is read as this setting."""
+    """Convert the setting back to the value that a file would have for it."""
     if closeness.stated is None:
         return AUTO
     return [

@@ -1,7 +1,7 @@
-"""Readers of the configuration's own: weights, and requests.
+"""Readers for the settings with a structured value: weights, CPU manager options and steering's requests.
 
-A reader is attached to a field of the schema with ``Annotated``; with it the field is a leaf. Scalar readers
-have a flag and an environment variable.
+A reader is attached to a field of ``config.schema`` with ``Annotated``, and parses that field's whole value.
+If it is ``scalar``, the setting also gets a flag and an environment variable.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def _requested(name: str, *, where: str, key: str) -> ResourceName:
 
 @dataclass(frozen=True, slots=True)
 class WeightsReader:
-    """KEP-6007's ``numa-score-weights``: its text, or a mapping."""
+    """Reads KEP-6007's ``numa-score-weights``, either in the KEP's string form or as a mapping."""
 
     scalar: ClassVar[bool] = True
     help: str
@@ -42,7 +42,7 @@ class WeightsReader:
 
     @property
     def schema(self) -> Mapping[str, Any]:
-        """Text or a mapping; what the text holds is left to ``read``."""
+        """The JSON Schema, which allows any string. Only ``read`` checks the string's content."""
         weight = {"type": "integer", "minimum": 0, "maximum": MAX_WEIGHT}
         return {"anyOf": [{"type": "string"}, {"type": "object", "additionalProperties": weight}]}
 
@@ -69,21 +69,21 @@ class WeightsReader:
 
 
 def _weight_values(node: Section, *, key: str, problems: Problems) -> dict[str, object]:
-    """Return what may be a weight; a node that is not a scalar is added to ``problems``."""
+    """Return the unchecked weights by name. A value that is not a scalar is added to ``problems`` instead."""
     values: dict[str, object] = {}
     for name, entry in node.entries.items():
         if not isinstance(entry, Scalar) or entry.null:
             refused = refuse_kind(entry, key=f"{key}.{name}", allowed="a whole number from 0 to 100")
             problems.extend(refused.problems)
             continue
-        # Text that is not a number is passed on: the weights' own check refuses it.
+        # Text that is not a number is passed on, so that ``weights_from_mapping`` rejects it.
         values[name] = int(entry.text) if _WHOLE.fullmatch(entry.text) else entry.text
     return values
 
 
 @dataclass(frozen=True, slots=True)
 class CpuOptionsReader:
-    """A mapping of the CPU manager's options, by the kubelet's names."""
+    """Reads a mapping of the CPU manager's policy options, which have the same names as in the kubelet."""
 
     scalar: ClassVar[bool] = False
     help: str
@@ -98,7 +98,7 @@ class CpuOptionsReader:
         }
 
     def read(self, node: Node, *, key: str) -> Mapping[str, str]:
-        """Return the options as the kubelet's configuration has them; raises ``Refused``."""
+        """Return the options as strings, as in the kubelet's configuration; raises ``Refused``."""
         if not isinstance(node, Section):
             raise refuse_kind(node, key=key, allowed=self.allowed)
         options = {}
@@ -118,7 +118,7 @@ class CpuOptionsReader:
 
 @dataclass(frozen=True, slots=True)
 class RequestsReader:
-    """A list of requests: mappings of resource name to quantity."""
+    """Reads a list of requests, each of which maps resource names to quantities."""
 
     scalar: ClassVar[bool] = False
     help: str

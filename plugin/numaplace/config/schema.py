@@ -1,7 +1,8 @@
-"""The configuration as one frozen record, and at the same time the schema of the file.
+"""The configuration as one frozen record, which is also the schema of the configuration file.
 
-A field's encoded name is its key in the file. A field with a reader (``Annotated``) is a leaf; one
-whose type is another record is a section; a tuple of records is a list of sections.
+A field's encoded name is its key in the file. A field that is ``Annotated`` with a reader is a *leaf*, whose
+value that reader parses. A field whose type is another record is a *section*, and a tuple of records is a
+list of sections.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class GpuVendor(StrEnum):
 
 
 class NumaFrom(StrEnum):
-    """Where the NUMA nodes come from of relayed devices whose vendor publishes none."""
+    """How to find the NUMA nodes of devices that a vendor's plugin lists without topology."""
 
     PCI_ADDRESS = "pciAddress"
     GPU_UUID = "gpuUuid"
@@ -71,9 +72,9 @@ class NumaFrom(StrEnum):
 
 
 class SteeringMode(StrEnum):
-    """Whether topology is withheld to steer the kubelet's Topology Manager.
+    """Whether numaplace withholds devices' topology to steer the kubelet's Topology Manager.
 
-    ``auto``: where it can do no harm; ``always``: also with requests of several sizes.
+    ``auto`` steers only where that can do no harm. ``always`` also steers if pods request different amounts.
     """
 
     OFF = "off"
@@ -94,7 +95,7 @@ class NriMode(StrEnum):
 
 
 class ClusterMode(StrEnum):
-    """Whether the API server is used; ``auto`` is on when in a cluster with permission."""
+    """Whether the API server is used. ``auto`` uses it in a cluster, if the daemon has the permissions."""
 
     AUTO = "auto"
     ON = "true"
@@ -102,7 +103,11 @@ class ClusterMode(StrEnum):
 
 
 class PublishedPolicy(StrEnum):
-    """The policy in a NodeResourceTopology object. ``effective`` includes numaplace's choice of devices."""
+    """Which Topology Manager policy the NodeResourceTopology object reports.
+
+    ``kubelet`` is the kubelet's own. ``effective`` also accounts for the alignment that results from
+    numaplace's choice of devices.
+    """
 
     KUBELET = "kubelet"
     EFFECTIVE = "effective"
@@ -124,7 +129,7 @@ _SOCKET_FOLDER: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES - 2
 
 
 class SriovConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Which VFs belong to the resource: all selectors given have to match; within one, any item."""
+    """Selects the VFs of a resource. A VF must match every given selector, by any one of its items."""
 
     pf_names: Annotated[
         tuple[PfSelector, ...],
@@ -170,7 +175,7 @@ class DeclaredConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RelayConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The vendor's own plugin registers this name with numaplace."""
+    """A resource that a vendor's own device plugin provides, and whose calls numaplace forwards."""
 
     chooser: Annotated[
         Chooser, Leaf(choice(Chooser), "the party that chooses the devices; the other party only breaks ties")
@@ -209,7 +214,7 @@ class ResourceConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where vendors' plugins register with numaplace, and what may register."""
+    """Where vendors' plugins register with numaplace, and which resources it accepts or attaches to."""
 
     directory: Annotated[
         Path,
@@ -231,7 +236,7 @@ class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlacementConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """How numaplace places whole containers or pods where it pins their CPUs, too."""
+    """How numaplace places whole containers or pods when it also pins their CPUs."""
 
     policy: Annotated[
         PolicyName, Leaf(choice(PLACEMENT_POLICIES), "alignment policy, as the Topology Manager's")
@@ -276,7 +281,7 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HeadroomConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """What has to stay free on the NUMA node that keeps its topology."""
+    """The CPUs and memory that must stay free on the NUMA node to which steering directs pods."""
 
     cpu: Annotated[int, Leaf(integer(0, 4096), "CPUs to keep free on the target NUMA node")] = 0
     memory_bytes: Annotated[int, Leaf(QUANTITY, "memory to keep free on the target NUMA node")] = (
@@ -311,7 +316,7 @@ class SteeringConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GateConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The daemon's side of the binding gate."""
+    """The daemon's settings for the binding gate, the webhook that announces each pod before it is bound."""
 
     service_account: Annotated[
         str, Leaf(_ACCOUNT, "the gate's service account, whose pods may request turns; empty without a gate")
@@ -400,7 +405,7 @@ class HttpConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def listen(self) -> tuple[str, int] | None:
-        """Return (host, port) to listen on, the host empty for all addresses; None when switched off."""
+        """The host and port to listen on; ``None`` if the server is off. An empty host is all addresses."""
         if not self.address:
             return None
         host, _, port = self.address.rpartition(":")
@@ -458,7 +463,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def strategies(self) -> frozenset[Strategy]:
-        """Those in use: of each resource, and the top one for unlisted resources and the gate's pods."""
+        """The strategies in use.
+
+        Each resource contributes its own or the top-level one. The top-level one also applies to resources
+        that are not listed, and to pods that the gate announces.
+        """
         found = {self.strategy if one.strategy is None else one.strategy for one in self.resources}
         top_counts = not found or self.relay.accept or self.relay.attach or self.gate.service_account
         return frozenset(found | ({self.strategy} if top_counts else set()))
@@ -475,5 +484,5 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_relay(self) -> bool:
-        """Whether the daemon forwards calls to vendors' plugins, redirected or attached."""
+        """Whether the daemon forwards calls to vendors' plugins, after they register or it attaches."""
         return self.relays or self.relay.attach

@@ -17,7 +17,10 @@ ENV_PREFIX = "NUMAPLACE_"
 CONFIG_FILE_ENV = "NUMAPLACE_CONFIG"
 
 DEPRECATED_FLAGS = {"--follow-cp-us": "followCPUs"}
-"""Released spellings of flags and their environment variables, with the keys. The current spelling wins."""
+"""Old spellings of flags, each with its key. They also give the old names of environment variables.
+
+If both spellings are used, the current one wins.
+"""
 
 # An abbreviation in the plural, such as CPUs, is one word.
 _WORD_START = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])(?![A-Z]s(?![a-z]))")
@@ -27,7 +30,7 @@ _SERVICE_ENV = re.compile(r"NUMAPLACE(_\w+)?_(SERVICE_(HOST|PORT(_\w+)?)|PORT(_\
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One setting. ``flag`` and ``env`` are empty for settings that only the file can hold (lists)."""
+    """One setting. ``flag`` and ``env`` are empty if it can be set only in the file, as lists can."""
 
     key: str
     help: str
@@ -74,9 +77,10 @@ def setting_names() -> tuple[str, ...]:
 
 
 def overlay(top: Section, *, env: Mapping[str, str], flags: Mapping[str, str | None]) -> Section:
-    """Return the file's nodes with the environment's and, over them, the flags' values put in.
+    """Return the file's YAML nodes, overridden by the environment, and then by the flags.
 
-    ``flags`` is keyed by key path, or by the flag if it is deprecated; None is a flag that was not given.
+    The keys of ``flags`` are key paths, except that a deprecated flag is its own key. ``None`` means that the
+    flag was not given.
     """
     scalars = [setting for setting in settings() if setting.flag]
     sources = (
@@ -108,7 +112,7 @@ def _put(section: Section, *, path: list[str], value: Scalar) -> Section:
         if is_null(inner):
             inner = Section(inner.where)
         if not isinstance(inner, Section):
-            return section  # the walk refuses the file's node
+            return section  # config.walk reports the file's invalid value later
         node = _put(inner, path=rest, value=value)
     return Section(section.where, {**section.entries, key: node}, section.key_where)
 

@@ -1,7 +1,8 @@
-"""Reads the configuration of the SR-IOV network device plugin as one of numaplace.
+"""Converts a configuration of the SR-IOV network device plugin to numaplace's ``resources``.
 
-The form is that of its ``resourceList`` (pkg/types and pkg/resources there), alone or in a ConfigMap, also as
-the SR-IOV network operator writes it, or in an object of another program that deploys the plugin.
+The input is that plugin's ``resourceList`` (see its pkg/types and pkg/resources). The list may stand alone,
+be in a ConfigMap such as the one that the SR-IOV network operator writes, or be in an object of another
+program that deploys the plugin.
 """
 
 from __future__ import annotations
@@ -32,10 +33,10 @@ from numaplace.util.errors import ConfigError, Problems
 RESOURCE_LIST = "resourceList"
 DEFAULT_PREFIX = "intel.com"
 OPERATOR_PREFIX = "openshift.io"
-"""The plugin's own default, and the operator's."""
+"""The default resource prefixes of the plugin and of the operator."""
 
 _OPERATOR_KEY = "SelectorObj"
-"""The operator writes the plugin's whole record, with this field."""
+"""A field that only the operator writes, because it serialises the plugin's whole Go struct."""
 _KEYS = (
     "resourceName",
     "resourcePrefix",
@@ -64,23 +65,27 @@ _HAS_LIST = re.compile(rf"{RESOURCE_LIST}[\"']?\s*:(?!\s*(null|\[\s*\]))", re.IG
 _DESCRIBED = re.compile(r"Name: +(\S+)\nNamespace: +(\S+)\n")
 
 _Found = tuple[str, str | Section]
-"""Place, and text or mapping, of a configuration inside an object."""
+"""A configuration inside another object: its source location, and its text or its mapping."""
 
 
 @dataclass(frozen=True, slots=True)
 class Converted:
-    """``resources`` in numaplace's form, and what is not converted: each with file, line, key and why."""
+    """The result of a conversion. ``resources`` are in the form of numaplace's configuration file.
+
+    ``left_out`` has a sentence with the file, line, key and reason for each part that was not converted.
+    """
 
     resources: tuple[Mapping[str, Any], ...]
     left_out: tuple[str, ...]
 
 
 def resource_list_of(top: Section, *, key: str = "") -> Section:
-    """Return the mapping with ``resourceList``: the file itself, or the text of a ConfigMap's ``key``.
+    """Return the mapping that has ``resourceList``.
 
-    The ConfigMap may be one of a list. In any other object it is what has the list, such as the text
-    ``spec.sriovDevicePlugin.config`` of NVIDIA's NicClusterPolicy. ``ConfigError`` if there is none, or
-    several that differ.
+    That may be the file itself, or the text under ``key`` in a ConfigMap, which may in turn be an item of a
+    List. Any other object is searched for it. For example, NVIDIA's NicClusterPolicy has it in the text of
+    ``spec.sriovDevicePlugin.config``. Raises ``ConfigError`` if there is none, or if there are several
+    different ones.
     """
     top = _spelt(_listed(top), (RESOURCE_LIST,))
     if RESOURCE_LIST not in top.entries and (found := _inside(top, key)):
@@ -96,7 +101,7 @@ def resource_list_of(top: Section, *, key: str = "") -> Section:
 
 
 def described(text: str) -> str:
-    """Return what to do in place of ``kubectl describe``, whose output is not YAML; "" for another text."""
+    """If the text is the output of ``kubectl describe``, which is not YAML, return advice; otherwise ""."""
     match = _DESCRIBED.match(text)
     if match is None:
         return ""
@@ -125,7 +130,7 @@ def from_operator(top: Section) -> bool:
 
 
 def convert(top: Section, *, prefix: str) -> Converted:
-    """Convert each entry of ``resourceList``; ``prefix`` is for the names that have none."""
+    """Convert each entry of ``resourceList``. ``prefix`` is used for entries without ``resourcePrefix``."""
     left_out = Problems()
     resources: dict[str, ResourceConfig] = {}
     for keys in Keys(top, "", left_out).mappings(RESOURCE_LIST):
@@ -141,7 +146,7 @@ def convert(top: Section, *, prefix: str) -> Converted:
 
 
 def _listed(top: Section) -> Section:
-    """Return the ConfigMap of a ``List`` that has the configuration; else what is given."""
+    """If ``top`` is a List, return the item that has the configuration. Otherwise return ``top``."""
     items = top.entries.get("items")
     if not isinstance(items, Items):
         return top
@@ -153,7 +158,7 @@ def _listed(top: Section) -> Section:
 
 
 def _inside(top: Section, key: str) -> _Found | None:
-    """Return what has the list inside an object."""
+    """Return the configuration inside a ConfigMap or another object, or ``None`` if there is none."""
     data = top.entries.get("data")
     if isinstance(data, Section):
         name = _chosen(data, key)
@@ -163,7 +168,7 @@ def _inside(top: Section, key: str) -> _Found | None:
 
 
 def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
-    """Yield what may be the plugin's configuration; annotations have old copies of it."""
+    """Yield each value that may be the configuration. Skip metadata, whose annotations have old copies."""
     for name, node in section.entries.items():
         place = f"{section.key_where[name]}: {path}{name}"
         if isinstance(node, Section) and RESOURCE_LIST in _spelt(node, (RESOURCE_LIST,)).entries:
@@ -175,7 +180,10 @@ def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
 
 
 def _chosen(data: Section, key: str) -> str:
-    """Return the key of a ConfigMap's configuration; the operator writes an empty one for idle nodes."""
+    """Return the key of the configuration in a ConfigMap's data.
+
+    Empty lists are skipped, because the operator writes one for each node without resources.
+    """
     texts = {name: node.text for name, node in data.entries.items() if isinstance(node, Scalar)}
     if not key:
         texts = {name: text for name, text in texts.items() if _HAS_LIST.search(text)} or texts
@@ -190,7 +198,7 @@ def _chosen(data: Section, key: str) -> str:
 
 
 def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
-    """Return the resource; ``None``, with problems added, if it would have other devices than before."""
+    """Convert one entry. If that would change its devices, add problems and return ``None``."""
     entry = _spelt(keys.section, (*_KEYS, *_SELECTORS))
     keys = Keys(entry, keys.key, keys.problems)
     before = keys.problems.total
@@ -225,7 +233,7 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
 
 
 def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
-    """Set ``wholeCards`` where the plugin may offer cards that numaplace leaves out without it.
+    """Set ``wholeCards`` if the plugin may offer cards that numaplace would otherwise leave out.
 
     The plugin offers every matching card that has no VFs (``AddTargetDevices`` in its pkg/netdevice).
     """
@@ -233,7 +241,7 @@ def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
     same_without = (
         selectors.pci_addresses
         or selectors.acpi_indexes
-        # These never match both a VF and a card without VFs.
+        # The following selectors never match both a VF and a card without VFs.
         or len(selectors.devices) == 1
         or any(len(pfs) == 1 or (pfs and all(pf.ranges for pf in pfs)) for pfs in pf_lists)
         or (selectors.drivers and all(driver.endswith("vf") for driver in selectors.drivers))
@@ -242,7 +250,7 @@ def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
 
 
 def _selector_sets(keys: Keys) -> Node:
-    """Return the sets of selectors with numaplace's keys; one may stand alone."""
+    """Return the selectors with numaplace's keys. The plugin accepts one set, or a list of sets."""
     written = keys.take("selectors") or Section(keys.where)
     if not isinstance(written, Items):
         opened = keys.open("selectors", written)
@@ -261,7 +269,7 @@ def _selectors(keys: Keys) -> Section:
 
 
 def _spelt(section: Section, known: Sequence[str] | Mapping[str, str]) -> Section:
-    """Return the mapping with the known spelling of its keys: Go takes upper and lower case for the same."""
+    """Return the mapping with its keys spelt as in ``known``, because Go's JSON decoder ignores case."""
     spelling = {one.casefold(): one for one in known}
 
     def spelt(name: str) -> str:
@@ -275,7 +283,7 @@ def _spelt(section: Section, known: Sequence[str] | Mapping[str, str]) -> Sectio
 
 
 def _says(node: Node | None) -> bool:
-    """Return whether the node says anything: Go also writes what is empty."""
+    """Return whether the node has a value that is not empty. Go programs also write their empty fields."""
     if isinstance(node, Scalar):
         return not node.null and node.text != ""
     return bool(node and (node.items if isinstance(node, Items) else node.entries))

@@ -1,4 +1,7 @@
-"""Finds the daemons' configurations in a values file of the chart. Follows ``numaplace.daemonSets`` there."""
+"""Derives the daemons' configurations from a values file of the Helm chart.
+
+This repeats the chart's template ``numaplace.daemonSets``, so that a values file can be checked without Helm.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from numaplace.core.model.vendors import redirections
 from numaplace.util.errors import Problems
 
 GATE_ACCOUNT = "numaplace/numaplace-gate"
-"""The gate's service account in the documented release. Only Helm knows the real names."""
+"""The gate's service account if the chart is installed as documented. Only Helm knows the real name."""
 
 VENDORS = {name: redirection.accept for name, redirection in redirections().items()}
 """The resources that each name in ``relay.vendors`` stands for."""
@@ -29,7 +32,10 @@ def is_chart_values(top: Section) -> bool:
 
 
 def daemon_keys(top: Section) -> list[str]:
-    """Return the keys that only the daemon's configuration has. The chart's ``resources`` is a mapping."""
+    """Return the top-level keys that belong to the daemon's configuration, and not to the chart's values.
+
+    Both have a key ``resources``, but the daemon's is a list, and the chart's is a mapping.
+    """
     shared = {"gate", "relay"} | (set() if isinstance(top.entries.get("resources"), Items) else {"resources"})
     return [field.key for field in fields_of(Config) if field.key in top.entries and field.key not in shared]
 
@@ -86,7 +92,10 @@ def _turned_on(config: Section, *keys: str) -> Section:
 
 
 def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:
-    """Follow ``numaplace.vendors.config``. A value of the wrong kind stays, and is reported later."""
+    """Add the vendors' resources to ``relay.accept``, as the template ``numaplace.vendors.config`` does.
+
+    A value of the wrong type is left unchanged, so that it is reported later.
+    """
     relay = config.entries.get("relay")
     own = relay.entries.get("accept") if isinstance(relay, Section) else relay
     if not vendors or not (is_null(own) or (isinstance(own, Items) and own is not relay)):
@@ -99,7 +108,7 @@ def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:
 
 
 def _with_fit_labels(config: Section) -> Section:
-    """Follow ``numaplace.fitLabels.config``."""
+    """Turn ``cluster.fitLabels`` on by default, as the template ``numaplace.fitLabels.config`` does."""
     own = config.entries.get("cluster")
     unset = is_null(own) or (isinstance(own, Section) and is_null(own.entries.get("fitLabels")))
     if not unset or text_at(own, "enabled") in ("false", "off"):
@@ -109,7 +118,11 @@ def _with_fit_labels(config: Section) -> Section:
 
 
 def _with_gate(config: Section, settings: dict[str, Node]) -> Section:
-    """Follow ``numaplace.gate.config``: the chart's account always applies, its marker only by default."""
+    """Add the chart's settings for the gate, as the template ``numaplace.gate.config`` does.
+
+    The chart's service account always wins. Its ``marker`` applies only if the configuration does not set
+    one.
+    """
     own = config.entries.get("gate")
     if isinstance(own, Section) and not is_null(own.entries.get("marker")):
         settings = {key: node for key, node in settings.items() if key != "marker"}

@@ -1,6 +1,6 @@
-"""The walk: raw nodes and the schema side by side, into a record and all problems.
+"""Builds the records of ``config.schema`` from YAML nodes, by walking through both together.
 
-Every leaf is read on its own, so one run tells the user everything that is wrong.
+Each value is read independently of the others, so that one run reports every problem to the user.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from numaplace.config.yamlfile.keys import Keys
 R = TypeVar("R", bound=msgspec.Struct)
 
 MAX_SECTIONS = 256
-"""Entries of ``resources`` above all: each one has a server, and tasks of its own."""
+"""The longest list of sections. It matters for ``resources``, where each entry gets a server and tasks."""
 
 
 def build(record: type[R], keys: Keys) -> R | None:
-    """Return the record that the keys describe; None, with ``problems`` added, when it is refused.
+    """Build a record from a mapping. If the mapping is invalid, add to ``keys.problems`` and return ``None``.
 
-    A leaf or section with nothing after its key counts as not given.
+    A key without a value counts as not set.
     """
     before = keys.problems.total
     values = read_fields(fields_of(record), keys)

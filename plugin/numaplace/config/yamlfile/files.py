@@ -1,4 +1,4 @@
-"""Reads of files that somebody else names: bounded, and never waiting for a writer."""
+"""Reads files that users or other programs name, with a size limit and without blocking on a pipe."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ _CHUNK_BYTES = 1 << 16
 
 
 def read_regular(path: str | os.PathLike[str], *, max_bytes: int, follow: bool = True) -> bytes:
-    """Return the content of a regular file; ``OSError`` for anything else, and for a larger one.
+    """Return the content of a regular file; raise ``OSError`` for any other type, or if it is too large.
 
-    A pipe would wait for its writer, and a device may have no end. ``follow``: whether the path may be a
-    symbolic link.
+    Reading a pipe would wait for its writer, and reading a device may never end. ``follow`` says whether the
+    path may be a symbolic link.
     """
     flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
     descriptor = os.open(path, flags if follow else flags | os.O_NOFOLLOW)
@@ -34,9 +34,9 @@ def read_regular(path: str | os.PathLike[str], *, max_bytes: int, follow: bool =
 
 
 def read_given(file: str | os.PathLike[str], *, max_bytes: int) -> bytes:
-    """Return a file that the user has named, as ``read_regular`` does; ``ConfigError`` if that fails.
+    """Read a file that the user has named, as ``read_regular`` does, but raise ``ConfigError`` on failure.
 
-    ``-`` is the standard input.
+    The name ``-`` means standard input.
     """
     try:
         return _read_input(max_bytes) if os.fspath(file) == "-" else read_regular(file, max_bytes=max_bytes)

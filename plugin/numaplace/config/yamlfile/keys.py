@@ -1,4 +1,4 @@
-"""Reads one mapping: takes known keys, collects every problem, refuses the rest."""
+"""Reads the keys of one YAML mapping, collects all problems, and rejects unknown keys."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Keys:
-    """The keys of one mapping. ``key`` is its path in the file; ``problems`` is shared by the whole file.
+    """A reader of one mapping. ``key`` is its path in the file, and ``problems`` is shared by the whole file.
 
-    A key without a value counts as not given. After the last ``take`` call ``refuse_rest``: ``known``
-    are the names that it says are allowed, ``done`` the ones that were read. ``written_as`` is for files of
-    other programs: what they call our keys, for messages.
+    Read each expected key with ``take`` or a method that is built on it, and then call ``refuse_rest`` to
+    report the other keys. A key without a value counts as not set.
+
+    ``known`` are the keys that an error message lists as allowed, and ``done`` are those that need no error.
+    ``written_as`` is used for the files of other programs. It maps numaplace's keys to that program's, so
+    that messages show the keys that the user wrote.
     """
 
     section: Section
@@ -33,7 +36,7 @@ class Keys:
 
     @property
     def where(self) -> str:
-        """The place of the mapping in the file."""
+        """The source location of the mapping."""
         return self.section.where
 
     def path(self, name: str) -> str:
@@ -43,7 +46,7 @@ class Keys:
         return f"{self.key}.{name}" if self.key else name
 
     def place(self, name: str) -> str:
-        """Return the place of a key; of the mapping if the key is not given."""
+        """Return the source location of a key, or that of the mapping if the key is not set."""
         return self.section.key_where.get(name, self.where)
 
     def problem(self, text: str, *, name: str = "") -> None:
@@ -51,7 +54,10 @@ class Keys:
         self.problems.append(f"{self.place(name)}: {path}: {text}" if path else f"{self.where}: {text}")
 
     def take(self, name: str, *, required: str = "") -> Node | None:
-        """Return the node of a key, None if it is not given; ``required`` says what is missing then."""
+        """Mark a key as known, and return its node, or ``None`` if it is not set.
+
+        If ``required`` is given, a missing key is a problem, and ``required`` describes the expected value.
+        """
         self.known.append(name)
         self.done.add(name)
         node = self.section.entries.get(name)
@@ -62,7 +68,7 @@ class Keys:
         return None
 
     def value(self, name: str, kind: Kind[T], default: T) -> T:
-        """Return the value of a key; the default if it is not given, or refused."""
+        """Return the value of a key, or the default if it is not set or is invalid."""
         node = self.take(name)
         return default if node is None else self.read(Leaf(kind), node, name=name, default=default)
 
@@ -75,14 +81,14 @@ class Keys:
         return () if node is None else self.read(ListOf(kind), node, name=name, default=())
 
     def texts(self, name: str, kind: Kind[str]) -> dict[str, str]:
-        """Return the texts of a mapping whose keys are free."""
+        """Return a mapping of strings, whose keys the user can choose freely."""
         opened = self.mapping(name)
         if opened is None:
             return {}
         return {key: opened.read(Leaf(kind), node, name=key, default="") for key, node in opened.rest()}
 
     def read(self, reader: Reader, node: Node, *, name: str, default: T) -> T:
-        """Return what the reader makes of a node; the default if it refuses it."""
+        """Parse a node with the reader. If it is invalid, add its problems and return the default."""
         try:
             return reader.read(node, key=self.path(name))  # type: ignore[return-value]
         except Refused as refused:
@@ -90,19 +96,19 @@ class Keys:
             return default
 
     def open(self, name: str, node: Node, *, allowed: str = "a mapping") -> Keys | None:
-        """Return the keys of a node; None, with a problem added, if it is not a mapping."""
+        """Return a ``Keys`` for a nested node. If it is not a mapping, add a problem and return ``None``."""
         if isinstance(node, Section):
             return Keys(node, self.path(name), self.problems, written_as=self.written_as)
         self.problems.extend(refuse_kind(node, key=self.path(name), allowed=allowed).problems)
         return None
 
     def mapping(self, name: str, *, required: str = "") -> Keys | None:
-        """Return the mapping behind a key, None if it is not given or not a mapping."""
+        """Return a ``Keys`` for the value of a key; ``None`` if it is not set or is not a mapping."""
         node = self.take(name, required=required)
         return None if node is None else self.open(name, node)
 
     def items(self, name: str, *, allowed: str, required: str = "") -> Iterator[tuple[str, Node]]:
-        """Yield the names, such as ``list[0]``, and the nodes of the list behind a key."""
+        """Yield each item of the list under a key, with a name such as ``list[0]``."""
         node = self.take(name, required=required)
         if isinstance(node, Items):
             yield from ((f"{name}[{number}]", item) for number, item in enumerate(node.items))
@@ -116,7 +122,7 @@ class Keys:
                 yield opened
 
     def pass_over(self, names: frozenset[str]) -> None:
-        """Allow keys that play no part here."""
+        """Allow these keys, and ignore their values."""
         self.passed_over = names
         self.done.update(names)
 
@@ -126,7 +132,7 @@ class Keys:
                 yield name, node
 
     def refuse_rest(self, *, also: str = "") -> None:
-        """Add a problem for each key that was not taken; ``also`` describes others that are allowed."""
+        """Add a problem for each key that was not read. ``also`` describes further allowed keys."""
         known = dict.fromkeys((*self.known, also) if also else self.known)
         allowed = f"expected one of {', '.join(known)}" if known else "no keys are allowed here"
         path = f"{self.key}: " if self.key else ""

@@ -1,7 +1,7 @@
-"""The kinds of value a setting can have: how each is read from text, and how it is shown.
+"""The kinds of value that a setting can have, each with its parser and its formatter.
 
-All sources give text (the file's scalars too, see ``document``), so a flag, an environment variable and
-a line of the file accept the same spellings.
+Every source provides text, even the file (see ``document``). So a flag, an environment variable and the file
+accept the same spellings.
 """
 
 from __future__ import annotations
@@ -20,12 +20,15 @@ E = TypeVar("E", bound=str)
 
 @dataclass(frozen=True, slots=True)
 class Kind(Generic[T]):
-    """``parse`` takes text and raises ``ValueError`` when it is not ``allowed``; ``show`` is its inverse.
+    """A kind of value, such as a boolean or a path.
 
-    ``schema`` is what JSON Schema (draft 7) can say of ``allowed``, for typed YAML: never narrower than the
-    documented spellings, at times wider (bounds of durations). Its patterns are in the syntax that
-    Python, ECMA 262 and RE2 share. ``quoted``: what YAML reads as a number or truth value is refused, because
-    tools that pass the file on, such as Helm, would write another text.
+    - ``allowed`` describes the valid values, for messages.
+    - ``parse`` converts text to a value, or raises ``ValueError``. ``show`` is its inverse.
+    - ``schema`` approximates ``allowed`` in JSON Schema (draft 7), for YAML with typed values. It accepts
+      every documented spelling, and sometimes more: for example, it cannot check the bounds of a duration.
+      Its patterns use only the syntax that Python, ECMA 262 and RE2 share.
+    - With ``quoted``, a value that YAML reads as a number or boolean is rejected. Tools that rewrite the
+      file, such as Helm, would change its text.
     """
 
     allowed: str
@@ -87,7 +90,7 @@ CPU_LIST = Kind(
 
 
 def choice(table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str = "") -> Kind[E]:
-    """Return the kind whose values are the table's; ``also`` maps further spellings that are accepted."""
+    """Return the kind whose values are those in ``table``. ``also`` maps further spellings to values."""
     spellings: dict[str, E] = {str(member): member for member in table} | dict(also or {})
 
     def parse(text: str) -> E:
@@ -97,7 +100,7 @@ def choice(table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str
             raise ValueError(f"not one of {list(spellings)}")
         return spellings[text]
 
-    # YAML makes truth values of bare words such as off.
+    # YAML reads unquoted words such as off as booleans, so the schema must allow those too.
     truths = sorted({_TRUTH[text] for text in spellings if text in _TRUTH})
     return Kind(
         ", ".join(table) + note,
@@ -119,7 +122,7 @@ def matching(pattern: str, allowed: str) -> Kind[str]:
 
 
 MAX_SOCKET_PATH_BYTES = 107
-"""The kernel's limit for the path of a unix socket (``sun_path`` without its ending NUL)."""
+"""The kernel's limit for the path of a Unix socket (``sun_path`` without its terminating NUL)."""
 
 
 def _show_path(value: Path | None) -> str:

@@ -1,7 +1,7 @@
-"""The names of Kubernetes' own fields, to tell what plays no part here from what is misspelt.
+"""The names of Kubernetes' own fields, to tell a valid field that numaplace ignores from a misspelt one.
 
-Of Kubernetes 1.37 and 1.38: ``KubeletConfiguration`` (kubelet/config/v1beta1), ``PodSpec`` and ``Container``
-(core/v1). ``make e2e`` compares what a kubelet accepts with its own code.
+They are the fields of ``KubeletConfiguration`` (kubelet/config/v1beta1), ``PodSpec`` and ``Container``
+(core/v1) in Kubernetes 1.37 and 1.38. ``make e2e`` compares the kubelet's fields with the kubelet's own code.
 """
 
 from collections.abc import Mapping

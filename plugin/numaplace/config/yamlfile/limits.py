@@ -1,4 +1,7 @@
-"""How large a YAML document may be: deep nesting ends a process, aliases can make a few bytes gigabytes."""
+"""Limits the size of a YAML document.
+
+Deep nesting can crash the parser, and aliases can expand a few bytes to gigabytes.
+"""
 
 from __future__ import annotations
 
@@ -8,13 +11,13 @@ import yaml
 
 MAX_DEPTH = 64
 MAX_ENTRIES = 200_000
-"""Values of all lists and mappings, an alias as often as it stands for them."""
+"""The most values in a document. An alias counts as all the values that it stands for."""
 
 MAX_KEY_LENGTH = 1000
 
 
 class TooLargeError(yaml.YAMLError):
-    """The document is nested too deeply, or has too many entries; ``line`` is where that begins."""
+    """The document is nested too deeply, or has too many entries. ``line`` is where it exceeds the limit."""
 
     def __init__(self, problem: str, *, line: int) -> None:
         self.problem = problem
@@ -23,7 +26,7 @@ class TooLargeError(yaml.YAMLError):
 
 
 def check_size(text: str | bytes, *, loader: Any, max_entries: int = MAX_ENTRIES) -> None:
-    """Raise ``TooLargeError``, or another ``YAMLError``, before anything is made of the document."""
+    """Raise ``TooLargeError``, or another ``YAMLError``, without building the document in memory."""
     of_anchor: dict[str, int] = {}
     opened: list[tuple[str | None, int]] = []
     entries = 0

@@ -1,4 +1,4 @@
-"""Kinds of names: resources, devices, NUMA nodes, CPU lists, PF names, listen addresses."""
+"""Parsers for names and ids: resources, devices, NUMA nodes, CPU lists, PFs and listen addresses."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ RESOURCE_NAME = Kind(
 
 
 def _parse_name_pattern(text: str) -> str:
-    """Accept what is a resource name with a letter in place of each wildcard, and ``*`` alone."""
+    """Accept ``*``, or a pattern that is a valid resource name if each wildcard is replaced by a letter."""
     if text != "*":
         _parse_resource_name(text.replace("*", "a").replace("?", "a"))
     return text
@@ -51,7 +51,7 @@ NAME_PATTERN = Kind(
     _parse_name_pattern,
     schema={
         "type": "string",
-        # A wildcard may be wherever a digit may be.
+        # Allow a wildcard wherever a resource name allows a digit.
         "pattern": rf"^(\*|{_NAME_PATTERN.replace('0-9', '0-9*?')})$",
         "not": _NATIVE,
     },
@@ -72,7 +72,7 @@ REQUESTED_NAME = Kind(
     _parse_requested_name,
     schema={"pattern": rf"^({CPU}|{MEMORY}|{_HUGEPAGES}|{_LABELS}/{_LOCAL_NAME.pattern})$"},
 )
-"""What a container may request and the kubelet's managers take from NUMA nodes."""
+"""The name of a resource that a container may request, and that the kubelet allocates by NUMA node."""
 
 
 def _parse_device_id(text: str) -> DeviceId:
@@ -92,7 +92,7 @@ MAX_CPU = 4095
 
 
 def parse_cpu_list(text: str, *, highest: int = MAX_CPU) -> frozenset[int]:
-    """Return the CPUs of ``0-3, 8``; none for an empty text; ``ValueError`` otherwise."""
+    """Parse a list such as ``0-3, 8``, which may be empty; raise ``ValueError`` if it is invalid."""
     parts = filter(None, map(str.strip, text.split(",")))
     return frozenset().union(*(parse_range(part, highest=highest) for part in parts))
 
@@ -112,19 +112,23 @@ PCI_ADDRESS = matching(_PCI.pattern, "a PCI address such as 0000:18:02.0")
 
 @dataclass(frozen=True, slots=True)
 class PfSelector:
-    """A PF, by its network device or PCI address, and the VF indexes that are meant; no ``ranges``: all."""
+    """Selects VFs by their PF and their indexes. Without ``ranges``, it selects all VFs of the PF.
+
+    ``name`` is the PF's network device or PCI address, and ``text`` is the whole selector, such as
+    ``ens1f0#0-3``.
+    """
 
     text: str
     name: str
     ranges: tuple[range, ...] = ()
 
     def covers(self, index: int | None) -> bool:
-        """Return whether the VF with this index is meant. An unknown index is covered only by "all"."""
+        """Return whether the VF with this index is selected. An unknown index matches only without ranges."""
         return not self.ranges or any(index in one for one in self.ranges)
 
 
 def _parse_pf(text: str, pattern: re.Pattern[str]) -> PfSelector:
-    """Accept ``ens1f0`` and ``ens1f0#0,2-7,9``: VF indexes, both ends included."""
+    """Parse ``ens1f0`` or ``ens1f0#0,2-7,9``. VF indexes follow the ``#``; ranges include both ends."""
     name, mark, indexes = text.partition("#")
     if not pattern.fullmatch(name):
         raise ValueError(f"not a PF: {text!r}")

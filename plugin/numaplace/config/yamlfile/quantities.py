@@ -1,4 +1,4 @@
-"""Kinds of amounts: durations, and Kubernetes quantities of what a pod or a node has."""
+"""Parsers for amounts: durations, and Kubernetes quantities of CPU, memory and devices."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ QUANTITY = Kind(
 
 
 def parse_size(text: str) -> int:
-    """Return the quantity, rounded up; ``ValueError`` for a negative one or anything else."""
+    """Return the quantity, rounded up; raise ``ValueError`` if it is negative or invalid."""
     return _not_negative(text, per_unit=1)
 
 

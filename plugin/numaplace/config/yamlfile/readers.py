@@ -1,4 +1,4 @@
-"""Readers: from a raw node to one value."""
+"""Readers, each of which converts a YAML node to the value of one setting."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ IN_QUOTES = "; numbers and words such as off must be quoted"
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Return `` (did you mean "x"?)`` for the known name that is nearest, else nothing."""
+    """Return `` (did you mean "x"?)`` for the most similar known name, or "" if none is similar."""
     by_folded = {one.casefold(): one for one in known}
     near = difflib.get_close_matches(name.casefold(), by_folded, n=1, cutoff=0.6)
     return f' (did you mean "{by_folded[near[0]]}"?)' if near else ""
 
 
-class Refused(Exception):  # noqa: N818 - it carries problems, it is not one error
-    """The node is not allowed; ``problems`` are complete sentences."""
+class Refused(Exception):  # noqa: N818 - it carries several problems, not one error
+    """A reader has rejected a node. ``problems`` are complete sentences."""
 
     def __init__(self, *problems: str) -> None:
         self.problems = problems
@@ -34,7 +34,10 @@ class Refused(Exception):  # noqa: N818 - it carries problems, it is not one err
 
 
 class Reader(Protocol):
-    """The interface of a leaf for the walk, the flags and the documentation."""
+    """Parses and describes one setting. The loader, the flags and the documentation all use this.
+
+    ``scalar`` means that the value can be a single string, so that a flag or a variable can set it.
+    """
 
     scalar: ClassVar[bool]
 
@@ -48,17 +51,17 @@ class Reader(Protocol):
 
     @property
     def schema(self) -> Mapping[str, Any]:
-        """What JSON Schema can say of it."""
+        """The allowed values, as far as JSON Schema can express them."""
 
     def read(self, node: Node, *, key: str) -> object:
         """Return the value; raises ``Refused``."""
 
     def show(self, value: Any) -> str:
-        """Return the text that reads as this value."""
+        """Format a value as text that ``read`` accepts."""
 
 
 def refuse_kind(node: Node, *, key: str, allowed: str) -> Refused:
-    """Return the refusal of a node of the wrong kind: list, mapping or scalar."""
+    """Return the error for a node of the wrong kind, such as a list in place of a mapping."""
     return Refused(f"{node.where}: {key}: expected {allowed}, got {kind_name(node)}")
 
 
@@ -82,7 +85,7 @@ def parse_scalar(node: Node, *, key: str, kind: Kind[T]) -> T:
 
 @dataclass(frozen=True, slots=True)
 class Leaf:
-    """One value."""
+    """Reads a single scalar of the given kind."""
 
     scalar: ClassVar[bool] = True
     kind: Kind[Any]
@@ -105,7 +108,7 @@ class Leaf:
 
 @dataclass(frozen=True, slots=True)
 class ListOf:
-    """A list of values of one kind; read as a tuple."""
+    """Reads a list of scalars of one kind, as a tuple."""
 
     scalar: ClassVar[bool] = False
     kind: Kind[Any]
