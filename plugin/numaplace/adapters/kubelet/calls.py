@@ -81,7 +81,7 @@ class SocketCalls:
         """
         what = f"{self._api} {method} at {self._path}"
         try:
-            call = self._connected()[method](request, timeout=timeout_seconds)
+            call = self._calls_on_current_socket()[method](request, timeout=timeout_seconds)
             reply = await answer_of(call, what=what)
             self._largest_bytes = max(self._largest_bytes, len(reply))
             async with self._decoding:
@@ -105,10 +105,10 @@ class SocketCalls:
             await self._channel.close()
             self._channel = None
 
-    def _connected(self) -> Mapping[str, aio.UnaryUnaryMultiCallable[Message, bytes]]:
+    def _calls_on_current_socket(self) -> Mapping[str, aio.UnaryUnaryMultiCallable[Message, bytes]]:
         socket = socket_identity(self._path)
         if self._channel is None or (socket is not None and socket != self._socket):
-            self._retire()
+            self._close_channel_later()
             self._socket = socket
             self._channel = channel = open_channel(self._path)
             self._calls = {
@@ -117,7 +117,7 @@ class SocketCalls:
             }
         return self._calls
 
-    def _retire(self) -> None:
+    def _close_channel_later(self) -> None:
         if self._channel is not None:
             task = asyncio.create_task(self._channel.close(_RETIRED_GRACE_SECONDS))
             self._closing.add(task)

@@ -63,7 +63,7 @@ class Checkpoint:
 
         Raises ``TimeoutError`` if it has changed but could not be read in time. The next call tries again.
         """
-        version = self._version_now()
+        version = self._file_version()
         if version == self._version:
             return False
         containers = None
@@ -76,7 +76,7 @@ class Checkpoint:
         self.devices = None if containers is None else _all_devices(containers)
         return True
 
-    def _version_now(self) -> tuple[int, ...] | None:
+    def _file_version(self) -> tuple[int, ...] | None:
         try:
             found = self._file.stat()
         except OSError:

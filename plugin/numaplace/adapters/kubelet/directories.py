@@ -58,7 +58,7 @@ class DirectoryWatch:
         self._on_degraded = on_degraded
         self._on_restored = on_restored
         self._degraded = False
-        self._make = inotify
+        self._new_inotify = inotify
         self._inotify: Inotify | None = None
         self._followers: dict[Path, set[Changed]] = {}
         self._watched: dict[int, _Watched] = {}
@@ -70,7 +70,7 @@ class DirectoryWatch:
         """
         self._followers.setdefault(directory, set()).add(changed)
         if self._inotify is not None:
-            self._add(self._inotify, directory)
+            self._add_watch(self._inotify, directory)
 
     def unfollow(self, directory: Path, changed: Changed) -> None:
         """Remove a callback, and stop watching the directory if it was the last one."""
@@ -81,29 +81,29 @@ class DirectoryWatch:
             for number, one in tuple(self._watched.items()):
                 one.paths.discard(directory)
                 if not one.paths:
-                    self._drop(number)
+                    self._remove_watch(number)
 
     async def run(self) -> None:
         """Deliver events to the callbacks until cancelled."""
         while True:
             try:
-                with self._make() as self._inotify:
+                with self._new_inotify() as self._inotify:
                     degraded, self._degraded = self._degraded, False
                     for directory in tuple(self._followers):
-                        self._add(self._inotify, directory)
+                        self._add_watch(self._inotify, directory)
                     if degraded and not self._degraded:
                         self._on_restored()
-                    self._tell(self._followers, "")
+                    self._notify(self._followers, "")
                     while True:
-                        self._take(await self._inotify.get())
+                        self._handle_event(await self._inotify.get())
             except OSError as error:
-                self._failed(f"inotify: {error.strerror or error}")
+                self._report_degraded(f"inotify: {error.strerror or error}")
             finally:
                 self._inotify = None
                 self._watched.clear()
             await asyncio.sleep(RETRY_SECONDS)
 
-    def _add(self, inotify: Inotify, directory: Path) -> None:
+    def _add_watch(self, inotify: Inotify, directory: Path) -> None:
         if any(directory in one.paths for one in self._watched.values()):
             return
         try:
@@ -111,37 +111,37 @@ class DirectoryWatch:
         except (FileNotFoundError, NotADirectoryError):
             return
         except OSError as error:
-            self._failed(f"inotify on {directory}: {error.strerror or error}")
+            self._report_degraded(f"inotify on {directory}: {error.strerror or error}")
             return
         self._watched.setdefault(watch.wd, _Watched(watch)).paths.add(directory)
 
-    def _take(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         if event.watch is None:
             # The kernel's queue has overflowed, so any directory may have changed.
-            self._tell(self._followers, "")
+            self._notify(self._followers, "")
             return
         number = event.watch.wd
         if (one := self._watched.get(number)) is None:
             return
         if gone := event.mask & _GONE:
-            self._drop(number)
+            self._remove_watch(number)
         if event.mask & Mask.CLOSE_WRITE and any(_is_special(path, event) for path in one.paths):
             return
-        self._tell(one.paths, "" if gone or event.name is None else event.name.name)
+        self._notify(one.paths, "" if gone or event.name is None else event.name.name)
 
-    def _drop(self, number: int) -> None:
+    def _remove_watch(self, number: int) -> None:
         """Remove a watch. If its directory was moved, the watch would otherwise follow it to the new path."""
         one = self._watched.pop(number)
         if self._inotify is not None:
             with suppress(OSError):
                 self._inotify.rm_watch(one.watch)
 
-    def _tell(self, directories: Iterable[Path], name: str) -> None:
+    def _notify(self, directories: Iterable[Path], name: str) -> None:
         for directory in tuple(directories):
             for changed in tuple(self._followers.get(directory, ())):
                 changed(name)
 
-    def _failed(self, reason: str) -> None:
+    def _report_degraded(self, reason: str) -> None:
         if not self._degraded:
             self._degraded = True
             self._on_degraded(reason)

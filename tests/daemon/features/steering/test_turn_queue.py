@@ -678,7 +678,7 @@ async def test_a_pod_that_ends_before_any_list_shows_it_costs_the_next_pod_nothi
         api.delete("default", "short")
         await ended(served, "gone")
         poller._times = times
-        poller._place_free.notify()
+        poller._call_finished.notify()
         assert await bind(site, served, spec("next")) == [1]
 
 
@@ -731,7 +731,7 @@ async def test_a_pod_that_is_admitted_after_its_deletion_costs_the_next_pod_noth
         assert (await site.kubelet.admit(short)).admitted
         await site.kubelet.remove(short)
         poller._times = times
-        poller._place_free.notify()
+        poller._call_finished.notify()
         assert await bind(site, served, spec("next")) == [1]
 
 

@@ -34,7 +34,7 @@ NVIDIA's plugin restarts at once on SIGHUP. The kubelet finds a socket in ``plug
 LONGEST_WAIT_SECONDS = 6.0
 """The longest wait for a plugin to become steady. A plugin that keeps restarting never does."""
 POLL_SECONDS = 0.05
-STRANGER_SECONDS = 1.0
+UNKNOWN_SOCKET_SECONDS = 1.0
 """An unknown socket that does not respond within this time is not treated as a device plugin."""
 
 
@@ -154,7 +154,7 @@ def suspected_plugins(
 
 async def _is_device_plugin(socket: Path) -> bool:
     try:
-        async with patient_timeout(STRANGER_SECONDS):
+        async with patient_timeout(UNKNOWN_SOCKET_SECONDS):
             await ask_options(socket, timeout_seconds=CALL_SECONDS)
     except (PeerError, OSError):
         return False

@@ -45,10 +45,10 @@ def _files(root: Path) -> Iterator[tuple[Path, Sequence[str]]]:
     args = root / _MICROK8S
     yield args, [line.strip() for line in _text(args).splitlines() if line.strip().startswith("--")]
     for program, services in _RANCHER.items():
-        folder = root / "etc/rancher" / program
-        more = sorted(one for one in names_in(folder / "config.yaml.d") if one.endswith(".yaml"))
-        for name in ("config.yaml", *(f"config.yaml.d/{one}" for one in more)):
-            yield folder / name, [f"--{one}" for one in _arguments(_text(folder / name))]
+        directory = root / "etc/rancher" / program
+        drop_ins = sorted(one for one in names_in(directory / "config.yaml.d") if one.endswith(".yaml"))
+        for name in ("config.yaml", *(f"config.yaml.d/{one}" for one in drop_ins)):
+            yield directory / name, [f"--{one}" for one in _arguments(_text(directory / name))]
         for service in services:
             file = root / _SERVICES / f"{service}.service"
             yield file, [f"--{one}" for one in _ARGUMENT.findall(_text(file))]

@@ -71,7 +71,7 @@ def _joined(key: str, values: Sequence[str]) -> str:
 def _value(key: str, text: str) -> Any:
     """Convert a flag's text to the type that the setting has in a file. Invalid text is left unchanged."""
     if key == "featureGates":
-        return {name: _truth(value) for name, value in _pairs(text).items()}
+        return {name: _boolean(value) for name, value in _pairs(text).items()}
     if key == "reservedMemory":
         entries = (entry.partition(":") for entry in text.split(";") if entry.strip())
         return [{"numaNode": _number(node), "limits": _pairs(limits)} for node, _, limits in entries]
@@ -79,19 +79,19 @@ def _value(key: str, text: str) -> Any:
         return _pairs(text, "<" if key == "evictionHard" else "=")
     if key in KUBELET_KEYS["int"]:
         return _number(text)
-    return _truth(text) if key in KUBELET_KEYS["bool"] else text
+    return _boolean(text) if key in KUBELET_KEYS["bool"] else text
 
 
 def _number(text: str) -> int | str:
     return int(text) if re.fullmatch(r" *[0-9]{1,18} *", text) else text
 
 
-def _truth(text: str) -> bool | str:
+def _boolean(text: str) -> bool | str:
     return {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}.get(
         text.lower(), text
     )
 
 
-def _pairs(text: str, between: str = "=") -> dict[str, str]:
-    pairs = (pair.partition(between) for pair in text.split(",") if pair.strip())
+def _pairs(text: str, separator: str = "=") -> dict[str, str]:
+    pairs = (pair.partition(separator) for pair in text.split(",") if pair.strip())
     return {name.strip(): value.strip() for name, _, value in pairs}

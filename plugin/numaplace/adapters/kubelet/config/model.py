@@ -98,7 +98,7 @@ def steering_node(
     settings = settings.of_version(known.version)
     problems: list[str] = []
     policy, options = _attempt(lambda: _policy(settings, topology), problems) or (None, PolicyOptions())
-    scope = _attempt(lambda: _named(Scope, "topologyManagerScope", settings.scope), problems)
+    scope = _attempt(lambda: _parse_name(Scope, "topologyManagerScope", settings.scope), problems)
     return KubeletModel(
         topology,
         policy if scope else None,
@@ -120,7 +120,7 @@ def _attempt(make: Callable[[], _T], problems: list[str]) -> _T | None:
         return None
 
 
-def _named(kind: Callable[[str], _T], key: str, name: str) -> _T:
+def _parse_name(kind: Callable[[str], _T], key: str, name: str) -> _T:
     try:
         return kind(name)
     except ValueError:
@@ -128,9 +128,9 @@ def _named(kind: Callable[[str], _T], key: str, name: str) -> _T:
 
 
 def _policy(settings: KubeletSettings, topology: NumaTopology) -> tuple[PolicyName, PolicyOptions]:
-    policy = _named(PolicyName, "topologyManagerPolicy", settings.policy)
+    policy = _parse_name(PolicyName, "topologyManagerPolicy", settings.policy)
     if policy != PolicyName.NONE:
-        _check_number(topology)
+        _check_numa_node_count(topology)
     for gate in NOT_PREDICTED_GATES:
         if settings.enables(gate):
             raise InputError(f"the effect of the feature gate {gate} is not predicted")
@@ -150,7 +150,7 @@ def _cpu(
     if name not in CPU_POLICIES:
         raise InputError(f"cpuManagerPolicy {name!r} is not known to numaplace")
     if static != bool(allocatable.cpus):
-        raise InputError(_other_policy("cpuManagerPolicy", name, "exclusive CPUs", shown=not static))
+        raise InputError(_policy_mismatch("cpuManagerPolicy", name, "exclusive CPUs", has_any=not static))
     if not static:
         return NoneCpuPolicy()
     if cpu_topology is None:
@@ -189,21 +189,25 @@ def _memory(settings: KubeletSettings, allocatable: Allocatable, topology: NumaT
         raise InputError(f"memoryManagerPolicy {name!r} is not known to numaplace")
     static = name == "Static"
     if static != bool(allocatable.memory):
-        raise InputError(_other_policy("memoryManagerPolicy", name, "memory of NUMA nodes", shown=not static))
+        raise InputError(
+            _policy_mismatch("memoryManagerPolicy", name, "memory of NUMA nodes", has_any=not static)
+        )
     if static:
-        _check_number(topology)
+        _check_numa_node_count(topology)
     policy = memory_policy_from(allocatable, topology, static=static, minor=settings.minor)
     if policy is None:
         raise InputError("the kubelet reports memory on NUMA nodes that the host does not show")
     return policy
 
 
-def _check_number(topology: NumaTopology) -> None:
+def _check_numa_node_count(topology: NumaTopology) -> None:
     if len(topology.nodes) > MOST_NUMA_NODES:
         raise InputError(
             f"{len(topology.nodes)} NUMA nodes are too many to predict: the limit is {MOST_NUMA_NODES}"
         )
 
 
-def _other_policy(key: str, name: str, what: str, *, shown: bool) -> str:
-    return f"the running kubelet has another {key} than {name}: it reports {'some' if shown else 'no'} {what}"
+def _policy_mismatch(key: str, name: str, what: str, *, has_any: bool) -> str:
+    return (
+        f"the running kubelet has another {key} than {name}: it reports {'some' if has_any else 'no'} {what}"
+    )

@@ -136,7 +136,7 @@ class KubeletFact:
     memory_known: bool = True
 
 
-class _RefusedError(Exception):
+class _InvalidFileError(Exception):
     """A file exists but is not a KubeletConfiguration. The message is a phrase that names the file."""
 
 
@@ -162,11 +162,11 @@ def look_at_kubelet(
     kubelet, such as that of K3s, are read there.
     """
     pid = 0 if socket is None else listener(socket)
-    fact = _look(file, folder, procfs=procfs, usual_file=usual_file, pid=pid, root=root)
+    fact = _read_configuration(file, folder, procfs=procfs, usual_file=usual_file, pid=pid, root=root)
     return fact if socket is None else replace(fact, changed=_changed_since(socket, fact.sources))
 
 
-def _look(
+def _read_configuration(
     file: Path | None, folder: Path | None, *, procfs: Path, usual_file: Path, pid: int, root: Path | None
 ) -> KubeletFact:
     process, flags = _running_kubelet(procfs, file, pid)
@@ -192,7 +192,7 @@ def _look(
             patch = _load(dropin, follow=process is None)
             document = merge_patch(document, patch.stated if patch else {})
             sources.append(str(dropin))
-    except _RefusedError as error:
+    except _InvalidFileError as error:
         return KubeletFact(problem=str(error), refused=True)
     if process is not None and (flags.keys() & FLAGS.keys() or not sources):
         sources.append(f"the command line of process {process.name}")
@@ -268,7 +268,7 @@ def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
     except OSError:
         return None
     except ValueError as error:
-        raise _RefusedError(f"{path} is not YAML: {error}") from error
+        raise _InvalidFileError(f"{path} is not YAML: {error}") from error
     try:
         if isinstance(parsed, dict) and parsed.get("kind") == KIND:
             # The kubelet reads only the first YAML document, but kubeadm takes flags from the later ones.
@@ -284,10 +284,10 @@ def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
         if found:
             return combined(found)
     except ValueError as error:
-        raise _RefusedError(f"{path}: {error}") from error
+        raise _InvalidFileError(f"{path}: {error}") from error
     kind = parsed.get("kind") if isinstance(parsed, dict) else None
     of_kind = f", but of kind {kind}" if isinstance(kind, str) else ""
-    raise _RefusedError(f"{path} is not a {KIND}{of_kind}")
+    raise _InvalidFileError(f"{path} is not a {KIND}{of_kind}")
 
 
 def _running_kubelet(procfs: Path, file: Path | None, pid: int) -> tuple[Path | None, dict[str, str]]:
@@ -296,12 +296,12 @@ def _running_kubelet(procfs: Path, file: Path | None, pid: int) -> tuple[Path | 
     if not pid or read_text(process / "comm") != "kubelet":
         return None, {}
     flags = parse_flags([word for word in read_text(process / "cmdline").split("\0") if word][1:])
-    if _is_another(_host_path(flags.get("config"), process), file):
+    if _are_different_files(_host_path(flags.get("config"), process), file):
         return None, {}
     return process, flags
 
 
-def _is_another(found: Path | None, file: Path | None) -> bool:
+def _are_different_files(found: Path | None, file: Path | None) -> bool:
     """Return whether both files exist and are different files."""
     if found is None or file is None:
         return False
@@ -320,9 +320,9 @@ def _host_path(text: str | None, process: Path | None) -> Path | None:
     if not text or process is None:
         return None
     start = "root" if text.startswith("/") else "cwd"
-    through = process / start / text.lstrip("/")
+    in_procfs = process / start / text.lstrip("/")
     try:
-        return through if through.exists() else Path(text)
+        return in_procfs if in_procfs.exists() else Path(text)
     except OSError:
         return Path(text)
 

@@ -55,7 +55,7 @@ def start_up_refusals(
     """
     gates = tuple(gate_refusals(document, minor=machine.minor, openshift=machine.openshift))
     invalid = tuple(refusals(document, minor=machine.minor))
-    return (*gates, *(invalid or _Start(document, machine, memory_known=memory_known).refusals()))
+    return (*gates, *(invalid or _StartingKubelet(document, machine, memory_known=memory_known).refusals()))
 
 
 def state_problems(
@@ -67,7 +67,7 @@ def state_problems(
     """
     if any(refusals(document, minor=machine.minor)):
         return {}
-    start, found = _Start(document, machine, memory_known=memory_known), {}
+    start, found = _StartingKubelet(document, machine, memory_known=memory_known), {}
     settings = start.settings
     if CPU_FILE in contents:
         found[CPU_FILE] = cpu_state_problem(contents[CPU_FILE], settings.cpu_policy, _if_valid(start.cpu))
@@ -83,7 +83,7 @@ def _if_valid(make: Callable[[], _T | None]) -> _T | None:
     return None
 
 
-class _Start:
+class _StartingKubelet:
     """Creates the managers of a starting kubelet. Each check raises ``InputError`` where it would exit."""
 
     def __init__(self, document: Document, machine: HostMachine, *, memory_known: bool) -> None:

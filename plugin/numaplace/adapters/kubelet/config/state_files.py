@@ -148,14 +148,14 @@ def memory_state_problem(content: bytes, name: str, machine: MachineMemory | Non
         return ""
     if not state.machine_state:
         return "it has assignments but no NUMA nodes" if state.entries else ""
-    problem = next(_other_hardware(state.machine_state, machine), "")
+    problem = next(_hardware_mismatches(state.machine_state, machine), "")
     if problem or state.pod_entries:  # Pod-level assignments are not modelled.
         return problem
     blocks = (block for pod in (state.entries or {}).values() for held in pod.values() for block in held)
-    return next(_other_assignments(state.machine_state, machine, blocks), "")
+    return next(_assignment_mismatches(state.machine_state, machine, blocks), "")
 
 
-def _other_hardware(stored: Mapping[int, _Node], machine: MachineMemory) -> Iterator[str]:
+def _hardware_mismatches(stored: Mapping[int, _Node], machine: MachineMemory) -> Iterator[str]:
     if stored.keys() != machine.nodes.keys():
         yield f"it has NUMA nodes {ranges(stored)}, but the machine has {ranges(machine.nodes)}"
         return
@@ -177,7 +177,7 @@ def _other_hardware(stored: Mapping[int, _Node], machine: MachineMemory) -> Iter
                     yield f"{what} {type_} of NUMA node {id_} is {before} bytes in it, but {now} now"
 
 
-def _other_assignments(
+def _assignment_mismatches(
     stored: Mapping[int, _Node], machine: MachineMemory, blocks: Iterable[_Block]
 ) -> Iterator[str]:
     for block in blocks:

@@ -199,7 +199,7 @@ def _gated(document: Document) -> Problems:
             yield key, f"needs the feature gate {gate}"
 
 
-def _together(document: Document) -> Problems:
+def _conflicts(document: Document) -> Problems:
     """Yield the keys that conflict with another key, need another key, or are no longer supported."""
     low, high = (
         document.get("imageGCLowThresholdPercent", 80),
@@ -221,17 +221,17 @@ def _together(document: Document) -> Problems:
         yield "enableSystemLogQuery", "needs enableSystemLogHandler"
 
 
-def _periods(document: Document) -> Problems:
+def _durations(document: Document) -> Problems:
     """Yield the durations that are too short or too long, or that conflict with another key."""
 
     def length(key: str, default: float) -> float:
         return seconds(document.get(key)) or default
 
-    youngest, oldest = length("imageMinimumGCAge", 120.0), length("imageMaximumGCAge", 0.0)
-    if youngest < 0:
+    minimum_age, maximum_age = length("imageMinimumGCAge", 120.0), length("imageMaximumGCAge", 0.0)
+    if minimum_age < 0:
         yield "imageMinimumGCAge", "must not be negative"
-    if oldest and oldest <= youngest:
-        yield "imageMaximumGCAge", f"must be greater than imageMinimumGCAge ({youngest:g} s)"
+    if maximum_age and maximum_age <= minimum_age:
+        yield "imageMaximumGCAge", f"must be greater than imageMinimumGCAge ({minimum_age:g} s)"
     if length("containerLogMonitorInterval", 10.0) < 3:
         yield "containerLogMonitorInterval", "must be at least 3s"
     quota = length("cpuCFSQuotaPeriod", 0.1)
@@ -286,7 +286,7 @@ def _sysctls(document: Document) -> Problems:
             yield f"defaultPodSysctls.{name}", "must be a namespaced sysctl"
 
 
-def _below_keys(document: Document) -> Problems:
+def _nested_keys(document: Document) -> Problems:
     """Yield the invalid values of nested keys, and of ``memoryThrottlingFactor`` and ``podLogsDir``."""
     for key, name, allowed in _NESTED:
         if text := _not_among(document, name, mapping(document, key).get(name), allowed):
@@ -382,12 +382,12 @@ RULES: tuple[tuple[str, Rule], ...] = (
     (_VALIDATE, _ranges),
     (_VALIDATE, _choices),
     (_VALIDATE, _gated),
-    (_VALIDATE, _together),
-    (_VALIDATE, _periods),
+    (_VALIDATE, _conflicts),
+    (_VALIDATE, _durations),
     (_VALIDATE, _images),
     (_VALIDATE, _taints),
     (_VALIDATE, _sysctls),
-    (_VALIDATE, _below_keys),
+    (_VALIDATE, _nested_keys),
     (_VALIDATE, _enforced),
     (_VALIDATE, reserved_cpus),
     ("validation.validateReservedMemoryConfiguration", _reserved_memory),

@@ -66,14 +66,14 @@ def merge_patch(base: Document, patch: Document) -> dict[str, Any]:
     return result
 
 
-def _is_whole(value: object) -> bool:
+def _is_integer(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
 _KINDS: Mapping[str, tuple[Callable[[object], bool], str]] = {
     "bool": (lambda value: isinstance(value, bool), "true or false"),
-    "int": (_is_whole, "a whole number"),
-    "float": (lambda value: _is_whole(value) or isinstance(value, float), "a number"),
+    "int": (_is_integer, "a whole number"),
+    "float": (lambda value: _is_integer(value) or isinstance(value, float), "a number"),
     "str": (lambda value: isinstance(value, str), "a string"),
     "duration": (lambda value: seconds(value) is not None, "a duration such as 10s"),
     "list": (lambda value: isinstance(value, list), "a list"),
@@ -81,7 +81,7 @@ _KINDS: Mapping[str, tuple[Callable[[object], bool], str]] = {
 }
 
 
-_LONG = ("maxOpenFiles", "podPidsLimit")
+_INT64_KEYS = ("maxOpenFiles", "podPidsLimit")
 """The integer keys that have 64 bits. All others have 32."""
 
 
@@ -91,11 +91,11 @@ def wrong_types(document: Document) -> Problems:
         for key in sorted(keys & document.keys()):
             if document[key] is not None and not is_right(document[key]):
                 yield key, f"must be {name}"
-            elif kind == "int" and key not in _LONG and abs(document[key] or 0) >= 1 << 31:
+            elif kind == "int" and key not in _INT64_KEYS and abs(document[key] or 0) >= 1 << 31:
                 yield key, f"{document[key]} is out of range"
     entries = document.get("reservedMemory")
     for number, entry in enumerate(entries if isinstance(entries, list) else ()):
-        whole = isinstance(entry, dict) and _is_whole(entry.get("numaNode", 0))
+        whole = isinstance(entry, dict) and _is_integer(entry.get("numaNode", 0))
         if not whole or not isinstance(entry.get("limits") or {}, dict):
             yield f"reservedMemory[{number}]", "must be a mapping with numaNode and limits"
     for name, value in mapping(document, "featureGates").items():
@@ -115,7 +115,7 @@ def bare_values(document: Document) -> Problems:
 def eviction(document: Document) -> Problems:
     for key in ("evictionHard", "evictionSoft", "evictionSoftGracePeriod", "evictionMinimumReclaim"):
         for name, value in mapping(document, key).items():
-            problem = _KNOWN_SIGNAL if name not in _SIGNALS else _EVICTION[key](str(value))
+            problem = _UNKNOWN_SIGNAL if name not in _SIGNALS else _EVICTION[key](str(value))
             if problem:
                 yield f"{key}.{name}", problem
     periods = mapping(document, "evictionSoftGracePeriod")
@@ -124,7 +124,7 @@ def eviction(document: Document) -> Problems:
             yield f"evictionSoft.{name}", "needs a period in evictionSoftGracePeriod"
 
 
-_KNOWN_SIGNAL = f"unknown signal: expected one of {', '.join(_SIGNALS)}"
+_UNKNOWN_SIGNAL = f"unknown signal: expected one of {', '.join(_SIGNALS)}"
 
 
 def _invalid(text: str, expected: str) -> str:
@@ -142,7 +142,7 @@ def _grace_period(text: str) -> str:
     return "" if length is not None and length >= 0 else _invalid(text, "a duration such as 30s")
 
 
-def _least_reclaim(text: str) -> str:
+def _minimum_reclaim(text: str) -> str:
     if _PERCENT.fullmatch(text):
         return "" if float(text[:-1]) > 0 else f"invalid value {text}: must be above 0%"
     size = amount(text)
@@ -153,5 +153,5 @@ _EVICTION: Mapping[str, Callable[[str], str]] = {
     "evictionHard": _threshold,
     "evictionSoft": _threshold,
     "evictionSoftGracePeriod": _grace_period,
-    "evictionMinimumReclaim": _least_reclaim,
+    "evictionMinimumReclaim": _minimum_reclaim,
 }

@@ -83,13 +83,13 @@ class Poller:
         self._tasks: set[asyncio.Task[Observation | PeerError]] = set()
         self._unsent: asyncio.Task[Observation | PeerError] | None = None
         self._in_flight = 0
-        self._place_free = Signal()
+        self._call_finished = Signal()
         self._wake = asyncio.Event()
         self._failing = False
         self._allocatable: Allocatable | None = None
-        self._allocatable_asked_seconds: float | None = None
+        self._allocatable_requested_seconds: float | None = None
         self._allocatable_stale = True
-        self._allocatable_refused = False
+        self._first_allocatable_failed = False
         self._followed = False
 
     @property
@@ -118,7 +118,7 @@ class Poller:
 
     async def live_with_capacity(self, *, timeout_seconds: float) -> Observation:
         """Read the capacity, because other plugins' devices may have changed, and then call ``live``."""
-        await self._refresh()
+        await self._read_allocatable()
         return await self.live(timeout_seconds=timeout_seconds)
 
     def begin_live(self) -> LiveList:
@@ -126,9 +126,9 @@ class Poller:
 
         The caller can do other work while the kubelet prepares its response.
         """
-        return partial(self._awaited, self._request())
+        return partial(self._wait_for_list, self._request())
 
-    async def _awaited(
+    async def _wait_for_list(
         self, task: asyncio.Task[Observation | PeerError], timeout_seconds: float
     ) -> Observation:
         if not await ends_within(task, timeout_seconds):
@@ -143,7 +143,7 @@ class Poller:
     async def live_allocatable(self, *, timeout_seconds: float) -> Allocatable:
         try:
             async with patient_timeout(timeout_seconds):
-                await self._token()
+                await self._wait_for_token()
                 # gRPC's timeout runs on the wall clock, so it must also cover the waits for a CPU.
                 return await self._source.allocatable(timeout_seconds=timeout_seconds + MAX_UNCOUNTED_SECONDS)
         except TimeoutError:
@@ -165,8 +165,8 @@ class Poller:
                     continue
                 backoff.reset()
                 if self._allocatable_due():
-                    await self._refresh()
-                await self._until_due()
+                    await self._read_allocatable()
+                await self._wait_for_next_poll()
         finally:
             for task in self._tasks:
                 task.cancel()
@@ -176,14 +176,14 @@ class Poller:
         """Return the List that is still queued, or queue a new one."""
         if self._unsent is None or self._unsent.done():
             # A task that is done but still unsent was cancelled, perhaps before it began to run.
-            self._unsent = task = asyncio.create_task(self._take_turn())
+            self._unsent = task = asyncio.create_task(self._list_when_allowed())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         return self._unsent
 
-    async def _take_turn(self) -> Observation | PeerError:
-        await self._place_free.until(lambda: self._in_flight < self._times.in_flight or None)
-        await self._token()
+    async def _list_when_allowed(self) -> Observation | PeerError:
+        await self._call_finished.until(lambda: self._in_flight < self._times.in_flight or None)
+        await self._wait_for_token()
         self._unsent = None
         self._in_flight += 1
         try:
@@ -193,7 +193,7 @@ class Poller:
             return error
         finally:
             self._in_flight -= 1
-            self._place_free.notify()
+            self._call_finished.notify()
         if self._failing:
             # The kubelet may have restarted, with other reserved CPUs and other plugins.
             self._failing = False
@@ -203,25 +203,25 @@ class Poller:
     async def _observe(self) -> Observation:
         taken_at_seconds = self._clock()
         listing = self._source.list(timeout_seconds=self._times.call_timeout_seconds)
-        first = self._allocatable is None and not self._allocatable_refused
-        if first or self._follows_now():
-            pods, refreshed = await asyncio.gather(listing, self._refresh(), return_exceptions=True)
+        first = self._allocatable is None and not self._first_allocatable_failed
+        if first or self._reads_allocatable_with_list():
+            pods, refreshed = await asyncio.gather(listing, self._read_allocatable(), return_exceptions=True)
             if isinstance(pods, BaseException):
                 raise pods
             if isinstance(refreshed, BaseException):
                 raise refreshed
-            self._allocatable_refused = self._allocatable is None
+            self._first_allocatable_failed = self._allocatable is None
         else:
             pods = await listing
         observation = Observation(pods, self._allocatable or Allocatable(), taken_at_seconds)
         self._publish(observation)
         return observation
 
-    async def _refresh(self) -> None:
+    async def _read_allocatable(self) -> None:
         """Read the capacity. After a failure, keep the previous one, and try again after the next poll."""
-        self._allocatable_asked_seconds = self._clock()
+        self._allocatable_requested_seconds = self._clock()
         self._allocatable_stale = False
-        await self._token()
+        await self._wait_for_token()
         try:
             allocatable = await self._source.allocatable(timeout_seconds=self._times.call_timeout_seconds)
         except PeerError:
@@ -232,15 +232,15 @@ class Poller:
             if self._latest is not None:
                 self._publish(replace(self._latest, allocatable=allocatable))
 
-    def _follows_now(self) -> bool:
-        asked = self._allocatable_asked_seconds
+    def _reads_allocatable_with_list(self) -> bool:
+        requested_at = self._allocatable_requested_seconds
         least = self._times.followed_interval_seconds
-        return self._followed and (asked is None or self._clock() - asked >= least)
+        return self._followed and (requested_at is None or self._clock() - requested_at >= least)
 
     def _allocatable_due(self) -> bool:
-        asked = self._allocatable_asked_seconds
+        requested_at = self._allocatable_requested_seconds
         interval = self._times.allocatable_interval_seconds
-        if self._allocatable_stale or asked is None or self._clock() - asked >= interval:
+        if self._allocatable_stale or requested_at is None or self._clock() - requested_at >= interval:
             return True
         return self._latest is not None and _lists_unknown_device(self._latest)
 
@@ -249,11 +249,11 @@ class Poller:
             self._latest = observation
             self._on_observation(observation)
 
-    async def _token(self) -> None:
+    async def _wait_for_token(self) -> None:
         while seconds := self._bucket.take(self._clock()):  # noqa: ASYNC110 - this waits for time to pass
             await asyncio.sleep(seconds)
 
-    async def _until_due(self) -> None:
+    async def _wait_for_next_poll(self) -> None:
         """Wait until the newest observation is one interval old, or until a refresh is requested."""
         while self._latest is not None and not self._wake.is_set():
             age_seconds = self._clock() - self._latest.taken_at_seconds

@@ -68,13 +68,13 @@ class PodsReader:
         self._found: dict[PodKey, Pod] = {}
         self._pods: dict[PodKey, Pod] = {}
         # The listed pods that the last response lacked. They cause no further call.
-        self._in_vain: set[PodKey] = set()
+        self._not_found: set[PodKey] = set()
         self._replaced_since_sent: set[PodKey] = set()
         self._call: asyncio.Task[PeerError | None] | None = None
         self._sent_at: float | None = None
-        self._patience_seconds = self._times.call_timeout_seconds
+        self._decision_timeout_seconds = self._times.call_timeout_seconds
         # Whether decisions wait for the API: false after a call that failed or was too slow.
-        self._prompt = True
+        self._is_responsive = True
         self._missing_any = asyncio.Event()
 
     @property
@@ -88,31 +88,31 @@ class PodsReader:
         replaced = change.pods.gone | change.pods.emptied | (change.pods.came & before)
         self._found = _without(self._found, replaced)
         self._replaced_since_sent |= replaced
-        self._in_vain -= replaced
-        self._show()
+        self._not_found -= replaced
+        self._keep_listed_pods()
         if change.pods and self._missing(self._listed):
             self._missing_any.set()
 
     def expect(self) -> None:
         """Start a call early, because a pod is under admission that no List has shown yet."""
-        if self._prompt:
+        if self._is_responsive:
             self._start()
 
     def kubelet_restarted(self) -> None:
         """Let decisions wait for the API again, because the new kubelet may be another version."""
-        self._prompt = True
+        self._is_responsive = True
 
     async def read(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
         """Wait until the missing specs of these listed pods have been read, or until the timeout."""
-        asked_at = self._clock()
+        requested_at = self._clock()
         with Stopwatch() as waited:
-            while self._prompt and self._missing(keys):
+            while self._is_responsive and self._missing(keys):
                 call = self._start()
-                joined = self._sent_at is not None and self._sent_at < asked_at
-                self._patience_seconds = timeout_seconds
+                joined = self._sent_at is not None and self._sent_at < requested_at
+                self._decision_timeout_seconds = timeout_seconds
                 done = await ends_within(call, timeout_seconds - waited.seconds)
                 if not done:
-                    self._prompt = False
+                    self._is_responsive = False
                 if not (done and joined):
                     return
 
@@ -138,9 +138,11 @@ class PodsReader:
                 await asyncio.gather(self._call, return_exceptions=True)
 
     def _missing(self, keys: Collection[PodKey]) -> set[PodKey]:
-        return set(keys).difference(self._pods).difference(self._in_vain).difference(self._known_elsewhere())
+        return (
+            set(keys).difference(self._pods).difference(self._not_found).difference(self._known_elsewhere())
+        )
 
-    def _show(self) -> None:
+    def _keep_listed_pods(self) -> None:
         self._pods = _without(self._found, set(self._found) - self._listed)
 
     def _start(self) -> asyncio.Task[PeerError | None]:
@@ -159,15 +161,15 @@ class PodsReader:
             with Stopwatch() as waited:
                 pods = await self._api.list(timeout_seconds=self._times.call_timeout_seconds)
         except PeerError as error:
-            self._prompt = False
+            self._is_responsive = False
             self._on_read(error)
             return error
         # If a List has replaced a pod since this call was sent, the response may have the old pod's spec.
         replaced = self._replaced_since_sent
         self._found = _without({pod.key: pod for pod in pods}, replaced)
-        self._in_vain = set(listed.difference(self._found, replaced))
-        self._show()
-        self._prompt = waited.seconds <= self._patience_seconds
+        self._not_found = set(listed.difference(self._found, replaced))
+        self._keep_listed_pods()
+        self._is_responsive = waited.seconds <= self._decision_timeout_seconds
         self._on_read(None)
         return None
 
