@@ -89,7 +89,7 @@ class Answers:
         self.repeated.between_calls.clear()
         try:
             variables = await self._variables(call)
-            answer, outcome = await self._in_time(call, method)
+            answer, outcome = await self._call_with_timeout(call, method)
         except PodRefusedError as error:
             self._observer.answered(call.method, "rejected", clock() - began)
             raise StatusError(FAILED_PRECONDITION, str(error)) from error
@@ -120,7 +120,7 @@ class Answers:
             return _NOTHING
         return encode_variables(variables) if variables else _NOTHING
 
-    async def _in_time(
+    async def _call_with_timeout(
         self, call: Call, method: Callable[[bytes], Awaitable[bytes | None]]
     ) -> tuple[bytes, str]:
         try:
@@ -148,7 +148,7 @@ class Answers:
         if listed > MAX_LISTED:
             self._pods, self._containers = [], []
             raise PeerError(f"the runtime lists more than {MAX_LISTED} pods and containers", code="TOO_LARGE")
-        await in_slices(self._list(request))
+        await in_slices(self._collect_listed(request))
         if request.more:
             return pb.SynchronizeResponse(more=True).SerializeToString()
         pods, self._pods = self._pods, []
@@ -158,7 +158,7 @@ class Answers:
         self._observer.connected(self.runtime)
         return encode_updates(pb.SynchronizeResponse, self.repeated.with_due(updates))
 
-    def _list(self, request: pb.SynchronizeRequest) -> Generator[None, None, None]:
+    def _collect_listed(self, request: pb.SynchronizeRequest) -> Generator[None, None, None]:
         for pod in request.pods:
             self._pods.append(pod_of(pod))
             yield
@@ -169,7 +169,7 @@ class Answers:
             yield
 
     async def _create_container(self, payload: bytes) -> bytes:
-        pod, container, _ = _subject(payload)
+        pod, container, _ = _decode_request(payload)
         self.repeated.starting(container.id)
         try:
             created = await self._plugin.create_container(pod, container)
@@ -179,7 +179,7 @@ class Answers:
         return encode_created(created.adjustment, self.repeated.with_due(created.updates))
 
     async def _post_start_container(self, payload: bytes) -> None:
-        pod, container, _ = _subject(payload)
+        pod, container, _ = _decode_request(payload)
         await self._started(pod, container)
 
     async def _started(self, pod: Pod, container: Container) -> None:
@@ -187,7 +187,7 @@ class Answers:
         await self._plugin.start_container(pod, container)
 
     async def _update_container(self, payload: bytes) -> bytes:
-        pod, container, request = _subject(payload)
+        pod, container, request = _decode_request(payload)
         requested = resources_of(request.linux_resources)
         if requested.cpus:
             self.repeated.forget(container.id)
@@ -195,13 +195,13 @@ class Answers:
         return encode_updates(pb.UpdatesResponse, self.repeated.with_due(updates))
 
     async def _stop_container(self, payload: bytes) -> bytes:
-        pod, container, _ = _subject(payload)
+        pod, container, _ = _decode_request(payload)
         self.repeated.forget(container.id)
         updates = await self._plugin.stop_container(pod, container)
         return encode_updates(pb.UpdatesResponse, self.repeated.with_due(updates))
 
     async def _remove_container(self, payload: bytes) -> None:
-        pod, container, _ = _subject(payload)
+        pod, container, _ = _decode_request(payload)
         await self._removed(pod, container)
 
     async def _removed(self, pod: Pod, container: Container) -> None:
@@ -209,10 +209,10 @@ class Answers:
         await self._plugin.remove_container(pod, container)
 
     async def _stop_pod(self, payload: bytes) -> None:
-        await self._plugin.stop_pod(_subject(payload)[0])
+        await self._plugin.stop_pod(_decode_request(payload)[0])
 
     async def _remove_pod(self, payload: bytes) -> None:
-        await self._plugin.remove_pod(_subject(payload)[0])
+        await self._plugin.remove_pod(_decode_request(payload)[0])
 
     async def _state_change(self, payload: bytes) -> None:
         """Handle an event from a runtime before NRI v0.12. Newer runtimes have a separate call for each."""
@@ -235,6 +235,6 @@ def _limit_seconds(call: Call) -> float:
     return min(call.timeout_seconds / 2, LONGEST_SECONDS)
 
 
-def _subject(payload: bytes) -> tuple[Pod, Container, pb.ContainerRequest]:
+def _decode_request(payload: bytes) -> tuple[Pod, Container, pb.ContainerRequest]:
     request = pb.ContainerRequest.FromString(payload)
     return pod_of(request.pod), container_of(request.container), request

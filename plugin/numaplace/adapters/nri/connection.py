@@ -23,7 +23,7 @@ from numaplace.util.errors import PeerError
 RUNTIME_SERVICE = "nri.pkg.api.v1alpha1.Runtime"
 REGISTRATION_TIMEOUT_SECONDS = 30.0
 """This is long because the runtime registers plugins one at a time, and each may take up to 5 s."""
-LOOK_SECONDS = 0.2
+SOCKET_POLL_SECONDS = 0.2
 """While waiting to reconnect, check this often for a new socket, which ends the wait early."""
 UPDATE_TIMEOUT_SECONDS = 60.0
 """This is long because UpdateContainers waits for the runtime's other events.
@@ -71,7 +71,7 @@ async def serve(
         with suppress(TimeoutError):
             async with asyncio.timeout(pauses.pause()):
                 while _stamp(socket) in (None, tried):  # noqa: ASYNC110 - inotify needs an existing directory
-                    await asyncio.sleep(LOOK_SECONDS)
+                    await asyncio.sleep(SOCKET_POLL_SECONDS)
                 pauses.reset()
 
 

@@ -14,7 +14,7 @@ from typing import NoReturn
 
 from numaplace.adapters.nri.values import Runtime, Update
 
-_UNASKED_SINCE = (0, 12, 1)
+_UNSOLICITED_SINCE = (0, 12, 1)
 """The first NRI version in which a plugin can safely send unsolicited updates.
 
 In older versions, a plugin's call of UpdateContainers could deadlock the runtime (nri#301).
@@ -23,7 +23,7 @@ In older versions, a plugin's call of UpdateContainers could deadlock the runtim
 
 def takes_unasked_updates(runtime: Runtime) -> bool:
     version = re.match(r"v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})", runtime.nri_version)
-    return version is not None and tuple(map(int, version.groups())) >= _UNASKED_SINCE
+    return version is not None and tuple(map(int, version.groups())) >= _UNSOLICITED_SINCE
 
 
 class RepeatedUpdates:
@@ -35,7 +35,7 @@ class RepeatedUpdates:
 
     def __init__(self) -> None:
         # For each container that may lose updates now, the merged updates that it has been sent meanwhile.
-        self._unsure: dict[str, Update | None] = {}
+        self._maybe_lost: dict[str, Update | None] = {}
         self._due: dict[str, Update] = {}
         self._any_due = asyncio.Event()
         self.between_calls = asyncio.Event()
@@ -43,23 +43,23 @@ class RepeatedUpdates:
         self.between_calls.set()
 
     def starting(self, container: str) -> None:
-        self._unsure[container] = None
+        self._maybe_lost[container] = None
 
     def started(self, container: str) -> None:
-        if (missed := self._unsure.pop(container, None)) is not None:
+        if (missed := self._maybe_lost.pop(container, None)) is not None:
             pushed = self._due.get(container)
-            self._due[container] = missed if pushed is None else _on_top(missed, pushed)
+            self._due[container] = missed if pushed is None else _merged(missed, pushed)
             self._any_due.set()
 
     def push(self, updates: Iterable[Update]) -> None:
         """Queue updates that the plugin makes by itself, and not in response to a call of the runtime."""
         for update in updates:
-            self._due[update.container_id] = _on_top(self._due.get(update.container_id), update)
+            self._due[update.container_id] = _merged(self._due.get(update.container_id), update)
             self._any_due.set()
 
     def forget(self, container: str) -> None:
         """Drop the updates of a container that has stopped, or whose CPUs another component sets."""
-        self._unsure.pop(container, None)
+        self._maybe_lost.pop(container, None)
         self._due.pop(container, None)
 
     def with_due(self, updates: Sequence[Update]) -> Sequence[Update]:
@@ -67,14 +67,14 @@ class RepeatedUpdates:
 
         Where both set a field of the same container, the new update wins.
         """
-        if not self._due and self._unsure.keys().isdisjoint([update.container_id for update in updates]):
+        if not self._due and self._maybe_lost.keys().isdisjoint([update.container_id for update in updates]):
             return updates
         found, self._due = self._due, {}
         for one in updates:
             id_ = one.container_id
-            found[id_] = _on_top(found.get(id_), one)
-            if id_ in self._unsure:
-                self._unsure[id_] = _on_top(self._unsure[id_], one)
+            found[id_] = _merged(found.get(id_), one)
+            if id_ in self._maybe_lost:
+                self._maybe_lost[id_] = _merged(self._maybe_lost[id_], one)
         return tuple(found.values())
 
     async def send_unasked(self, send: Callable[[Sequence[Update]], Awaitable[None]]) -> NoReturn:
@@ -93,7 +93,7 @@ class RepeatedUpdates:
                     self.started(one.container_id)
 
 
-def _on_top(older: Update | None, newer: Update) -> Update:
+def _merged(older: Update | None, newer: Update) -> Update:
     """Merge two updates of one container. The fields that ``newer`` sets win."""
     if older is None:
         return newer

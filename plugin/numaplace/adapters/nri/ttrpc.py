@@ -122,15 +122,15 @@ class Server:
                 if self._calls >= MAX_CALLS:
                     raise PeerError(f"more than {MAX_CALLS} calls at a time", code="PROTOCOL")
                 self._calls += 1
-                self._spawn(self._answer(message))
+                self._spawn(self._respond_and_count(message))
 
-    async def _answer(self, message: Message) -> None:
+    async def _respond_and_count(self, message: Message) -> None:
         try:
-            await self._answer_once(message)
+            await self._respond(message)
         finally:
             self._calls -= 1
 
-    async def _answer_once(self, message: Message) -> None:
+    async def _respond(self, message: Message) -> None:
         try:
             response = pb.Response(payload=await self._handle(_call_of(message)))
         except StatusError as error:
