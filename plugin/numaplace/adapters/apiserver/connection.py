@@ -29,7 +29,7 @@ TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
 MAX_FRAMING_BYTES = 32 * 1024
 """The most consecutive bytes that are not body: headers, interim responses, chunk extensions or trailers."""
 
-LEAST_PIECE_BYTES = 256
+MIN_CHUNK_BYTES = 256
 """A shorter chunk of a body counts as this long. Many tiny chunks need little memory, but much time."""
 
 _KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
@@ -133,22 +133,22 @@ async def fetch(url: str, *, limit_bytes: int, timeout_seconds: float) -> tuple[
             return response.status, bytes(await read_body(response, limit_bytes=limit_bytes))
 
 
-async def _piece(response: aiohttp.ClientResponse) -> bytes:
+async def _next_chunk(response: aiohttp.ClientResponse) -> bytes:
     """Return the next piece of the body, empty at its end."""
     while not response.content.at_eof():
         # ``readchunk`` returns buffered chunks without yielding to the event loop, so yield here.
         await asyncio.sleep(0)
-        piece, _ = await response.content.readchunk()
-        if piece:
-            return piece
+        chunk, _ = await response.content.readchunk()
+        if chunk:
+            return chunk
     return b""
 
 
 async def read_body(response: aiohttp.ClientResponse, *, limit_bytes: int) -> bytearray:
     body, cost = bytearray(), 0
-    while piece := await _piece(response):
-        body += piece
-        cost += max(len(piece), LEAST_PIECE_BYTES)
+    while chunk := await _next_chunk(response):
+        body += chunk
+        cost += max(len(chunk), MIN_CHUNK_BYTES)
         if cost > limit_bytes:
             raise PeerError(
                 f"the response is too large: a body of more than {limit_bytes} bytes", code=TOO_LARGE
@@ -189,11 +189,11 @@ class Lines:
         searched = cost = 0
         while (end := self._text.find(b"\n", searched)) < 0:
             searched = len(self._text)
-            piece = await _piece(self._response)
-            if not piece:
+            chunk = await _next_chunk(self._response)
+            if not chunk:
                 return None
-            self._text += piece
-            cost += max(len(piece), LEAST_PIECE_BYTES)
+            self._text += chunk
+            cost += max(len(chunk), MIN_CHUNK_BYTES)
             if cost > self._limit_bytes:
                 raise _unreadable(f"a line of more than {self._limit_bytes} bytes")
         line = bytes(self._text[:end])

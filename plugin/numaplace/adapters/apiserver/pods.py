@@ -41,20 +41,20 @@ class Refused:
 
 
 @dataclass(slots=True)
-class _Seen:
+class _Content:
     """The content of a ``PodStore``, by namespace and name.
 
-    - ``marks`` has the UID and the spec's digest of each active pod, and ``ended`` the UID of each terminated
-      pod.
+    - ``active`` has the UID and the spec's digest of each active pod, and ``ended`` the UID of each
+      terminated pod.
     - ``pods`` has the parsed specs of the active pods, as far as they fit into the memory budget.
     - ``initialized`` are the pods whose init containers have finished, and ``redirected`` the device plugins
       that register with numaplace.
-    - ``bound`` is filled only if ``counted`` is set.
+    - ``bound`` is filled only if ``tracks_bound`` is set.
     - ``entries`` is the memory budget for the pods without their specs, and ``specs`` that for the specs.
     """
 
-    counted: bool
-    marks: dict[PodKey, tuple[PodUid, bytes]] = field(default_factory=dict)
+    tracks_bound: bool
+    active: dict[PodKey, tuple[PodUid, bytes]] = field(default_factory=dict)
     pods: dict[PodKey, Pod] = field(default_factory=dict)
     initialized: set[PodKey] = field(default_factory=set)
     redirected: set[PodKey] = field(default_factory=set)
@@ -64,57 +64,57 @@ class _Seen:
     specs: Budget = field(default_factory=Budget)
 
     def uid_of(self, key: PodKey) -> PodUid | None:
-        return self.marks[key][0] if key in self.marks else self.ended.get(key)
+        return self.active[key][0] if key in self.active else self.ended.get(key)
 
-    def put(self, known: KnownPod, before: _Seen) -> None:
+    def put(self, known: KnownPod, before: _Content) -> None:
         """Store a pod if it fits into the budget. If ``before`` has the same spec, it is not parsed again."""
         key = known.key
-        bound = bound_pod(known, before.bound.get(key)) if self.counted else None
-        mark = None if known.terminal else (known.uid, known.digest)
-        same = mark is not None and before.marks.get(key) == mark
+        bound = bound_pod(known, before.bound.get(key)) if self.tracks_bound else None
+        identity = None if known.terminal else (known.uid, known.digest)
+        same = identity is not None and before.active.get(key) == identity
         if same and self is before:
             if bound is not None:
                 self.bound[key] = bound
-            self._note_progress(known)
+            self._note_initialized(known)
             return
         pod = before.pods.get(key) if same else None
-        if mark is not None and pod is None:
+        if identity is not None and pod is None:
             pod = known.read()
         # A changed pod keeps its position in ``pods``, whose order is the order in which they were bound.
         self.drop(key, keep_spec=pod is not None and self.uid_of(key) == known.uid)
         size = _ENTRY_BYTES + sum(map(len, (*key, known.uid)))
         size += sum(_RESOURCE_BYTES + len(name) for name in bound.exclusive.extended) if bound else 0
-        if not self.entries.take(key, Share.ACTIVE_PODS if mark else Share.ENDED_PODS, size):
+        if not self.entries.take(key, Share.ACTIVE_PODS if identity else Share.ENDED_PODS, size):
             self.pods.pop(key, None)
             return
         if bound is not None:
             self.bound[key] = bound
-        if mark is None:
+        if identity is None:
             self.ended[key] = known.uid
             return
-        self.marks[key] = mark
+        self.active[key] = identity
         if known.redirected:
             self.redirected.add(key)
         if pod is None:
             self.specs.drop(key)
         elif self.specs.take(key, Share.of_spec(size := size_bytes(pod)), size):
             self.pods[key] = pod
-            self._note_progress(known)
+            self._note_initialized(known)
         else:
             self.pods.pop(key, None)
 
-    def _note_progress(self, known: KnownPod) -> None:
+    def _note_initialized(self, known: KnownPod) -> None:
         """Note whether the pod's init containers have finished."""
         if not known.pending and known.key in self.pods and self.pods[known.key].init_containers:
             self.initialized.add(known.key)
 
     def version_of(self, key: PodKey) -> object:
-        return self.marks.get(key), key in self.initialized
+        return self.active.get(key), key in self.initialized
 
     def drop(self, key: PodKey, *, keep_spec: bool = False) -> None:
         if not keep_spec:
             self.pods.pop(key, None)
-        for kept in (self.marks, self.ended, self.bound):
+        for kept in (self.active, self.ended, self.bound):
             kept.pop(key, None)
         self.initialized.discard(key)
         self.redirected.discard(key)
@@ -160,38 +160,38 @@ class PodStore:
         self._on_bound = on_bound
         self._on_refused = on_refused
         self._lists = 0
-        self._seen = _Seen(counted=on_bound is not None)
+        self._content = _Content(tracks_bound=on_bound is not None)
         self._changed = asyncio.Event()
 
     @property
     def specs(self) -> Specs:
         """The current specs of all active pods."""
-        return Specs(self._seen.pods, self._seen.initialized, self._lists, self.dropped)
+        return Specs(self._content.pods, self._content.initialized, self._lists, self.dropped)
 
     @property
     def phases(self) -> Phases:
-        return Phases(self._seen.marks, self._seen.ended)
+        return Phases(self._content.active, self._content.ended)
 
     @property
     def bound(self) -> Mapping[PodKey, BoundPod]:
         """All pods that are bound to the node; empty without ``on_bound``."""
-        return self._seen.bound
+        return self._content.bound
 
     @property
     def redirected(self) -> int:
         """The number of device plugins' pods that register with numaplace."""
-        return len(self._seen.redirected)
+        return len(self._content.redirected)
 
     @property
     def dropped(self) -> int:
         """The number of pods that are beyond the budget, or whose spec is oversized or invalid."""
-        return self._seen.entries.dropped + self._seen.specs.dropped
+        return self._content.entries.dropped + self._content.specs.dropped
 
     async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:
         """Wait until all these pods are known, or until the timeout."""
         with suppress(TimeoutError):
             async with patient_timeout(timeout_seconds):
-                while not self._seen.marks.keys() >= set(keys):
+                while not self._content.active.keys() >= set(keys):
                     self._changed.clear()
                     await self._changed.wait()
 
@@ -202,47 +202,47 @@ class PodStore:
 
     def listing(self) -> Listing:
         """Begin a new list. Do not call ``apply`` until the returned listing is complete."""
-        seen = _Seen(self._seen.counted)
+        content = _Content(self._content.tracks_bound)
 
         def put(known: KnownPod) -> None:
             # Report a rejected pod at once. Otherwise the specs of all rejected pods would have to be kept
             # until the list is complete.
             if self._lists and known.terminal and known.rejected:
-                if self._seen.uid_of(known.key) != known.uid:
-                    self._seen.drop(known.key)
+                if self._content.uid_of(known.key) != known.uid:
+                    self._content.drop(known.key)
                 self.apply(Change(item=known))
-            seen.put(known, self._seen)
+            content.put(known, self._content)
 
         def complete() -> None:
-            self._seen, self._lists = seen, self._lists + 1
+            self._content, self._lists = content, self._lists + 1
             if self._on_bound is not None:
                 self._on_bound()
-            self._tell()
+            self._notify()
 
         return Listing(put, complete)
 
     def apply(self, change: Change[KnownPod]) -> None:
-        known, seen = change.item, self._seen
+        known, content = change.item, self._content
         if known is None:
             return
-        key, uid = known.key, seen.uid_of(known.key)
+        key, uid = known.key, content.uid_of(known.key)
         # Ignore the end of an old pod if a new pod with the same name has already replaced it.
-        if uid not in (None, known.uid) and (change.deleted or (known.terminal and key in seen.marks)):
+        if uid not in (None, known.uid) and (change.deleted or (known.terminal and key in content.active)):
             return
-        version, ended, bound = seen.version_of(key), seen.ended.get(key), seen.bound.get(key)
+        version, ended, bound = content.version_of(key), content.ended.get(key), content.bound.get(key)
         if change.deleted:
-            seen.drop(key)
+            content.drop(key)
         else:
-            seen.put(known, seen)
-        if self._on_bound is not None and seen.bound.get(key) != bound:
+            content.put(known, content)
+        if self._on_bound is not None and content.bound.get(key) != bound:
             self._on_bound()
-        refused = known.rejected and ended != known.uid == seen.ended.get(key)
+        refused = known.rejected and ended != known.uid == content.ended.get(key)
         if refused and (pod := known.read()) is not None:
             self._on_refused(Refused(pod, known.reason, known.owner or known.name))
-        if refused or seen.version_of(key) != version:
-            self._tell()
+        if refused or content.version_of(key) != version:
+            self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self._changed.set()
         self._on_change()
 

@@ -33,7 +33,7 @@ REFUSALS: Final = 3
 
 SENT, DUPLICATE, FAILED, DROPPED = "sent", "duplicate", "failed", "dropped"
 _FORBIDDEN = "403"
-_PASSING = frozenset({UNAVAILABLE, "401", "429", "500", "502", "503", "504", "CREDENTIALS"})
+_TRANSIENT = frozenset({UNAVAILABLE, "401", "429", "500", "502", "503", "504", "CREDENTIALS"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,10 +87,10 @@ class EventSender:
     async def run(self) -> None:
         while True:
             note, since, at = await self._waiting.get()
-            await self._take_turn()
+            await self._wait_for_token()
             self._counted(await self._deliver(note, since, at))
 
-    async def _take_turn(self) -> None:
+    async def _wait_for_token(self) -> None:
         while seconds := self._bucket.take(self._clocks.monotonic()):
             await self._clocks.sleep(seconds)
 
@@ -113,7 +113,7 @@ class EventSender:
                 else:
                     self._failed(error)
                     old = self._clocks.monotonic() - since > GIVEN_UP_AFTER_SECONDS
-                    if old or error.code not in _PASSING:
+                    if old or error.code not in _TRANSIENT:
                         return FAILED
                 await self._clocks.sleep(retry_after_seconds(error) + backoff.pause())
             else:

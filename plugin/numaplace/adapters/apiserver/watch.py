@@ -138,27 +138,27 @@ class Lister:
     def __init__(self, client: ApiClient, selection: Selection) -> None:
         self._client = client
         self._selection = selection
-        self._pages = 0
+        self._size_index = 0
 
     async def fill(self, store: Store[T], *, cached: bool) -> str:
         """Replace the store's content, and return the list's version. Raises ``PeerError``."""
         while True:
             listing = store.listing()
             try:
-                version = await self._read(store.kind, listing, cached=cached and not self._pages)
+                version = await self._read(store.kind, listing, cached=cached and not self._size_index)
             except ValueError as error:
                 problem = f"the list of {store.kind.plural} cannot be read: {error}"
                 raise PeerError(problem, code=DECODE) from error
             except PeerError as error:
-                if error.code != TOO_LARGE or self._pages + 1 == len(PAGES):
+                if error.code != TOO_LARGE or self._size_index + 1 == len(PAGES):
                     raise
-                self._pages += 1
+                self._size_index += 1
             else:
                 listing.complete()
                 return version
 
     async def _read(self, kind: Kind[T], listing: Listing[T], *, cached: bool) -> str:
-        path, query = self._selection.path, {**self._selection.query, "limit": str(PAGES[self._pages])}
+        path, query = self._selection.path, {**self._selection.query, "limit": str(PAGES[self._size_index])}
         position = {"resourceVersion": "0"} if cached else {}
         tokens: set[int] = set()
         for _ in range(MAX_PAGES):
@@ -265,7 +265,7 @@ class Watch(Generic[T]):
                 self._observer.connected()
                 async for line in lines:
                     began_at = time.thread_time()
-                    self._take(line)
+                    self._apply_event(line)
                     self._empty_watches = 0
                     if self._times.rests:
                         # A pod that changes many times a second must not take the event loop away from
@@ -281,7 +281,7 @@ class Watch(Generic[T]):
             if began:
                 self._observer.ended()
 
-    def _take(self, line: bytes) -> None:
+    def _apply_event(self, line: bytes) -> None:
         try:
             change = self._store.kind.read_change(line)
         except ValueError as error:
