@@ -27,12 +27,14 @@ def classify(
     ids = {name: [device.id for device in found] for name, found in devices.items()}
     places = places_by_resource(roots, ids, sockets=sockets)
     return {
-        name: locate(name, (_at(device, places[name].get(device.id)) for device in found), sockets=sockets)
+        name: locate(
+            name, (_with_place(device, places[name].get(device.id)) for device in found), sockets=sockets
+        )
         for name, found in devices.items()
     }
 
 
-def _at(device: Device, place: Place | None) -> Device:
+def _with_place(device: Device, place: Place | None) -> Device:
     if place is None:
         return device
     kind = device.kind if place.kind is DeviceKind.OTHER else place.kind

@@ -37,12 +37,12 @@ def cgroup_of(cgroups_path: str) -> str:
     ``a.slice/a-b.slice/cri-id.scope``.
     """
     parent, *scope = cgroups_path.split(":")
-    folders = parent.strip("/").split("/")
+    directories = parent.strip("/").split("/")
     if len(scope) == 2:
         words = parent.removesuffix(_SLICE).split("-")
         slices = accumulate(words, "{}-{}".format) if any(words) else ()
-        folders = [*(f"{one}{_SLICE}" for one in slices), f"{scope[0]}-{scope[1]}.scope"]
-    return "" if {"", ".", ".."}.intersection(folders) else "/".join(folders)
+        directories = [*(f"{one}{_SLICE}" for one in slices), f"{scope[0]}-{scope[1]}.scope"]
+    return "" if {"", ".", ".."}.intersection(directories) else "/".join(directories)
 
 
 def read_limits(sysfs: Path, cgroup: str) -> Limits | None:
@@ -61,8 +61,8 @@ def read_limits(sysfs: Path, cgroup: str) -> Limits | None:
     if not os.path.isdir(cpuset):
         return None
     return Limits(
-        _own(cpuset, "cpuset.cpus"),
-        _own(cpuset, "cpuset.mems"),
+        _unless_inherited(cpuset, "cpuset.cpus"),
+        _unless_inherited(cpuset, "cpuset.mems"),
         max(to_int(read_text(cpu / "cpu.cfs_quota_us")) or 0, 0),
         to_int(read_text(cpu / "cpu.cfs_period_us")) or 0,
     )
@@ -72,7 +72,7 @@ def _first(groups: Iterable[Path], name: str) -> str:
     return next((text for group in groups if (text := read_text(group / name))), "")
 
 
-def _own(group: Path, name: str) -> str:
+def _unless_inherited(group: Path, name: str) -> str:
     """Return a cpuset on cgroup v1, or an empty string if it equals the parent's.
 
     On v1, a cgroup whose cpuset was never set has a copy of its parent's.

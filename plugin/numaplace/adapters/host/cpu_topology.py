@@ -24,7 +24,7 @@ _SIZE = re.compile(r"\d+K", re.ASCII)
 _SHARED_LEVEL = 3
 
 
-class _OddError(Exception):
+class _InvalidSysfsError(Exception):
     """A sysfs file has content that makes cAdvisor fail. A kubelet does not start on such a machine."""
 
 
@@ -69,7 +69,7 @@ def read_cpu_topology(sysfs: Path, *, procfs: Path | None = None) -> CpuTopology
             num_cores=sum(map(len, nodes.values())),
             num_sockets=len(set(_PHYSICAL_ID.findall(cpuinfo))) or _count_sockets(system / "cpu"),
         )
-    except (_OddError, InputError, ValueError):  # ValueError: a NUMA node id is too high for a mask
+    except (_InvalidSysfsError, InputError, ValueError):  # ValueError: a NUMA node id is too high for a mask
         return None
 
 
@@ -82,15 +82,15 @@ def _count_cpus(system: Path, nodes: Mapping[int, Sequence[_Core]]) -> int:
 
 def _cores_by_node(system: Path) -> dict[int, list[_Core]]:
     """Return the cores of each NUMA node, or of each socket where the kernel shows no NUMA nodes."""
-    folders = {node: list(_numbered(_CPU, path)) for node, path in _numbered(_NODE, system / "node")}
-    if not folders:
+    cpus_by_node = {node: list(_numbered(_CPU, path)) for node, path in _numbered(_NODE, system / "node")}
+    if not cpus_by_node:
         for cpu, path in _numbered(_CPU, system / "cpu"):
             socket = _topology(path, "physical_package_id")
             if socket is not None:
-                folders.setdefault(socket, []).append((cpu, path))
+                cpus_by_node.setdefault(socket, []).append((cpu, path))
     is_online = _Online(system / "cpu")
     nodes = {}
-    for node, cpus in folders.items():
+    for node, cpus in cpus_by_node.items():
         nodes[node] = _cores((cpu, path) for cpu, path in cpus if is_online(cpu))
         _add_caches(system / "cpu", nodes[node])
     return nodes
@@ -113,7 +113,7 @@ def _topology(cpu: Path, name: str) -> int | None:
         return None
     number = read_int(path)
     if number is None:
-        raise _OddError(path)
+        raise _InvalidSysfsError(path)
     return number
 
 
@@ -132,14 +132,14 @@ def _add_caches(cpus: Path, cores: list[_Core]) -> None:
         core.uncore_cache = next(shared, None)
 
 
-def _caches(folder: Path) -> list[_Cache] | None:
-    if not exists(folder):
+def _caches(directory: Path) -> list[_Cache] | None:
+    if not exists(directory):
         return None
     caches = []
-    for name in (name for name in names_in(folder) if name.startswith("index")):
-        id_, level = read_int(folder / name / "id"), read_int(folder / name / "level")
-        masks = read_text(folder / name / "shared_cpu_map").split(",")
-        if id_ is None or level is None or not _SIZE.match(read_text(folder / name / "size")):
+    for name in (name for name in names_in(directory) if name.startswith("index")):
+        id_, level = read_int(directory / name / "id"), read_int(directory / name / "level")
+        masks = read_text(directory / name / "shared_cpu_map").split(",")
+        if id_ is None or level is None or not _SIZE.match(read_text(directory / name / "size")):
             return None
         try:
             cpus = sum(int(mask, 16).bit_count() for mask in masks)
@@ -172,9 +172,9 @@ class _Online:
         return self._all or cpu in self._online
 
 
-def _numbered(pattern: re.Pattern[str], folder: Path) -> Iterator[tuple[int, Path]]:
+def _numbered(pattern: re.Pattern[str], directory: Path) -> Iterator[tuple[int, Path]]:
     """Yield the number and path of each matching entry, sorted by name, as cAdvisor reads them."""
-    for name in names_in(folder):
+    for name in names_in(directory):
         match = pattern.fullmatch(name)
         if match:
-            yield int(match[1]), folder / name
+            yield int(match[1]), directory / name

@@ -59,7 +59,7 @@ class HostFunctions:
 
     def rdma_nics(self, names: Iterable[str]) -> list[Function]:
         """Return the NICs for these verbs devices (``uverbs0``) or PCI addresses, if they reach a network."""
-        addresses = {name if PCI_ADDRESS.fullmatch(name) else self._behind(name) for name in names}
+        addresses = {name if PCI_ADDRESS.fullmatch(name) else self._verbs_address(name) for name in names}
         nics = (self._function_at(address) for address in addresses if PCI_ADDRESS.fullmatch(address))
         active = (nic for nic in nics if nic.rdma_names and not self._is_down(nic))
         return [nic for nic in active if not self._switch_ports.manages_switches(nic.address)]
@@ -73,7 +73,7 @@ class HostFunctions:
         """Return the names of the host's verbs devices."""
         return [name for name in names_in(self._roots.sysfs / _VERBS) if name.startswith("uverbs")]
 
-    def _behind(self, verbs: str) -> str:
+    def _verbs_address(self, verbs: str) -> str:
         return os.path.basename(os.path.realpath(f"{self._roots.sysfs}/{_VERBS}/{verbs}/device"))
 
     def _function_at(self, address: str) -> Function:

@@ -30,7 +30,7 @@ _CHUNK_BYTES = 1 << 16
 _SHORT_BYTES = 256
 _MOST_DIGITS = 20
 
-_NOT_THERE = frozenset(
+_NOT_FOUND = frozenset(
     {
         errno.ENOENT, errno.ENOTDIR, errno.EISDIR, errno.ELOOP, errno.ENAMETOOLONG, errno.EINVAL,
         errno.ENODEV, errno.ENXIO, errno.EOPNOTSUPP, errno.ENODATA, errno.EFBIG,
@@ -38,7 +38,7 @@ _NOT_THERE = frozenset(
 )  # fmt: skip
 """The errors that prove that a file, link or attribute does not exist. After other errors, it may exist."""
 
-_trouble: ContextVar[list[str] | None] = ContextVar("trouble", default=None)
+_errors: ContextVar[list[str] | None] = ContextVar("trouble", default=None)
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T", bound=Hashable)
@@ -69,9 +69,9 @@ def noting_reads() -> Iterator[Reads]:
         _reads.reset(token)
 
 
-def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
+def _recorded(read: Callable[_P, _T]) -> Callable[_P, _T]:
     @wraps(read)
-    def noting(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def recording(*args: _P.args, **kwargs: _P.kwargs) -> _T:
         result = read(*args, **kwargs)
         if (reads := _reads.get()) is not None:
             # The result is part of the key, so that both results are kept if a file changes between two
@@ -79,29 +79,29 @@ def _noted(read: Callable[_P, _T]) -> Callable[_P, _T]:
             reads.calls[read, args, result] = partial(read, *args, **kwargs), result
         return result
 
-    return noting
+    return recording
 
 
 @contextmanager
 def noting_trouble() -> Iterator[list[str]]:
     """Collect the errors of files that may exist but cannot be read. An enclosing context gets them too."""
     found: list[str] = []
-    token = _trouble.set(found)
+    token = _errors.set(found)
     try:
         yield found
     finally:
-        _trouble.reset(token)
-        if (enclosing := _trouble.get()) is not None:
+        _errors.reset(token)
+        if (enclosing := _errors.get()) is not None:
             enclosing.extend(found)
 
 
-def _note(path: StrPath, error: OSError) -> None:
-    found = _trouble.get()
-    if found is not None and error.errno not in _NOT_THERE:
+def _record_error(path: StrPath, error: OSError) -> None:
+    found = _errors.get()
+    if found is not None and error.errno not in _NOT_FOUND:
         found.append(f"{os.fspath(path)}: {error.strerror}")
 
 
-@_noted
+@_recorded
 def read_text(path: StrPath) -> str:
     """Return the file's text, stripped of surrounding whitespace; empty if it is unreadable or too large.
 
@@ -111,7 +111,7 @@ def read_text(path: StrPath) -> str:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return ""
     try:
         content = b""
@@ -120,20 +120,20 @@ def read_text(path: StrPath) -> str:
             if len(content) > MAX_FILE_BYTES:
                 return ""
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return ""
     finally:
         os.close(descriptor)
     return content.decode("utf-8", errors="replace").strip()
 
 
-@_noted
+@_recorded
 def read_foreign(path: StrPath, *, max_bytes: int) -> bytes:
     """Read a file that another program has written, with the checks of ``read_regular``; empty on errors."""
     try:
         return read_regular(path, max_bytes=max_bytes)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return b""
 
 
@@ -147,7 +147,7 @@ def read_int(path: StrPath) -> int | None:
     return to_int(_read_short(path).decode(errors="replace").strip())
 
 
-@_noted
+@_recorded
 def _read_short(path: StrPath) -> bytes:
     """Return the start of a file with a single ``read``; empty when it cannot be read."""
     try:
@@ -157,7 +157,7 @@ def _read_short(path: StrPath) -> bytes:
         finally:
             os.close(descriptor)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return b""
 
 
@@ -176,60 +176,60 @@ def link_name(path: StrPath) -> str:
     return link_target(path).rpartition("/")[2]
 
 
-@_noted
+@_recorded
 def link_target(path: StrPath) -> str:
     """Return the link's target without resolving it; empty if the path is not a link."""
     try:
         return os.readlink(path)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return ""
 
 
-@_noted
+@_recorded
 def names_in(path: StrPath) -> tuple[str, ...]:
     """Return the sorted names in a directory; empty when it cannot be read."""
     try:
         return tuple(sorted(os.listdir(path)))
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return ()
 
 
-@_noted
+@_recorded
 def exists(path: StrPath) -> bool:
     """Return whether the path exists, following links; False also if that cannot be determined."""
     try:
         os.stat(path)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return False
     return True
 
 
-@_noted
+@_recorded
 def file_stamp(path: StrPath) -> tuple[int, ...] | None:
     """Return a value that changes whenever the file does; ``None`` if the file is not accessible."""
     try:
         found = os.stat(path)
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return None
     return (found.st_ino, found.st_mtime_ns, found.st_ctime_ns, found.st_size)
 
 
-@_noted
+@_recorded
 def inodes_in(path: StrPath) -> tuple[tuple[str, int], ...]:
     """Return the sorted names in a directory, each with its inode; empty when it cannot be read."""
     try:
         with os.scandir(path) as entries:
             return tuple(sorted([(entry.name, entry.inode()) for entry in entries]))
     except OSError as error:
-        _note(path, error)
+        _record_error(path, error)
         return ()
 
 
-@_noted
+@_recorded
 def is_directory(path: StrPath) -> bool:
     return os.path.isdir(path)
 

@@ -33,7 +33,9 @@ def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
 
 
 def _sites(located: LocatedResources, kind: DeviceKind) -> set[Site]:
-    return {site for there in located.values() if there.kind is kind for site in there.sites.values()}
+    return {
+        site for resource in located.values() if resource.kind is kind for site in resource.sites.values()
+    }
 
 
 def has_real_root_port(roots: HostRoots, site: Site) -> bool:

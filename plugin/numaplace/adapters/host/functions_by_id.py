@@ -67,8 +67,8 @@ def by_parent_id(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def by_name(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     """Resolve ids that are the name of an RDMA or network device."""
     for id_ in filter(_NAME.fullmatch, ids):
-        for folder in ("infiniband", "net"):
-            if address := _function_behind(f"{roots.sysfs}/class/{folder}/{id_}/device"):
+        for sysfs_class in ("infiniband", "net"):
+            if address := _function_behind(f"{roots.sysfs}/class/{sysfs_class}/{id_}/device"):
                 yield id_, address
 
 

@@ -25,7 +25,7 @@ def read_topology(sysfs: Path) -> NumaTopology:
     """
     base = sysfs / _NODES
     online = _node_ids(base)
-    nodes = _nameable(online)
+    nodes = _within_mask(online)
     if not nodes:
         cpus = parse_cpulist(read_text(sysfs / "devices/system/cpu/online"))
         return NumaTopology(nodes=(0,), cpus={0: cpus})
@@ -38,7 +38,7 @@ def read_topology(sysfs: Path) -> NumaTopology:
 
 def read_nodes(sysfs: Path) -> tuple[int, ...]:
     """Return the ids of the NUMA nodes that ``read_topology`` would return."""
-    return _nameable(_node_ids(sysfs / _NODES)) or (0,)
+    return _within_mask(_node_ids(sysfs / _NODES)) or (0,)
 
 
 def parse_cpulist(text: str) -> frozenset[int]:
@@ -62,7 +62,7 @@ def _node_ids(base: Path) -> tuple[int, ...]:
     return tuple(sorted(node for node in (present & online or present) if node >= 0))
 
 
-def _nameable(nodes: tuple[int, ...]) -> tuple[int, ...]:
+def _within_mask(nodes: tuple[int, ...]) -> tuple[int, ...]:
     return tuple(node for node in nodes if node <= MAX_NODE)
 
 

@@ -26,17 +26,17 @@ def default_route_carriers(roots: HostRoots) -> Mapping[str, str] | None:
 
     Return ``None`` if the host's routes are not visible from here.
     """
-    folder = roots.procfs / _HOST_NET
-    if not exists(folder / "route"):
+    directory = roots.procfs / _HOST_NET
+    if not exists(directory / "route"):
         return None
     found: dict[str, str] = {}
-    for device in (*_by_ipv4(folder), *_by_ipv6(folder)):
+    for device in (*_by_ipv4(directory), *_by_ipv6(directory)):
         waiting = [device]
         while waiting:
             name = waiting.pop()
             if name not in found:
                 found[name] = device
-                waiting += _below(name, roots.sysfs / "class/net")
+                waiting += _lower_devices(name, roots.sysfs / "class/net")
     return found
 
 
@@ -46,27 +46,27 @@ def may_carry_routes(name: str, roots: HostRoots) -> bool:
     return flags is None or bool(flags & _IFF_UP)
 
 
-def _by_ipv4(folder: Path) -> Iterator[str]:
-    for line in read_text(folder / "route").splitlines()[1:]:
+def _by_ipv4(directory: Path) -> Iterator[str]:
+    for line in read_text(directory / "route").splitlines()[1:]:
         fields = line.split()
-        if len(fields) >= 8 and fields[1] == fields[7] == "00000000" and _used(fields[3]):
+        if len(fields) >= 8 and fields[1] == fields[7] == "00000000" and _is_usable_route(fields[3]):
             yield fields[0]
 
 
-def _by_ipv6(folder: Path) -> Iterator[str]:
-    for line in read_text(folder / "ipv6_route").splitlines():
+def _by_ipv6(directory: Path) -> Iterator[str]:
+    for line in read_text(directory / "ipv6_route").splitlines():
         fields = line.split()
         # The kernel's own entry for "no route" is a default route through lo.
-        if len(fields) == 10 and fields[1] == "00" and _used(fields[8]) and fields[9] != "lo":
+        if len(fields) == 10 and fields[1] == "00" and _is_usable_route(fields[8]) and fields[9] != "lo":
             yield fields[9]
 
 
-def _used(flags: str) -> bool:
+def _is_usable_route(flags: str) -> bool:
     value = to_int(flags, base=16)
     return value is not None and value & (_UP | _REJECT) == _UP
 
 
-def _below(name: str, devices: Path) -> Iterator[str]:
+def _lower_devices(name: str, devices: Path) -> Iterator[str]:
     below = [one.removeprefix(_LOWER) for one in names_in(devices / name) if one.startswith(_LOWER)]
     if below:
         yield from below

@@ -61,7 +61,7 @@ class NumaFile:
             return self._problems
         self._stamp, self._problems = stamp, ()
         try:
-            self._take(load_numa_file(self._file))
+            self._store(load_numa_file(self._file))
         except ConfigError as error:
             # Forget the stamp, so that the next call tries again. The error may have been a transient one.
             self._stamp, self._problems = None, error.problems
@@ -73,7 +73,7 @@ class NumaFile:
             return self._exact[id_]
         return next((nodes for pattern, nodes in self._patterns if pattern.match(id_)), ())
 
-    def _take(self, entries: dict[str, tuple[int, ...]]) -> None:
+    def _store(self, entries: dict[str, tuple[int, ...]]) -> None:
         self._exact = entries
         self._patterns = [
             # Escape "[", because these patterns do not support fnmatch's character sets.

@@ -105,7 +105,7 @@ class PciBus:
                 identity = replace(identity, physfn=physfn)
             self._known[address] = identity
             if selected or identity.physfn:
-                yield _look(path, address, identity)
+                yield _read_function(path, address, identity)
 
 
 def read_numa_node(sysfs: Path, address: str) -> int | None:
@@ -120,7 +120,7 @@ def _identify(path: str, stamp: object) -> _Identity:
     return _Identity(stamp if complete else None, pci_class, vendor, device)
 
 
-def _look(path: str, address: str, identity: _Identity) -> PciFunction:
+def _read_function(path: str, address: str, identity: _Identity) -> PciFunction:
     return PciFunction(
         address=address,
         path=path,

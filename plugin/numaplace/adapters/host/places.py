@@ -81,8 +81,8 @@ class PciPlaces:
         self._file = roots.topology_file
         self._switch_ports = SwitchPorts(roots.sysfs)
         self._stamp: tuple[int, ...] | None = None
-        self._stated: Mapping[str, PciPath] = {}
-        self._stated_nodes: Mapping[str, int] = {}
+        self._file_paths: Mapping[str, PciPath] = {}
+        self._file_nodes: Mapping[str, int] = {}
         self._absent_nodes: list[int] = []
         self.problems: tuple[str, ...] = ()
         """The topology file's errors at the last ``refresh``. Meanwhile, its last valid content is kept."""
@@ -95,8 +95,8 @@ class PciPlaces:
             stamp = file_stamp(self._file)
             if stamp is None or stamp != self._stamp:
                 self._stamp, self.problems = stamp, ()
-                self._stated, self._stated_nodes = load_topology_file(self._file)
-            self._absent_nodes = sorted(set(self._stated_nodes.values()) - set(read_nodes(self._sysfs)))
+                self._file_paths, self._file_nodes = load_topology_file(self._file)
+            self._absent_nodes = sorted(set(self._file_nodes.values()) - set(read_nodes(self._sysfs)))
         except ConfigError as error:
             # Forget the stamp, so that the next call tries again. The error may have been a transient one.
             self._stamp, self.problems = None, error.problems
@@ -108,21 +108,21 @@ class PciPlaces:
 
     def _anchored(self, address: str, physfn: str) -> tuple[str, PciPath]:
         """Return a function's anchor in the topology file, and the resulting path; both empty without one."""
-        if not self._stated:
+        if not self._file_paths:
             return "", ()
         function = physfn or address
         for listed in (address, function):
-            if listed in self._stated:
-                return listed, self._stated[listed]
-        if (first := f"{function.rpartition('.')[0]}.0") in self._stated:
-            return first, (*self._stated[first][:-1], function)
+            if listed in self._file_paths:
+                return listed, self._file_paths[listed]
+        if (first := f"{function.rpartition('.')[0]}.0") in self._file_paths:
+            return first, (*self._file_paths[first][:-1], function)
         bridges = self._sysfs_path(function)[:-1]
         for index in reversed(range(len(bridges))):
-            if (bridge := bridges[index]) in self._stated:
+            if (bridge := bridges[index]) in self._file_paths:
                 # In the file's paths, a port always lies between a switch and its device. Add one if sysfs
                 # has none.
                 between = bridges[index + 1 :] or (f"port {first}",)
-                return bridge, (*self._stated[bridge], *between, function)
+                return bridge, (*self._file_paths[bridge], *between, function)
         return "", ()
 
     def _sysfs_path(self, address: str) -> PciPath:
@@ -137,12 +137,12 @@ class PciPlaces:
         are ignored. Otherwise only some devices of a resource would have a NUMA node, and the Topology
         Manager might reject pods that need the others.
         """
-        if not self._stated_nodes or self._absent_nodes:
+        if not self._file_nodes or self._absent_nodes:
             return None
         if (kernel_node := read_numa_node(self._sysfs, address)) is not None and kernel_node >= 0:
             return None
         anchor, _ = self._anchored(address, link_name(f"{self._directory}/{address}/physfn"))
-        return self._stated_nodes.get(anchor)
+        return self._file_nodes.get(anchor)
 
     def node_of(self, address: str, kernel_node: int | None) -> int | None:
         """Return a function's NUMA node: ``stated_node``, else the one from sysfs."""
@@ -151,13 +151,13 @@ class PciPlaces:
 
     def mismatches(self) -> Iterator[str]:
         """Yield how the topology file differs from this host."""
-        if not self._stated:
+        if not self._file_paths:
             return
         functions = list(PciBus(self._sysfs).functions(classes=GPU_AND_NIC_CLASSES))
         kinds = {
             function.address: kind_of_class(function.pci_class, function.vendor) for function in functions
         }
-        if all(kinds.get(address, DeviceKind.OTHER) is DeviceKind.OTHER for address in self._stated):
+        if all(kinds.get(address, DeviceKind.OTHER) is DeviceKind.OTHER for address in self._file_paths):
             yield f"{self._file}: names no GPU or NIC of this host"
             return
         named = {
@@ -172,11 +172,11 @@ class PciPlaces:
             yield f"{self._file}: this host has no NUMA node {nodes}, so every numaid is ignored"
 
     def place_of(self, address: str) -> Place:
-        folder = f"{self._directory}/{address}"
+        directory = f"{self._directory}/{address}"
         pci_class, vendor = (
-            read_text(f"{folder}/{name}").lower().removeprefix("0x") for name in ("class", "vendor")
+            read_text(f"{directory}/{name}").lower().removeprefix("0x") for name in ("class", "vendor")
         )
-        path = self.path_of(address, physfn=link_name(f"{folder}/physfn"))
+        path = self.path_of(address, physfn=link_name(f"{directory}/physfn"))
         kind = kind_of_class(pci_class, vendor)
         if kind is DeviceKind.NIC and self._switch_ports.manages_switches(address):
             return Place(path, manages_switches=True)

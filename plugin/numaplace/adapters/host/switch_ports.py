@@ -17,7 +17,7 @@ from numaplace.adapters.host.files import exists, names_in, read_text
 from numaplace.adapters.host.pci import PCI_DEVICES
 
 _MELLANOX, _INFINIBAND = "0x15b3", "0x0207"
-_SIGN = b"SMDL=SW_MNG"
+_MANAGEMENT_FIELD = b"SMDL=SW_MNG"
 _MAX_VPD_BYTES = 1 << 15
 _FUNCTIONS_PER_CARD = 8
 
@@ -42,7 +42,9 @@ class SwitchPorts:
         card = address.rpartition(".")[0]
         if card not in self._by_card:
             functions = (f"{card}.{number}" for number in range(_FUNCTIONS_PER_CARD))
-            self._by_card[card] = any(map(self._has_sign, filter(self._is_infiniband_pf, functions)))
+            self._by_card[card] = any(
+                map(self._has_management_field, filter(self._is_infiniband_pf, functions))
+            )
         return self._by_card[card]
 
     def _is_infiniband_pf(self, address: str) -> bool:
@@ -57,10 +59,10 @@ class SwitchPorts:
             and not exists(f"{directory}/physfn")
         )
 
-    def _has_sign(self, address: str) -> bool:
+    def _has_management_field(self, address: str) -> bool:
         # Bypass ``adapters.host.files``, because each scan would repeat this slow read.
         try:
             with (self._directory / address / "vpd").open("rb") as file:
-                return _SIGN in file.read(_MAX_VPD_BYTES)
+                return _MANAGEMENT_FIELD in file.read(_MAX_VPD_BYTES)
         except OSError:
             return False

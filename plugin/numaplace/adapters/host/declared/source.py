@@ -43,8 +43,8 @@ class DeclaredSource:
             return Scan(failed=True, warnings=error.problems)
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()
-        placed = map(self._placed, devices)
-        checked = tuple(replace(device, nodes=numa.nodes(device.id, device.nodes)) for device in placed)
+        completed = map(self._completed, devices)
+        checked = tuple(replace(device, nodes=numa.nodes(device.id, device.nodes)) for device in completed)
         return Scan(checked, warnings=(*numa.warnings, *self._places.problems))
 
     def _declared(self) -> tuple[Device, ...]:
@@ -54,7 +54,7 @@ class DeclaredSource:
             self._devices, self._stamp = load_declared(self._file), stamp
         return self._devices
 
-    def _placed(self, device: Device) -> Device:
+    def _completed(self, device: Device) -> Device:
         """Fill in the PCI path, NUMA node and kind that follow from the address and the resource's name."""
         path, kind = device.pci_path, device.kind
         if len(path) == 1:

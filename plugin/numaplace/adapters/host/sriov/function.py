@@ -66,7 +66,7 @@ class NetworkFunction:
     def read_names(self) -> tuple[str, ...]:
         """Return the names of its own network devices."""
         function = self.function
-        return names_in(_net_folder(function.path, function.driver)) if function.is_vf else self.pf.names
+        return names_in(_net_directory(function.path, function.driver)) if function.is_vf else self.pf.names
 
     def read_link_type(self) -> str:
         """Return its own link type, else the PF's."""
@@ -112,7 +112,7 @@ def rdma_nodes(function: PciFunction) -> tuple[str, ...]:
     return tuple(name for name in (*verbs, *mad) if name.startswith(("uverbs", "umad", "issm")))
 
 
-def _net_folder(path: str, driver: str) -> str:
+def _net_directory(path: str, driver: str) -> str:
     """Return the directory that contains the function's network devices."""
     if driver == _VIRTIO:
         path = next((f"{path}/{name}" for name in names_in(path) if name.startswith("virtio")), path)
@@ -121,7 +121,7 @@ def _net_folder(path: str, driver: str) -> str:
 
 def _network_devices(path: str, driver: str) -> tuple[tuple[str, ...], str]:
     """Return the names of the function's network devices, and the link type of the first one, or ""."""
-    folder = _net_folder(path, driver)
-    names = names_in(folder)
-    kinds = (read_int(f"{folder}/{name}/type") for name in names)
+    directory = _net_directory(path, driver)
+    names = names_in(directory)
+    kinds = (read_int(f"{directory}/{name}/type") for name in names)
     return names, next((_LINK_TYPES.get(kind, f"type {kind}") for kind in kinds if kind is not None), "")

@@ -73,16 +73,16 @@ class SriovSource:
             if function.pci_class.startswith(NETWORK_CLASS)
         }
         self._selection.update(cards.values())
-        looked = [
-            self._look(card, numa, paths)
+        results = [
+            self._offer_or_leave_out(card, numa, paths)
             if (card := cards.get(function.address))
             else LeftOut(function.address, f"a VF of PCI class {function.pci_class}, not of a network card")
             for function in functions
         ]
-        devices = tuple(found for found in looked if isinstance(found, Device))
+        devices = tuple(found for found in results if isinstance(found, Device))
         return Scan(
             devices=devices,
-            left_out=tuple(found for found in looked if isinstance(found, LeftOut)),
+            left_out=tuple(found for found in results if isinstance(found, LeftOut)),
             warnings=(
                 *self._warnings(),
                 *self._unrequested_pfs([cards[device.id] for device in devices]),
@@ -103,7 +103,9 @@ class SriovSource:
             for address in sorted(addresses)
         }
 
-    def _look(self, card: NetworkFunction, numa: NumaCheck, paths: Mapping[str, PciPath]) -> Device | LeftOut:
+    def _offer_or_leave_out(
+        self, card: NetworkFunction, numa: NumaCheck, paths: Mapping[str, PciPath]
+    ) -> Device | LeftOut:
         function = card.function
         if function.numvfs:
             return LeftOut(function.address, f"a PF with {function.numvfs} VFs: only they are offered")
