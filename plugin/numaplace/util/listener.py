@@ -145,9 +145,9 @@ class Listener:
         self._limits = limits._replace(most=most, kept=limits.kept * most // limits.most)
         self._activity: dict[asyncio.Task[None], _Activity] = {}
         self._kept: set[asyncio.Task[None]] = set()
-        self._of_trusted: set[asyncio.Task[None]] = set()
+        self._trusted_connections: set[asyncio.Task[None]] = set()
         self._trusted_until: dict[str, float] = {}
-        self._taken_at = 0.0
+        self._accepted_at = 0.0
         self._pause: asyncio.TimerHandle | None = None
         listening.settimeout(0)
         self._listen()
@@ -164,7 +164,7 @@ class Listener:
     def kept(self, task: asyncio.Task[None] | None) -> Iterator[bool]:
         """Exempt the task's connection from eviction meanwhile; yield False if too many are exempt."""
         if task not in self._clients:
-            yield task in self._of_trusted
+            yield task in self._trusted_connections
             return
         share, activity = self._clients[task], self._activity[task]
         if len(self._kept) < self._limits.kept:
@@ -199,15 +199,15 @@ class Listener:
             self._pause.cancel()
         self._loop.remove_reader(self._socket)
         self._socket.close()
-        clients = (*self._clients, *self._kept, *self._of_trusted)
+        clients = (*self._clients, *self._kept, *self._trusted_connections)
         for task in clients:
             task.cancel()
         await asyncio.gather(*clients, return_exceptions=True)
 
     def _listen(self) -> None:
-        self._loop.add_reader(self._socket, self._take)
+        self._loop.add_reader(self._socket, self._accept)
 
-    def _take(self) -> None:
+    def _accept(self) -> None:
         pause_seconds, left = PAUSE_SECONDS, self._limits.at_once
         while left:
             is_full = self._limits.grace_seconds and len(self._clients) >= self._limits.most
@@ -223,20 +223,20 @@ class Listener:
                 pause_seconds = EXHAUSTED_SECONDS
                 break
             trusted = self._trusted_until.get(address, 0.0) > self._loop.time()
-            if trusted and len(self._of_trusted) < self._limits.kept:
-                self._of_trusted.add(self._start(client, address))
+            if trusted and len(self._trusted_connections) < self._limits.kept:
+                self._trusted_connections.add(self._start(client, address))
                 continue
             share, left = share_of(address), left - 1
-            if displaced := idle or self._displaced_by(share):
-                del self._clients[displaced]
-                displaced.cancel()
+            if evicted := idle or self._to_evict_for(share):
+                del self._clients[evicted]
+                evicted.cancel()
             self._clients[self._start(client, address)] = share
         self._loop.remove_reader(self._socket)
         self._pause = self._loop.call_later(pause_seconds, self._listen)
 
     def _has_enough_active(self) -> bool:
         since = self._loop.time() - ACTIVE_SECONDS
-        if not self._limits.grace_seconds or self._taken_at <= since:
+        if not self._limits.grace_seconds or self._accepted_at <= since:
             return False
         last_used = islice(reversed(self._clients), ENOUGH_ACTIVE)
         return sum(self._activity[task].used_at > since for task in last_used) == ENOUGH_ACTIVE
@@ -252,7 +252,7 @@ class Listener:
                 return task
         return None
 
-    def _displaced_by(self, share: str) -> asyncio.Task[None] | None:
+    def _to_evict_for(self, share: str) -> asyncio.Task[None] | None:
         shares = Counter(self._clients.values())
         limits, bursts = self._limits, self._awaits_bursts()
         if bursts or shares[share] < limits.of_one_address:
@@ -273,10 +273,10 @@ class Listener:
             self._clients.pop(task, None)
             del self._activity[task]
             self._kept.discard(task)
-            self._of_trusted.discard(task)
+            self._trusted_connections.discard(task)
 
         task = asyncio.create_task(serve(), name="http")
         task.add_done_callback(ended)
-        self._taken_at = self._loop.time()
-        self._activity[task] = _Activity(client, self._taken_at)
+        self._accepted_at = self._loop.time()
+        self._activity[task] = _Activity(client, self._accepted_at)
         return task

@@ -21,17 +21,17 @@ class Paced:
 
     def __init__(self, call: Callable[[], None]) -> None:
         self._call = call
-        self._rest_until = 0.0
+        self._paused_until = 0.0
         self._due: asyncio.TimerHandle | None = None
 
     def __call__(self) -> None:
         loop = asyncio.get_running_loop()
         if self._due is not None:
             return
-        if loop.time() >= self._rest_until:
+        if loop.time() >= self._paused_until:
             self._run()
         else:
-            self._due = loop.call_at(self._rest_until, self._run)
+            self._due = loop.call_at(self._paused_until, self._run)
 
     def close(self) -> None:
         if self._due is not None:
@@ -44,5 +44,5 @@ class Paced:
         try:
             self._call()
         finally:
-            rest_seconds = min(LONGEST_REST_SECONDS, REST * (time.thread_time() - began))
-            self._rest_until = asyncio.get_running_loop().time() + rest_seconds
+            pause_seconds = min(LONGEST_REST_SECONDS, REST * (time.thread_time() - began))
+            self._paused_until = asyncio.get_running_loop().time() + pause_seconds

@@ -55,17 +55,17 @@ class Backoff:
         self._first = first_seconds
         self._longest = longest_seconds
         self._chance = chance
-        self._following = first_seconds
+        self._next_seconds = first_seconds
 
     def pause(self, *, longest_seconds: float | None = None) -> float:
         """Return the seconds to wait after one more failure.
 
         ``longest_seconds`` replaces the upper limit for this pause only.
         """
-        pause = min(self._following, self._longest if longest_seconds is None else longest_seconds)
-        self._following = pause * 2
+        pause = min(self._next_seconds, self._longest if longest_seconds is None else longest_seconds)
+        self._next_seconds = pause * 2
         return pause if self._chance is None else pause * (0.5 + self._chance())
 
     def reset(self) -> None:
         """Begin with the first pause again."""
-        self._following = self._first
+        self._next_seconds = self._first

@@ -34,7 +34,7 @@ def own_stderr(on_line: Callable[[str], None]) -> Iterator[TextIO]:
         os.dup2(writing, _STDERR)
         os.close(writing)
         faulthandler.enable(ours)
-        thread = threading.Thread(target=_pass_on, args=(reading, on_line), name="stderr", daemon=True)
+        thread = threading.Thread(target=_forward_lines, args=(reading, on_line), name="stderr", daemon=True)
         thread.start()
         try:
             yield ours
@@ -44,12 +44,14 @@ def own_stderr(on_line: Callable[[str], None]) -> Iterator[TextIO]:
             os.dup2(ours.fileno(), _STDERR)
 
 
-def _pass_on(reading: int, on_line: Callable[[str], None]) -> None:
+def _forward_lines(reading: int, on_line: Callable[[str], None]) -> None:
     with os.fdopen(reading, "rb", buffering=0) as pipe:
-        rest = b""
+        unfinished = b""
         while data := pipe.read(_READ_BYTES):
-            *lines, rest = (rest + data).split(b"\n")
+            *lines, unfinished = (unfinished + data).split(b"\n")
             # A very long line is passed on in pieces, without waiting for its end.
-            lines, rest = ([*lines, rest], b"") if len(rest) > _READ_BYTES else (lines, rest)
+            lines, unfinished = (
+                ([*lines, unfinished], b"") if len(unfinished) > _READ_BYTES else (lines, unfinished)
+            )
             for line in filter(None, lines):
                 on_line(line.decode(errors="replace"))

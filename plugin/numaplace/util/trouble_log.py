@@ -34,7 +34,7 @@ class TroubleLog:
         self._quiet_seconds = quiet_seconds
         self._key: str | None = None
         self._logged_at = 0.0
-        self._lasts = False
+        self._is_ongoing = False
 
     @property
     def key(self) -> str | None:
@@ -44,16 +44,16 @@ class TroubleLog:
     def happened(self, key: str = "", *, exc: BaseException | None = None, **fields: object) -> None:
         """Report that the problem has occurred. With ``exc``, it is logged as an error with a traceback."""
         now = self._clock()
-        limit = self._repeat_seconds if self._lasts else self._quiet_seconds
+        limit = self._repeat_seconds if self._is_ongoing else self._quiet_seconds
         if key == self._key and now - self._logged_at < limit:
             return
-        self._key, self._logged_at, self._lasts = key, now, True
+        self._key, self._logged_at, self._is_ongoing = key, now, True
         if exc is None:
             self._log.warning(self._event, **fields)
         else:
             self._log.error(self._event, exc=exc, **fields)
 
     def ended(self, **fields: object) -> None:
-        if self._lasts and self._over:
+        if self._is_ongoing and self._over:
             self._log.info(self._over, **fields)
-        self._lasts = False
+        self._is_ongoing = False
