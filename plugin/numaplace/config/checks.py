@@ -186,8 +186,8 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
             place = where(top, "resources", number, "relay", "socket")
             yield f"{place}: resources[{number}].relay.socket: has no effect without relay.attach"
     yield from _live_list(config, top)
-    yield from _unsteered(config, top)
-    yield from _unpaired(config, top)
+    yield from _requests_without_effect(config, top)
+    yield from _pairs_without_effect(config, top)
     if config.relay.directory != RelayDirectoryConfig().directory and not config.relays:
         yield (
             f"{where(top, 'relay', 'directory')}: relay.directory: has no effect: "
@@ -258,7 +258,7 @@ def _live_list(config: Config, top: Section) -> Iterator[str]:
         )
 
 
-def _unpaired(config: Config, top: Section) -> Iterator[str]:
+def _pairs_without_effect(config: Config, top: Section) -> Iterator[str]:
     """Warn of each pair in ``closeness`` for which numaplace chooses neither device."""
     ours = {resource.name for resource in config.resources}
     for number, pair in enumerate(config.closeness.stated or ()):
@@ -267,7 +267,7 @@ def _unpaired(config: Config, top: Section) -> Iterator[str]:
             yield f"{place}: closeness[{number}]: has no effect: names none of the resources"
 
 
-def _unsteered(config: Config, top: Section) -> Iterator[str]:
+def _requests_without_effect(config: Config, top: Section) -> Iterator[str]:
     """Warn of each request in ``steering.requests`` that has none of numaplace's resources."""
     ours = {resource.name for resource in config.resources}
     for number, request in enumerate(config.steering.requests):

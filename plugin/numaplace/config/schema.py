@@ -125,7 +125,7 @@ _MINOR_VERSION = replace(matching(r"1\.[0-9]{2}", 'a minor version such as "1.38
 _SOCKET: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES)
 _OPTIONAL_SOCKET: Kind[Path | None] = path(empty=True, longest_bytes=MAX_SOCKET_PATH_BYTES)
 # Leaves room for a slash and the name of a socket.
-_SOCKET_FOLDER: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES - 27)
+_SOCKET_DIRECTORY: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES - 27)
 
 
 class SriovConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -219,7 +219,7 @@ class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
     directory: Annotated[
         Path,
         Leaf(
-            _SOCKET_FOLDER,
+            _SOCKET_DIRECTORY,
             "directory in which vendor plugins register, in place of the kubelet's device-plugins directory",
         ),
     ] = Path("/var/lib/numaplace/device-plugins")

@@ -105,15 +105,15 @@ def deprecated_names(*, env: Mapping[str, str], flags: Mapping[str, str | None])
 
 
 def _put(section: Section, *, path: list[str], value: Scalar) -> Section:
-    key, rest = path[0], path[1:]
+    key, inner_path = path[0], path[1:]
     node: Node = value
-    if rest:
+    if inner_path:
         inner = section.entries.get(key, Section(value.where))
         if is_null(inner):
             inner = Section(inner.where)
         if not isinstance(inner, Section):
             return section  # config.walk reports the file's invalid value later
-        node = _put(inner, path=rest, value=value)
+        node = _put(inner, path=inner_path, value=value)
     return Section(section.where, {**section.entries, key: node}, section.key_where)
 
 

@@ -87,14 +87,14 @@ def resource_list_of(top: Section, *, key: str = "") -> Section:
     ``spec.sriovDevicePlugin.config``. Raises ``ConfigError`` if there is none, or if there are several
     different ones.
     """
-    top = _spelt(_listed(top), (RESOURCE_LIST,))
-    if RESOURCE_LIST not in top.entries and (found := _inside(top, key)):
+    top = _with_known_spelling(_item_with_configuration(top), (RESOURCE_LIST,))
+    if RESOURCE_LIST not in top.entries and (found := _nested_configuration(top, key)):
         place, inner = found
         if isinstance(inner, str):
             inner, problems = parse_document(inner, source=place)
             if problems:
                 raise ConfigError(problems)
-        top = _spelt(inner, (RESOURCE_LIST,))
+        top = _with_known_spelling(inner, (RESOURCE_LIST,))
     if not isinstance(top.entries.get(RESOURCE_LIST), Items):
         raise ConfigError((f"{top.where}: {_why_not(top)}",))
     return top
@@ -145,7 +145,7 @@ def convert(top: Section, *, prefix: str) -> Converted:
     return Converted(tuple(found), left_out.sentences)
 
 
-def _listed(top: Section) -> Section:
+def _item_with_configuration(top: Section) -> Section:
     """If ``top`` is a List, return the item that has the configuration. Otherwise return ``top``."""
     items = top.entries.get("items")
     if not isinstance(items, Items):
@@ -157,11 +157,11 @@ def _listed(top: Section) -> Section:
     return found[0] if found else top
 
 
-def _inside(top: Section, key: str) -> _Found | None:
+def _nested_configuration(top: Section, key: str) -> _Found | None:
     """Return the configuration inside a ConfigMap or another object, or ``None`` if there is none."""
     data = top.entries.get("data")
     if isinstance(data, Section):
-        name = _chosen(data, key)
+        name = _configuration_key(data, key)
         node = data.entries[name]
         return f"{data.key_where[name]}: data.{name}", node.text if isinstance(node, Scalar) else ""
     return next(_lists_in(top), None)
@@ -171,7 +171,10 @@ def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
     """Yield each value that may be the configuration. Skip metadata, whose annotations have old copies."""
     for name, node in section.entries.items():
         place = f"{section.key_where[name]}: {path}{name}"
-        if isinstance(node, Section) and RESOURCE_LIST in _spelt(node, (RESOURCE_LIST,)).entries:
+        if (
+            isinstance(node, Section)
+            and RESOURCE_LIST in _with_known_spelling(node, (RESOURCE_LIST,)).entries
+        ):
             yield place, node
         elif isinstance(node, Section) and name != "metadata":
             yield from _lists_in(node, f"{path}{name}.")
@@ -179,7 +182,7 @@ def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
             yield place, node.text
 
 
-def _chosen(data: Section, key: str) -> str:
+def _configuration_key(data: Section, key: str) -> str:
     """Return the key of the configuration in a ConfigMap's data.
 
     Empty lists are skipped, because the operator writes one for each node without resources.
@@ -199,7 +202,7 @@ def _chosen(data: Section, key: str) -> str:
 
 def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
     """Convert one entry. If that would change its devices, add problems and return ``None``."""
-    entry = _spelt(keys.section, (*_KEYS, *_SELECTORS))
+    entry = _with_known_spelling(keys.section, (*_KEYS, *_SELECTORS))
     keys = Keys(entry, keys.key, keys.problems)
     before = keys.problems.total
     kind = keys.take("deviceType")
@@ -207,15 +210,17 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
         keys.problem(f"{kind.text}: only netDevice (PCI network cards) is converted", name="deviceType")
         return None
     selectors = _selector_sets(keys)
-    selects = _says(entry.entries.get("selectors"))
-    misplaced = sorted(name for name in entry.entries.keys() & _SELECTORS.keys() if _says(keys.take(name)))
+    selects = _has_value(entry.entries.get("selectors"))
+    misplaced = sorted(
+        name for name in entry.entries.keys() & _SELECTORS.keys() if _has_value(keys.take(name))
+    )
     if keys.problems.total > before or (misplaced and not selects):
         for name in misplaced:
             keys.problem("belongs under selectors: here the plugin ignores it", name=name)
         return None
     for name in misplaced:
         keys.problem("is ignored: the plugin reads it only under selectors", name=name)
-    if _says(keys.take("additionalInfo")):
+    if _has_value(keys.take("additionalInfo")):
         keys.problem("is ignored: numaplace does not pass it to containers", name="additionalInfo")
     domain, name = (_text(keys.take(one)) for one in ("resourcePrefix", "resourceName"))
     ours: dict[str, Node] = {
@@ -260,15 +265,15 @@ def _selector_sets(keys: Keys) -> Node:
 
 
 def _selectors(keys: Keys) -> Section:
-    section = _spelt(keys.section, _SELECTORS)
+    section = _with_known_spelling(keys.section, _SELECTORS)
     for name, node in section.entries.items():
-        if name not in _SELECTORS and _says(node):
+        if name not in _SELECTORS and _has_value(node):
             keys.problem("numaplace has no such selector: omitting it would select more devices", name=name)
-    given = {name: node for name, node in section.entries.items() if name in _SELECTORS and _says(node)}
+    given = {name: node for name, node in section.entries.items() if name in _SELECTORS and _has_value(node)}
     return Section(section.where, {_SELECTORS[name]: node for name, node in given.items()})
 
 
-def _spelt(section: Section, known: Sequence[str] | Mapping[str, str]) -> Section:
+def _with_known_spelling(section: Section, known: Sequence[str] | Mapping[str, str]) -> Section:
     """Return the mapping with its keys spelt as in ``known``, because Go's JSON decoder ignores case."""
     spelling = {one.casefold(): one for one in known}
 
@@ -282,7 +287,7 @@ def _spelt(section: Section, known: Sequence[str] | Mapping[str, str]) -> Sectio
     )
 
 
-def _says(node: Node | None) -> bool:
+def _has_value(node: Node | None) -> bool:
     """Return whether the node has a value that is not empty. Go programs also write their empty fields."""
     if isinstance(node, Scalar):
         return not node.null and node.text != ""

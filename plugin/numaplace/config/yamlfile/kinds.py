@@ -39,11 +39,11 @@ class Kind(Generic[T]):
 
 
 HIGHEST_CPU = 65535
-_TRUTH = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
 def _parse_bool(text: str) -> bool:
-    value = _TRUTH.get(text.lower())
+    value = _BOOLEANS.get(text.lower())
     if value is None:
         raise ValueError(f"not a truth value: {text!r}")
     return value
@@ -94,19 +94,19 @@ def choice(table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str
     spellings: dict[str, E] = {str(member): member for member in table} | dict(also or {})
 
     def parse(text: str) -> E:
-        if text.lower() in _TRUTH:  # a template engine may write True where the user wrote on
+        if text.lower() in _BOOLEANS:  # a template engine may write True where the user wrote on
             text = text.lower()
         if text not in spellings:
             raise ValueError(f"not one of {list(spellings)}")
         return spellings[text]
 
     # YAML reads unquoted words such as off as booleans, so the schema must allow those too.
-    truths = sorted({_TRUTH[text] for text in spellings if text in _TRUTH})
+    booleans = sorted({_BOOLEANS[text] for text in spellings if text in _BOOLEANS})
     return Kind(
         ", ".join(table) + note,
         parse,
         lambda value: "" if value is None else str(value),
-        {"enum": [*spellings, *truths]},
+        {"enum": [*spellings, *booleans]},
     )
 
 
