@@ -1,4 +1,4 @@
-"""Waits for something to change in the directories that a device source names, or for time to pass."""
+"""Waits between two scans of the host, until a watched directory changes or the interval has passed."""
 
 from __future__ import annotations
 
@@ -10,12 +10,16 @@ from pathlib import Path
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 
 SWARM_GAP_SECONDS = 0.2
-"""Events come in swarms (a driver being bound); the scan starts once they have ended."""
+"""File events come in bursts, as when a driver is bound. A burst has ended after this long without one."""
 LONGEST_SWARM_SECONDS = 2.0
 
 
 class ChangeWatch:
-    """A hint only: where ``directories`` sees nothing (sysfs), the time limit is what counts."""
+    """Ends a wait early when a directory changes.
+
+    This only speeds up the next scan. sysfs sends no inotify events, so its changes are found after the
+    timeout.
+    """
 
     def __init__(self, directories: DirectoryWatch) -> None:
         self._directories = directories
@@ -23,6 +27,7 @@ class ChangeWatch:
         self._changed = asyncio.Event()
 
     def follow(self, directories: Iterable[Path]) -> None:
+        """Watch exactly these directories from now on."""
         wanted = frozenset(directories)
         for directory in self._followed - wanted:
             self._directories.unfollow(directory, self._on_change)
@@ -31,7 +36,7 @@ class ChangeWatch:
             self._directories.follow(directory, self._on_change)
 
     async def wait(self, timeout_seconds: float) -> None:
-        """Return once the directories are quiet again after a change, at the latest after the time limit."""
+        """Return when a burst of changes has ended, or after ``timeout_seconds``."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_seconds):
                 await self._changed.wait()

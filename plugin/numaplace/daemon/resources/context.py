@@ -1,4 +1,4 @@
-"""What the parts of a resource work with."""
+"""The dependencies and settings that the node passes to each of its resources."""
 
 from __future__ import annotations
 
@@ -21,11 +21,14 @@ from numaplace.util.logs import EventLog
 
 
 class ResourceSteering(Protocol):
-    """What a service reports to steering (``daemon.features.steering.controller``)."""
+    """The calls of a ``ResourceService`` to steering (``daemon.features.steering.controller``)."""
 
     @property
     def acts(self) -> bool:
-        """Whether Allocate's answer has to wait for ``deliver_next``; ``granted`` will do if not."""
+        """Whether Allocate must await ``deliver_next`` before it responds.
+
+        Otherwise it is enough to call ``granted`` after the response.
+        """
 
     def preference_requested(self, resource: ResourceName) -> bool:
         """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
@@ -46,21 +49,27 @@ class ResourceSteering(Protocol):
 
 
 class Variables(Protocol):
-    """Tells containers their placement (``daemon.features.variables``)."""
+    """Adds environment variables that tell a container its placement (``daemon.features.variables``)."""
 
     async def added_to(
         self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
     ) -> pb.AllocateResponse:
-        """Return the reply with variables, before the grant is noted. Raises only the errors of the reply."""
+        """Await the response to Allocate, and return it with the variables added.
+
+        Call it before the allocation is recorded in the node's state. It raises only the errors of
+        ``allocation``.
+        """
 
 
 @dataclass(frozen=True, slots=True)
 class ResourceContext:
-    """Shared by all resources of a node. ``clock`` is monotonic, in seconds.
+    """The dependencies that all resources of a node share.
 
-    ``external`` returns the resources that another process supplies: their ids may be any. ``checkpoint`` is
-    the kubelet's. ``on_accepted`` is called after each registration that the kubelet has accepted.
-    ``before_first`` is awaited before the first registration.
+    - ``external`` returns the resources that vendor plugins supply. Their device ids can have any format.
+    - ``checkpoint`` reads the kubelet's device checkpoint.
+    - ``on_accepted`` is called after each registration that the kubelet has accepted.
+    - ``before_first`` is awaited before a resource's first registration.
+    - ``clock`` is monotonic, in seconds.
     """
 
     node_state: NodeStateHolder
@@ -81,7 +90,7 @@ class ResourceContext:
 
 @dataclass(frozen=True, slots=True)
 class ResourceSettings:
-    """What a reload may change while a resource is served."""
+    """The settings that a reload can change while a resource is served."""
 
     decision: PlacementSettings
     rescan_interval_seconds: float

@@ -1,4 +1,13 @@
-"""The parts that the attached relay shares with a resource's registration and with the node."""
+"""The state of a registration *in front of* a vendor plugin.
+
+The kubelet calls the endpoint that registered last for a resource. So when numaplace registers a resource
+that a vendor plugin already serves, it gets the kubelet's calls, and forwards them to the plugin. The plugin
+keeps its ListAndWatch stream, and numaplace sends no device list. This is called *attaching*, and one such
+registration is a *front*. The front *leaves* when numaplace disconnects, so that the kubelet calls the plugin
+again.
+
+``daemon.features.relay.attach`` creates and ends each ``Front``, and ``running`` registers it.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +28,11 @@ from numaplace.core.attaching import Cause
 
 @dataclass(frozen=True, slots=True)
 class KubeletFacts:
-    """``version`` is that of the running kubelet, or empty. ``aligns``: it has an aligning policy."""
+    """The facts about the running kubelet that attaching depends on.
+
+    ``version`` returns an empty string while the version is unknown. ``aligns`` returns whether the kubelet
+    has a Topology Manager policy that aligns resources.
+    """
 
     poller: Poller
     version: Callable[[], str]
@@ -33,11 +46,16 @@ class KubeletFacts:
 
 
 class Front:
-    """One registration in front of a plugin that serves this ``kubelet``. It is never renewed.
+    """One registration in front of a plugin, with the kubelet process that ``kubelet`` identifies.
 
-    ``ended`` says why it must leave; ``at_once``: without waiting for a pause, because all calls fail.
-    ``refusal`` says why the registration has failed. ``record`` is for a kubelet that does not return to
-    the plugin by itself.
+    A front is registered only once: attaching again creates a new one.
+
+    - ``ended`` is the reason why the front must leave, or empty.
+    - ``at_once`` makes it leave without waiting for a pause between admissions, because all calls fail.
+    - ``refusal`` is the reason why the registration failed, or empty.
+    - ``bypassed`` is true if a pod got devices without an Allocate call to numaplace.
+    - ``record`` is set for a kubelet before 1.37, which does not return to the plugin by itself
+      (``core.attaching``).
     """
 
     def __init__(self, kubelet: SocketIdentity) -> None:
@@ -50,6 +68,7 @@ class Front:
         self._causes: asyncio.Queue[Cause] = asyncio.Queue()
 
     def end(self, reason: str, *, cause: Cause = Cause.LEAVE, at_once: bool = False) -> None:
+        """Request that the front leaves. Only the first reason and cause are kept."""
         if not self.ended:
             self.ended = reason
             self._causes.put_nowait(cause)
@@ -57,6 +76,7 @@ class Front:
         self.changed.notify()
 
     def yield_to_second_plugin(self) -> None:
+        """Report that another plugin may have registered the resource. The front stays registered."""
         self._causes.put_nowait(Cause.SECOND_PLUGIN)
 
     async def next_cause(self) -> Cause:
@@ -73,6 +93,11 @@ class Front:
             self.changed.notify()
 
     def listed(self, unasked: int) -> None:
-        """Take ``NodeState.unasked``. The first List has the pods from before the registration."""
+        """Update ``bypassed`` after a PodResources List.
+
+        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.unasked``). The count at the first List is ignored, because it covers pods from before
+        the registration.
+        """
         self._ignored = unasked if self._ignored is None else min(self._ignored, unasked)
         self.bypassed = unasked > self._ignored

@@ -1,4 +1,4 @@
-"""Which devices of a resource pods hold, beyond a restart of the kubelet or of numaplace."""
+"""Finds the devices of a resource that pods hold, also after a restart of the kubelet or of numaplace."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from numaplace.core.state.node_state import NodeState
 
 
 class HeldDevices:
-    """A kubelet that has just started lists no pods for a while, although they run.
+    """The ids of one resource's devices that are in use.
 
-    Until a List shows pods again, what the last such List and the kubelet's checkpoint say is held, too.
+    Normally the latest PodResources List shows them. But a kubelet that has just started lists no pods for a
+    while, although they run. While the List is empty, the devices in the last List with pods and those in the
+    kubelet's checkpoint count as held.
     """
 
     def __init__(self, resource: ResourceName, checkpoint: Checkpoint | None) -> None:
@@ -22,7 +24,7 @@ class HeldDevices:
         self._last: Ids = NO_IDS
 
     async def now(self, state: NodeState, *, known: Ids) -> Ids:
-        """Return the ids; before the first List those that are ``known``, since any of them may be held."""
+        """Return the ids that pods hold. Before the first List, all ``known`` ids count as held."""
         seen, used = state.observation, state.in_use(self._resource)
         if seen is not None and seen.pods and used is not None:
             self._last = used
@@ -36,9 +38,10 @@ class HeldDevices:
 
 
 def held_device(resource: ResourceName, id_: DeviceId, state: NodeState) -> Device:
-    """Return a device that only pods show, with the NUMA nodes that List gives.
+    """Return a placeholder for a device that a pod holds, but that no scan has found.
 
-    If only the checkpoint has it, its pod may have ended: nobody else may get it.
+    Its NUMA nodes come from the PodResources List. If only the checkpoint has the device, its pod may have
+    ended. The placeholder is then unhealthy, so that no other pod gets it.
     """
     pods = state.observation.pods if state.observation else ()
     blocks = (block for pod in pods for container in pod.containers for block in container.devices)

@@ -1,4 +1,4 @@
-"""Scans of the host for one source, one at a time, each in a thread that is never waited for."""
+"""Scans the host for one device source. Each scan runs in a thread, so a hanging one blocks nothing."""
 
 from __future__ import annotations
 
@@ -12,15 +12,19 @@ from numaplace.core.model.names import ResourceName
 from numaplace.util.threads import in_thread
 
 LOOK_LIMIT_SECONDS = 30.0
-"""A scan takes milliseconds. A longer one counts as failed; the next one takes its result."""
+"""A scan normally takes milliseconds. After this time it counts as failed.
+
+Its thread keeps running, and the next attempt waits for the same result instead of starting another scan.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Look:
     """The result of a scan.
 
-    ``trouble`` is what could not be read that may be there, and why: out of file descriptors or memory, no
-    permission, an I/O error. ``watch_paths`` are those of ``Source``.
+    ``trouble`` describes each read that failed although the file may exist, for example for lack of file
+    descriptors, memory or permission, or with an I/O error. ``watch_paths`` are the directories whose changes
+    should cause the next scan (``Source.watch_paths``).
     """
 
     scan: Scan
@@ -29,10 +33,10 @@ class Look:
 
 
 class HostLook:
-    """Scans when called, never twice at a time.
+    """Scans the host on request, and never runs two scans at once.
 
-    Once two scans in a row agree, only their reads are repeated until one has another result. That notices
-    every change as soon as a scan would, at a third of the cost.
+    Once two consecutive scans have the same result, later ones only repeat the same file reads, until a read
+    returns something else. That detects every change as soon as a full scan would, at a third of the cost.
     """
 
     def __init__(self, source: Source, resource: ResourceName) -> None:
@@ -43,7 +47,7 @@ class HostLook:
         self._reads: Reads | None = None
 
     async def take(self) -> Look:
-        """Scan; ``TimeoutError`` if that takes too long. The source's exceptions are passed on."""
+        """Return the result of a scan. Raises ``TimeoutError``, or any exception of the source."""
         if self._running is None:
             self._running = in_thread(self._look, name=self._thread)
         running = self._running
@@ -63,11 +67,13 @@ class HostLook:
             with noting_trouble() as trouble:
                 if self._last is not None and self._reads.unchanged() and not trouble:
                     return self._last
-            # The first scan after a change also reads what a source reads only once.
+            # Some sources read certain files only once, so the first scan after a change makes extra reads.
+            # Two new scans must agree before their reads are reused.
             self._last = self._reads = None
         with noting_trouble() as trouble, noting_reads() as reads:
             look = Look(self._source.scan(), self._source.watch_paths, tuple(trouble))
-        # After a warning, a source may retry a file that has not changed.
+        # Reads are reused only after a clean scan: after a warning, a source may retry a file that has not
+        # changed.
         if look == self._last and not (look.trouble or look.scan.failed or look.scan.warnings):
             self._reads = reads
         self._last = look

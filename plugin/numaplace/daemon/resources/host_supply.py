@@ -1,4 +1,4 @@
-"""Devices that are found on the host: scans, their results, and what a container gets with a device."""
+"""Supplies a resource with the devices that scans find on the host, and responds to Allocate for them."""
 
 from __future__ import annotations
 
@@ -27,23 +27,29 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
 FIRST_LIST_SECONDS = 1.0
-"""So long the first scan of all waits for a List: it shows the devices that pods hold as other resources."""
+"""How long the node's first scan waits for a PodResources List.
+
+The List shows the devices that pods hold under another resource name, which must not be offered again.
+"""
 
 SETTLE_SECONDS = 2.0
-"""Time to the next scan when a device has changed and the change is not confirmed yet."""
+"""The time until the next scan while a change of a device still needs confirmation."""
 
 RETRY_SECONDS = 1.0
-"""Time to the next scan after one that has failed or was incomplete; it doubles up to the usual interval."""
+"""The time until the next scan after a failed or incomplete one. It doubles up to the usual interval."""
 
 MAX_GONE = 1024
-"""So many removed devices can still be allocated: the kubelet may be about to do so."""
+"""How many removed devices are remembered, because the kubelet may be about to allocate one of them."""
 
 _HARDWARE_ID = re.compile(rf"{PCI_ADDRESS.pattern}|GPU-.+")
-"""Ids that name the same device under every resource; ``0`` of another plugin is something else."""
+"""Matches the ids that name the same hardware under every resource: PCI addresses and GPU UUIDs.
+
+In contrast, an id such as ``0`` of another plugin says nothing about numaplace's device ``0``.
+"""
 
 
 class HostSupply:
-    """Implements ``Supply`` with a device source."""
+    """Implements ``Supply`` by scanning a device source on the host."""
 
     external = awaited = away = False
     front = None
@@ -60,10 +66,12 @@ class HostSupply:
         self._held = HeldDevices(resource, context.checkpoint)
         self._inventory = Inventory()
         self._never_seen: set[DeviceId] = set()
+        """The devices that pods hold and that no scan has found. The inventory has placeholders for them."""
         self._gone: dict[DeviceId, Device] = {}
+        """The removed devices, oldest first. Allocate still accepts them."""
         self._looked = self._complete = False
         self._settled: object = None
-        """The inputs of the last scan, if the same inputs would change nothing."""
+        """The inputs of the last scan, if processing the same inputs again would change nothing."""
         self._seen: Mapping[DeviceId, Device] = {}
         self._hides_nothing: frozenset[str] = frozenset()
         self._retry = Backoff(first_seconds=RETRY_SECONDS, longest_seconds=math.inf)
@@ -81,7 +89,7 @@ class HostSupply:
         self._interval_seconds = settings.rescan_interval_seconds
 
     async def run(self, put: PutDevices) -> None:
-        """Scan now, after each interval, at file events, and soon after trouble or a change."""
+        """Scan at once, then after each interval or file event, and sooner after an error or a change."""
         self._put = put
         await self._first_list()
         try:
@@ -93,7 +101,7 @@ class HostSupply:
             self._host.give_up()
 
     async def look(self) -> None:
-        """Scan the host once; what cannot be read for a reason of ours changes nothing."""
+        """Scan the host once, and update the devices. A failed read does not remove or change any."""
         settled, self._settled, self._complete = self._settled, None, False
         try:
             look = await self._host.take()
@@ -123,17 +131,18 @@ class HostSupply:
         self._never_seen &= change.inventory.tracked.keys()
         self._complete = not (scan.failed or look.trouble)
         self._log.changed(scan, change, complete=self._complete)
-        # While List shows no pods, the kubelet's checkpoint is an input too.
+        # While the List shows no pods, the result also depends on the kubelet's checkpoint, which is not part
+        # of ``basis``. So the next scan cannot be skipped.
         listed = state.observation is not None and state.observation.pods
         if listed and self._complete and not (self._inventory.unsettled or self._never_seen):
             self._settled = basis
 
     @property
     def choose(self) -> None:
-        """It has no choice of its own."""
+        """``None``, because there is no vendor plugin with a preference."""
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        """Answer for every offered device, and for those removed lately."""
+        """Respond for devices that are offered or were removed recently. Raises ``PeerError`` for others."""
         ids = allocated_ids(request)
         devices = [self._find(device_id) for device_id in ids]
         missing = [device_id for device_id, device in zip(ids, devices, strict=True) if device is None]
@@ -150,7 +159,7 @@ class HostSupply:
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_LIST_SECONDS):
                 await first_list.wait()
-        # The resources take turns: only the first one may wait.
+        # The resources scan one after the other. Setting the event spares the later ones the same wait.
         first_list.set()
 
     @property
@@ -163,9 +172,10 @@ class HostSupply:
         return usual
 
     def _taken(self, state: NodeState) -> Mapping[DeviceId, str]:
-        """Return which devices other resources have, and how.
+        """Return the devices that belong to other resources, each with a reason for the log.
 
-        The kubelet knows a device by resource and id: it would give one that a pod holds to another pod.
+        The kubelet identifies a device by resource name and id. If two resources offered the same hardware,
+        it would give that to two pods.
         """
         ours = state.devices.keys() - self._context.external()
 
@@ -180,9 +190,10 @@ class HostSupply:
         }
 
     def _hides(self, trouble: Collection[str], scan: Scan) -> bool:
-        """Return whether what cannot be read may be why devices are not seen, or look different.
+        """Return whether the read errors in ``trouble`` may be why devices are missing or have changed.
 
-        What could not be read when they were last seen is not: one such file for ever changes nothing.
+        Errors that already occurred when the devices were last seen cannot be the cause. So a file that is
+        never readable does not block updates.
         """
         if scan.failed:
             return False
@@ -193,12 +204,15 @@ class HostSupply:
         return bool(trouble)
 
     def _with_unseen(self, scan: Scan, state: NodeState, in_use: Ids) -> Scan:
-        """Add devices that pods hold and that were never seen: the host may not show them since our start."""
+        """Add placeholders for the devices that pods hold and that no scan has found.
+
+        Such a device may have been invisible on the host since the daemon started.
+        """
         if scan.failed:
             return scan
         shown = {device.id for device in scan.devices}
         self._never_seen -= shown
-        # What is left out for good belongs to another resource, or to none.
+        # A device that the scan excludes permanently belongs to another resource, or to none.
         others = {one.id for one in scan.left_out if not one.passing}
         known = self._inventory.tracked.keys() | shown | others
         unseen = tuple(
@@ -210,6 +224,7 @@ class HostSupply:
         return replace(scan, devices=(*scan.devices, *unseen)) if unseen else scan
 
     def _new_only(self, scan: Scan) -> Scan:
+        """Return the known devices unchanged, plus the scan's new ones; a failed scan if none is new."""
         known = self._inventory.tracked
         new = tuple(device for device in scan.devices if device.id not in known)
         return replace(scan, devices=(*self._inventory.devices, *new)) if new else Scan(failed=True)
@@ -217,12 +232,12 @@ class HostSupply:
     def _hangs(self) -> None:
         self._log.hangs(self._inventory.devices)
         if not self._looked:
-            # Devices that a former source of this resource has left are free for others.
+            # Release the devices of this resource's previous source, so that other resources can offer them.
             self._context.node_state.set_devices(self._resource, ())
 
     def _take(self, change: InventoryChange) -> None:
         before, self._inventory = self._inventory, change.inventory
-        # A placeholder for a held device has no container edits: it must not replace the scanned device.
+        # A placeholder has no device nodes or mounts, so it must not replace the scanned device in ``_gone``.
         for device_id in change.added:
             if device_id not in self._never_seen:
                 self._gone.pop(device_id, None)
@@ -233,7 +248,8 @@ class HostSupply:
             del self._gone[next(iter(self._gone))]
         first, self._looked = not self._looked, True
         if first or change.changed:
-            # The first scan in any case: a former source of this resource may have left devices.
+            # The first result is published even if it is empty, to replace the devices of this resource's
+            # previous source.
             self._put(change.inventory.devices)
 
     def _find(self, device_id: DeviceId) -> Device | None:

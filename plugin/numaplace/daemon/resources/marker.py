@@ -1,6 +1,8 @@
-"""The marker ``numaplace.io/numa``: devices that give a container nothing, and have topology in a turn only.
+"""Serves the *marker* ``numaplace.io/numa``: a resource of mock devices that give a container nothing.
 
-They are no part of the node's state, so they count in no score and no report.
+Requesting a marker lets steering influence the NUMA node of a container that needs no real device. Markers
+have a topology only during a *turn*, in which the kubelet admits a pod that the binding gate has announced.
+They are not part of the node's state, so no score or report counts them.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import PutDevices, Supply, allocated_ids
 
 MARKERS = 256
-"""One for each container; every list of a turn carries all of them."""
+"""The number of markers. A container needs one, and every device list of a turn contains all of them."""
 
 
 @lru_cache(maxsize=16)
@@ -30,7 +32,7 @@ def _markers(nodes: tuple[int, ...]) -> tuple[Device, ...]:
 
 
 class MarkerSupply:
-    """Implements ``Supply``."""
+    """Implements ``Supply`` with a fixed list of markers."""
 
     external = True
     awaited = away = False

@@ -1,9 +1,11 @@
-"""Whether another device plugin serves a resource of ours: then that one keeps it.
+"""Detects that another device plugin serves one of numaplace's resources. That plugin then keeps it.
 
-The kubelet calls the plugin that registered last, and takes the devices that any of them sends. To register
-beside one that works would take the resource from it. The kubelet does not say who serves a resource, but it
-has healthy devices only while a plugin is connected (device manager, ``PluginDisconnected``). So if it has
-some before our first registration, and no numaplace listens, another plugin serves the resource.
+The kubelet calls the plugin that registered last, and accepts device lists from any of them. Registering
+beside a working plugin would therefore take the resource from it.
+
+The kubelet does not report which plugin serves a resource. But a resource has healthy devices only while a
+plugin is connected (``PluginDisconnected`` in the device manager). So another plugin serves it if it has
+healthy devices before numaplace's first registration, and no other numaplace daemon listens for it.
 """
 
 from __future__ import annotations
@@ -20,21 +22,28 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
 ANSWER_SECONDS = 1.0
-"""Without an answer of PodResources for so long we register: nobody is known to serve the resource."""
+"""The timeout of GetAllocatableResources. After it, no other plugin is known, so numaplace registers."""
 
 CERTAIN_SECONDS = 1.0
-"""The kubelet may take a moment to see that a plugin has ended, our own last process above all."""
+"""How long the devices must stay healthy before another plugin is reported.
+
+The kubelet may take a moment to notice that a plugin has exited, in particular the previous numaplace daemon.
+"""
 
 FIRST_PAUSE_SECONDS = 0.02
 LONGEST_PAUSE_SECONDS = 1.0
 
 RETURN_SECONDS = 30.0
-"""So long the other plugin may take to register again with a kubelet that has started anew."""
+"""How long the other plugin may take to register again after a restart of the kubelet."""
 
 SETTLED_SECONDS = 300.0
-"""A kubelet that has started lists pods again, one by one, that have their devices from before."""
+"""How long after a registration pods may gain devices without a call, and not indicate another plugin.
+
+A restarted kubelet lists its running pods again one by one, with the devices that they already had.
+"""
 
 CERTAIN_LISTS = 2
+"""How many Lists must show devices that were allocated without a call before another plugin is reported."""
 
 
 class Capacity(Protocol):
@@ -44,9 +53,9 @@ class Capacity(Protocol):
 
 
 class OtherPlugins:
-    """Asks the kubelet, once for all resources that want to know at the same time.
+    """Finds out from the kubelet's allocatable devices whether other plugins serve a resource.
 
-    ``clock`` is monotonic, in seconds.
+    Resources that check at the same time share one call. ``clock`` is monotonic, in seconds.
     """
 
     def __init__(self, capacity: Capacity, watch: SocketWatch, *, clock: Callable[[], float]) -> None:
@@ -60,11 +69,15 @@ class OtherPlugins:
         return self._watch.kubelet()
 
     def listens(self, kubelet: SocketIdentity) -> bool:
-        """Return whether it runs: a new kubelet may serve PodResources before it replaces the socket."""
+        """Return whether this kubelet process still runs.
+
+        An unchanged socket does not prove that: a new kubelet may serve PodResources before it replaces the
+        socket.
+        """
         return some_listener(self._watch.directory, self._watch.kubelet_path.name) and self.kubelet == kubelet
 
     async def serve(self, resource: ResourceName) -> bool | None:
-        """Return whether a plugin other than numaplace serves the resource; ``None``: not known."""
+        """Return whether a plugin other than numaplace serves the resource, or ``None`` if unknown."""
         if self._question is None or self._question.done():
             self._question = asyncio.create_task(self._ask())
         allocatable = await asyncio.shield(self._question)
@@ -79,12 +92,15 @@ class OtherPlugins:
             return None
 
     def _numaplace(self, resource: ResourceName) -> bool:
-        """Return whether a numaplace listens for the resource: this one takes over from it."""
+        """Return whether another numaplace daemon listens for the resource. This daemon then takes over."""
         return some_listener(self._watch.directory, f"{socket_prefix(resource)}*.sock")
 
 
 class Vacancy:
-    """Waits until no other plugin serves a resource. ``on_change`` is called when ``taken`` has changed."""
+    """Waits, before the first registration, until no other plugin serves a resource.
+
+    ``taken`` is true while another plugin is known to serve it. ``on_change`` is called when that changes.
+    """
 
     def __init__(
         self, resource: ResourceName, others: OtherPlugins, *, on_change: Callable[[], None]
@@ -116,7 +132,7 @@ class Vacancy:
         if not self.taken:
             return True
         if kubelet is None or kubelet == self._kubelet:
-            # One that does not answer is about to end, or busy.
+            # The same kubelet, or none. If it does not respond, it is exiting or busy, so keep waiting.
             return kubelet is not None and served is not None and self.others.listens(kubelet)
         if self._returning is None or self._returning[0] != kubelet:
             self._returning = kubelet, self._clock()
@@ -129,9 +145,10 @@ class Vacancy:
 
 
 class Rival:
-    """Whether another plugin has registered after us: pods get devices, and the kubelet does not ask us.
+    """Detects a plugin that has registered after numaplace, and so gets the kubelet's calls.
 
-    After a reboot it is chance who comes first.
+    The sign is that pods get devices without a call to numaplace. This can happen after a reboot, when the
+    plugins register in any order. ``serves`` is true while such a plugin is detected.
     """
 
     def __init__(self, *, clock: Callable[[], float]) -> None:
@@ -144,7 +161,11 @@ class Rival:
         self._registered_at = self._clock()
 
     def listed(self, unasked: int) -> bool:
-        """Take ``NodeState.unasked`` of a new List; return whether ``serves`` has changed."""
+        """Process a PodResources List; return whether ``serves`` has changed.
+
+        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.unasked``).
+        """
         before = self.serves
         if self._clock() - self._registered_at < SETTLED_SECONDS:
             self._ignored = unasked

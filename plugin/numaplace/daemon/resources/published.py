@@ -1,4 +1,8 @@
-"""What ListAndWatch shows of a resource's devices: steering may withhold their topology."""
+"""The device list that ListAndWatch sends for a resource.
+
+Steering may *withhold* a NUMA node: its free devices are then listed without topology, so that the kubelet's
+Topology Manager prefers another NUMA node.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from numaplace.core.steering.published_topology import is_reported, published_de
 
 
 class PublishedTopology:
-    """The daemon knows all devices with their NUMA nodes; only what is published differs."""
+    """Keeps a resource's devices with their real NUMA nodes, and the version that the kubelet is sent."""
 
     def __init__(self, resource: ResourceName, *, clock: Callable[[], float]) -> None:
         self._resource = resource
@@ -22,7 +26,7 @@ class PublishedTopology:
         self.board = DeviceListBroadcaster()
         self.hidden = HiddenDevices()
         self.real_devices: tuple[Device, ...] = ()
-        """The devices with the NUMA nodes that they have, published or not."""
+        """The devices with their real NUMA nodes, including the withheld ones."""
 
     def devices(self) -> DeviceList:
         return self.board.current
@@ -32,9 +36,10 @@ class PublishedTopology:
         self.publish(0, in_use=frozenset())
 
     def publish(self, withheld: int, *, in_use: frozenset[DeviceId]) -> bool:
-        """Publish the devices: those that are not in use and touch a withheld NUMA node without topology.
+        """Publish the devices, and return whether the list has changed.
 
-        Return whether the list is another one now.
+        ``withheld`` is a bit mask of NUMA nodes. A device on any of them is published without topology,
+        unless it is in use.
         """
         before = self.board.current
         devices = self.real_devices
@@ -48,7 +53,7 @@ class PublishedTopology:
         return await self.board.delivered(timeout_seconds)
 
     def shown_by(self, allocatable: Allocatable) -> bool:
-        """Return whether the kubelet reports the devices as they are published, or follows none."""
+        """Return whether the kubelet reports the devices as published, or has no ListAndWatch stream."""
         return not self.board.followed or is_reported(self._resource, self.board.current.devices, allocatable)
 
     def withheld_per_node(self) -> Mapping[int, int]:

@@ -1,4 +1,8 @@
-"""A resource that is being served: its supply and its registration, under supervision."""
+"""Runs the two supervised tasks of a resource: following its devices, and registering with the kubelet.
+
+The devices come from a ``Supply``. A resource registers either with a device list of its own, or as a
+``Front``: a newer endpoint that forwards calls to a vendor plugin, and sends no list.
+"""
 
 from __future__ import annotations
 
@@ -29,20 +33,24 @@ if TYPE_CHECKING:
     from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
 TURN_SECONDS = 5.0
-"""How long a first scan waits for those before it: a driver that hangs holds up its own resource only."""
+"""The longest wait for other resources, before the first scan and before registering.
+
+With this limit, a driver that hangs blocks only its own resource.
+"""
 
 _PREFERRED = "GetPreferredAllocation"
 _SOCKET_TOKEN = re.compile(r"-[0-9a-f]+\.(sock|link)")
 
 
 class RunningResource:
-    """Runs from ``start`` to ``stop``.
+    """One resource, from ``start`` to ``stop``.
 
-    Its devices may come from another supply later: the kubelet keeps the server that it knows.
+    A reload can replace its supply. The gRPC server stays the same, so the kubelet keeps its connection.
 
-    ``after`` are the resources before this one in the configuration. Those that scan the host do so first: a
-    device that two resources select belongs to the first one.
-    ``InputError`` when the kubelet's directory leaves no room for a socket name.
+    ``after`` are the resources that precede this one in the configuration. They scan the host first, because
+    a device that two resources select belongs to the earlier one.
+
+    Raises ``InputError`` if the path of the kubelet's directory is too long for a socket in it.
     """
 
     def __init__(
@@ -94,7 +102,7 @@ class RunningResource:
 
     @property
     def registered(self) -> bool:
-        """Whether the kubelet has accepted the present server and been sent the devices."""
+        """Whether the kubelet has accepted the current server, and has been sent the devices."""
         return self._endpoint.registered and self._service.board.shown
 
     @property
@@ -103,22 +111,26 @@ class RunningResource:
 
     @property
     def awaited(self) -> bool:
-        """Whether there is nothing to register yet, and another process has to come first."""
-        # Until the registration in front of a plugin, that plugin serves the pods.
+        """Whether the resource waits for a vendor plugin's devices, or for attaching to finish."""
+        # Until numaplace has registered in front of a plugin, that plugin serves the pods.
         return self._supply.awaited or (self.attached and not self.registered)
 
     @property
     def attached(self) -> bool:
-        """Whether the devices are those of a plugin that serves the kubelet itself."""
+        """Whether the devices come from a vendor plugin that is itself registered with the kubelet."""
         return self._supply.front is not None
 
     @property
     def served_elsewhere(self) -> bool:
-        """Whether another plugin serves the resource. Ours does so again when that one has gone."""
+        """Whether another plugin serves the resource. numaplace serves it again when that has exited."""
         return self._vacancy.taken or self._rival.serves
 
     def listed(self, unasked: int) -> None:
-        """Take ``NodeState.unasked`` of a new List."""
+        """Check after a PodResources List whether the kubelet calls another plugin.
+
+        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.unasked``).
+        """
         if self._front is not None:
             if self.registered:
                 self._front.listed(unasked)
@@ -126,12 +138,13 @@ class RunningResource:
             self._served_elsewhere_changed()
 
     def attach(self, context: ResourceContext) -> None:
-        """Serve for another node, which learns the devices at once. The kubelet notices nothing."""
+        """Switch to the context of a new ``Node``, and give it the devices. The kubelet notices nothing."""
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
         self._kubelet = context.kubelet
         self._vacancy.others = context.others
-        # The new node has not been asked for any of the devices that pods hold.
+        # The new node has seen no Allocate call for the devices that pods already hold. That must not count
+        # as a sign of another plugin.
         self._rival.registered()
         self._service.attach(context)
         if self._offered:
@@ -140,16 +153,17 @@ class RunningResource:
             self._service.served_elsewhere(elsewhere=True)
 
     def start(self, *, before: Sequence[RunningResource] = ()) -> None:
-        """Look for devices, and register.
+        """Start following the supply's devices, and register.
 
-        The kubelet has to know first what those ``before`` offer now: one of their devices may be ours now.
+        The registration waits until the resources in ``before`` have published their devices, because one of
+        those devices may have moved to this resource.
         """
         self._before = before
         self._scan = self._supervised("rescan", self._look)
         self._registration = self._supervised("registration", self._register)
 
     async def change_supply(self, supply: Supply, *, after: Sequence[RunningResource]) -> None:
-        """Have the devices from elsewhere; what was offered stays until the new supply has looked."""
+        """Switch to another supply. The old list stays published until the new supply reports devices."""
         await _end(self._scan)
         if self._front is not None and supply.front is not self._front:
             self._front.end("the configuration has changed")
@@ -160,11 +174,14 @@ class RunningResource:
         self._scan = self._supervised("rescan", self._look)
 
     async def idle(self, timeout_seconds: float) -> None:
-        """Return when no call of the kubelet is in flight, after the time limit at last."""
+        """Return when no call of the kubelet is in flight, or after ``timeout_seconds``."""
         await self._endpoint.idle(timeout_seconds)
 
     async def retire(self) -> None:
-        """Only answer calls from now on: another list or registration would displace the next daemon's."""
+        """Stop scanning and registering, but keep responding to calls.
+
+        The next daemon is taking over, and a further device list or registration would displace its own.
+        """
         self._retired = True
         self._registrar.retire()
         await _end(self._scan)
@@ -206,7 +223,7 @@ class RunningResource:
                     await earlier._looked.wait()  # noqa: SLF001 - the same class
 
     async def shown(self) -> None:
-        """Return once the kubelet has been told what is offered now."""
+        """Return once the current devices are published to the kubelet, or another plugin serves them."""
         await self._shown.wait()
 
     async def _register(self) -> None:
@@ -235,14 +252,18 @@ class RunningResource:
                 if registering.done():
                     registering.result()
             finally:
-                # First, so that an open call stops waiting for the plugin's preference.
+                # End the front first, so that an open call stops waiting for the plugin's preference.
                 front.end("the registration with the kubelet has ended")
-                # The daemon may stop while the registration leaves, and must not overtake it.
+                # If the daemon stops meanwhile, it must still wait until the front has left the kubelet.
                 await to_the_end(_end(registering))
                 self._service.in_front = False
 
     async def _run_in_front(self, front: Front) -> None:
-        """Register once. A cancellation takes effect after leaving, so the front must be ended with it."""
+        """Register the front, and serve until it has left the kubelet.
+
+        Cancelling this task takes effect only after the front has left, so the caller must also call
+        ``front.end``.
+        """
         # Imported with its first use: a daemon without the relay does not need it.
         from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
@@ -260,7 +281,10 @@ class RunningResource:
             self._in_front = None
 
     async def _register_until_withdrawn(self) -> None:
-        """Stay registered, then end the stream without a list: to the kubelet, the plugin has exited."""
+        """Stay registered until the supply withdraws its devices, or attaches to a plugin.
+
+        The stream then ends without a further list, so to the kubelet the plugin has exited.
+        """
         registering = asyncio.ensure_future(self._registrar.run())
         registering.add_done_callback(lambda _: self._offer_changed.notify())
         try:
@@ -273,6 +297,11 @@ class RunningResource:
             await _end(registering)
 
     async def _leave_to_returned_plugin(self, registering: asyncio.Task[None]) -> None:
+        """End the registration without disconnecting a plugin that has since registered with the kubelet.
+
+        A kubelet before 1.37 disconnects the newest plugin of a resource when any of the resource's streams
+        ends.
+        """
         from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
 
         if self._kubelet is None or self._kubelet.falls_back:
@@ -288,7 +317,8 @@ class RunningResource:
     async def _until_ready(self) -> None:
         if self._before_first is not None:
             await self._before_first()
-        # A vendor's plugin that is connected to us may be known to the kubelet still.
+        # If a vendor plugin is connected to numaplace, healthy devices do not indicate a competitor: the
+        # kubelet may still know that same plugin.
         await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
 
     def _served_elsewhere_changed(self) -> None:
@@ -314,7 +344,7 @@ class RunningResource:
         else:
             if self._front is not None:
                 self._front.refusal = _SOCKET_TOKEN.sub("", detail)
-            # The same failure again, but for the socket's name, is not logged.
+            # Failures that differ only in the random part of the socket's name are logged once.
             self._refused.happened(_SOCKET_TOKEN.sub("", detail), resource=resource, reason=detail)
 
     def _caught(self, rpc: str, error: Exception) -> None:
@@ -330,6 +360,7 @@ class RunningResource:
 
 
 def _before_in_turn(supply: Supply, after: Sequence[RunningResource]) -> Sequence[RunningResource]:
+    """Return the resources whose first scans this supply waits for. Only scans of the host are ordered."""
     return () if supply.external else tuple(one for one in after if not one.supply.external)
 
 

@@ -1,4 +1,4 @@
-"""What the log and the metrics say about scans of the host: each thing once."""
+"""Reports scans of the host in the log and the metrics. A lasting condition is logged only once."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from numaplace.util.trouble_log import TroubleLog
 
 
 class ScanLog:
-    """Of one resource."""
+    """Reports the scans of one resource."""
 
     def __init__(self, resource: ResourceName, metrics: Metrics, log: EventLog) -> None:
         self._resource = resource
@@ -47,7 +47,7 @@ class ScanLog:
             self._incomplete.ended(resource=self._resource)
 
     def changed(self, scan: Scan, change: InventoryChange, *, complete: bool) -> None:
-        """Log what is new, and set the gauges."""
+        """Log the changed devices and new warnings, and set the gauges."""
         matched_nothing = complete and scan.matched_nothing
         devices = change.inventory.devices
         healthy = self._set_devices(devices)

@@ -1,4 +1,4 @@
-"""One resource towards the kubelet: its devices as published, and the answers to the kubelet's calls."""
+"""The device plugin service of one resource: publishes its devices, and responds to the kubelet's calls."""
 
 from __future__ import annotations
 
@@ -27,7 +27,11 @@ from numaplace.util.errors import PeerError
 
 
 class ResourceService:
-    """Implements ``adapters.kubelet.plugin.service.PluginHandler`` for one resource."""
+    """Implements ``adapters.kubelet.plugin.service.PluginHandler`` for one resource.
+
+    The ``Supply`` provides the devices and the responses to Allocate. The node's decider chooses the devices
+    for GetPreferredAllocation.
+    """
 
     def __init__(
         self, resource: ResourceName, supply: Supply, context: ResourceContext, settings: ResourceSettings
@@ -40,11 +44,14 @@ class ResourceService:
         self._index = index_devices(())
         self._offered: tuple[Device, ...] | None = None
         self.in_front = False
-        """Whether the kubelet has another endpoint's list. Steering then counts it as another plugin's."""
+        """Whether numaplace is registered in front of a vendor plugin, and only forwards calls to it.
+
+        The kubelet then has that plugin's device list, so steering treats the resource as another plugin's.
+        """
         self.attach(context)
 
     def attach(self, context: ResourceContext) -> None:
-        """Answer with the state and the decisions of this node from now on."""
+        """Use this node's state and decisions from now on."""
         self._node_state = context.node_state
         self._decider = context.decider
         self._steering = context.steering
@@ -80,14 +87,16 @@ class ResourceService:
         self._supply.reload(settings)
 
     def use(self, supply: Supply) -> None:
-        """Have another supply; the former one still answers for devices that only it knows.
+        """Switch to another supply.
 
-        The kubelet may be about to allocate one.
+        The previous supply still handles Allocate for devices that only it knows, because the kubelet may be
+        about to allocate one.
         """
         if supply is not self._supply:
             self._former, self._supply = self._supply, supply
 
     def put(self, devices: tuple[Device, ...]) -> None:
+        """Replace the resource's devices in the node's state and in the published list."""
         if self._settings.exclude_topology:
             devices = tuple(replace(device, nodes=()) for device in devices)
         if not self._index.same_but_health(devices):
@@ -95,7 +104,8 @@ class ResourceService:
         self._decider.serves(self.resource, self)
         self._node_state.set_devices(self.resource, devices)
         self.topology.replace(devices)
-        # Attaching changes nothing by which the kubelet aligns. After a boot, it happens during a burst.
+        # Attaching does not change the devices by which the kubelet aligns, so steering keeps its plans. That
+        # matters after a boot, when numaplace attaches while many pods arrive.
         only_attaches = self._supply.front is not None and self._offered in (None, devices)
         self._offered = devices
         if not only_attaches:
@@ -107,16 +117,16 @@ class ResourceService:
         located = self._node_state.now.located.get(self.resource)
         self._node_state.set_devices(self.resource, None)
         if located is not None:
-            # PCI paths are only looked up for new devices, and these may return.
+            # Keep the PCI paths: they are looked up only for new devices, and the same devices may return.
             self._node_state.with_places({self.resource: located})
         if self._offered is not None:
             self._offered = None
             self._steering.reset()
 
     def served_elsewhere(self, *, elsewhere: bool) -> None:
-        """Note whether another plugin serves the resource: the kubelet has that one's devices.
+        """Record whether another plugin serves the resource, so that the kubelet has that plugin's devices.
 
-        Steering no longer changes what is published, so nothing may stay withheld.
+        Steering then no longer updates the published list, so the full topology is published first.
         """
         self.topology.publish(0, in_use=frozenset())
         self._node_state.served_elsewhere(self.resource, elsewhere=elsewhere)
@@ -124,7 +134,7 @@ class ResourceService:
 
     @contextmanager
     def following(self) -> Iterator[StreamCursor]:
-        """Count a ListAndWatch stream as open; after the last one, the next kubelet may be another one."""
+        """Track an open ListAndWatch stream. When the last one closes, the kubelet may be restarting."""
         try:
             with self.board.following() as follower:
                 yield follower
@@ -142,10 +152,13 @@ class ResourceService:
     ) -> Sequence[DeviceId]:
         hidden = self.topology.hidden
         lost = hidden.mixes(available, must_include) and self._steering.lost_alignment(self.resource)
+        # The kubelet may offer more devices than its Topology Manager chose, if steering withheld their NUMA
+        # node in between. Restrict the choice to that NUMA node.
         if lost or hidden.changed_since(call.at_seconds - LOOK_SECONDS):
             available = hidden.looked_at(available, must_include, size)
         if unusable := self._supply.unusable.difference(must_include):
-            # The pod that held it has ended, and the kubelet does not know yet that it goes as well.
+            # These devices are missing from the host, and were listed only for a pod that has now ended. The
+            # kubelet does not know yet that they will be removed, so avoid them if possible.
             usable = available - unusable
             available = usable if len(usable) >= size else available
         request = PreferredRequest(self.resource, available, must_include, size, self, call)
@@ -155,9 +168,9 @@ class ResourceService:
         return ids
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        """Answer Allocate with what the supply gives; note the grant.
+        """Return the supply's response to Allocate, and record the allocation.
 
-        The list for the next admission leaves before the answer, if steering acts here.
+        While steering is active, the device list for the next admission is sent before the response.
         """
         ids, allocation = allocated_ids(request), self._allocated(request)
         if self._variables is not None:
@@ -169,7 +182,8 @@ class ResourceService:
             since_seconds = self._node_state.granted(self.resource, ids)
             await self._steering.deliver_next(self.resource, ids, since_seconds=since_seconds)
         else:
-            # The answer leaves first. What the kubelet does next comes after it, and so after this.
+            # Send the response first. This callback still runs before the kubelet's next call, which can only
+            # follow the response.
             asyncio.get_running_loop().call_soon(self._granted, ids)
         return reply
 

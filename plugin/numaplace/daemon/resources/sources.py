@@ -1,4 +1,7 @@
-"""Maps a configured resource onto its device source. The two layers below do not know each other."""
+"""Builds the device source of a configured resource.
+
+The conversion is here because ``config`` and ``adapters.host`` do not import each other.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ def source_of(resource: ResourceConfig, host: HostConfig) -> Source:
 
 
 def check_source(resource: ResourceConfig, host: HostConfig) -> None:
-    """``InputError`` if a resource's devices cannot be looked for as configured."""
+    """Raise ``InputError`` if the configuration of the resource's device source is invalid."""
     if resource.relay is not None:
         numa_lookup_of(resource.relay, host)
     else:
@@ -38,7 +41,7 @@ def check_source(resource: ResourceConfig, host: HostConfig) -> None:
 
 
 def numa_lookup_of(relay: RelayConfig, host: HostConfig) -> NumaLookup | None:
-    """Return where the NUMA nodes come from that a vendor's plugin does not publish; ``None``: nowhere."""
+    """Return the lookup for NUMA nodes that a vendor plugin omits, or ``None`` if none is configured."""
     if relay.numa_from is None:
         return None if host.topology_file is None else topology_file_lookup(roots_of(host))
     return make_numa_lookup(NumaFromSpec(relay.numa_from.value, relay.numa_file), roots_of(host))

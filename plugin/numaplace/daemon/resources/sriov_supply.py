@@ -1,4 +1,4 @@
-"""The supply of an ``sriov`` resource, which also keeps its device-info files for Multus."""
+"""Supplies an ``sriov`` resource from the host, and maintains its device-info files for Multus."""
 
 from __future__ import annotations
 
@@ -18,13 +18,17 @@ from numaplace.util.threads import in_thread
 from numaplace.util.trouble_log import TroubleLog
 
 FILES_SECONDS = 1.0
-"""The directory is normally in memory; after this time Allocate responds without the files."""
+"""The timeout of a file operation. The directory is normally in memory.
+
+After this time, Allocate responds without the files.
+"""
 
 
 class SriovSupply(HostSupply):
-    """Writes files in Allocate, so never while another plugin serves the resource. No error fails a pod.
+    """Also writes a device's file during Allocate. A failed write is reported, and does not fail the pod.
 
-    Files outlive the daemon: Multus reads them again when a pod's sandbox is recreated.
+    Because only Allocate writes, no file is written while another plugin serves the resource. The files
+    outlive the daemon: Multus reads them again when a pod's sandbox is recreated.
     """
 
     def __init__(
@@ -56,7 +60,8 @@ class SriovSupply(HostSupply):
             if ids != self._kept and not await self._error_of(partial(self._files.remove_except, ids)):
                 self._kept = ids
         if error := await self._error_of(partial(why_not_writable, self._files.directory)):
-            # This check sees the cause of the last failed write, so it will also see its end.
+            # The check also finds the cause of the last failed write, and will notice when that is fixed. So
+            # the write's error need not be kept.
             self._write_error = ""
         self._report(error or self._write_error)
 

@@ -1,7 +1,8 @@
-"""Where a resource's devices come from, and what a container gets with them.
+"""The interface between a resource and the origin of its devices.
 
-``HostSupply`` finds them on the host. Another supply may be a device plugin of a vendor, whose answers are
-passed on as they are.
+A *supply* provides one resource's devices, and the response to Allocate: the device nodes, mounts and
+variables that a container needs for them. ``HostSupply`` finds devices by scanning the host. ``RelaySupply``
+gets them from a vendor's device plugin, and forwards that plugin's responses unchanged.
 """
 
 from __future__ import annotations
@@ -17,52 +18,65 @@ from numaplace.daemon.resources.context import ResourceSettings
 from numaplace.daemon.resources.front import Front
 
 UNKNOWN_DEVICE = "NOT_FOUND"
-"""``PeerError.code`` of an Allocate for a device that the supply has never had."""
+"""The ``PeerError.code`` of an Allocate call for a device that the supply does not know."""
 
 PutDevices = Callable[[tuple[Device, ...] | None], None]
-"""Takes all devices of the resource as they are now; ``None`` withdraws the resource from the kubelet."""
+"""Receives the resource's complete device list. ``None`` withdraws the resource from the kubelet."""
 
 
 class Supply(Protocol):
-    """Supplies one resource. Called on the event loop."""
+    """Provides the devices of one resource. All methods are called on the event loop."""
 
     @property
     def external(self) -> bool:
-        """Whether another process supplies it, at its own time: nobody waits for its first devices."""
+        """Whether the devices do not come from a scan of the host.
+
+        A vendor plugin may send its devices at any time, so other resources do not wait for them.
+        """
 
     @property
     def awaited(self) -> bool:
-        """Whether that process has never come or has stayed away, and there is nothing to register."""
+        """Whether the vendor plugin has sent no devices yet, or has not returned within its grace period.
+
+        There is then nothing to register with the kubelet.
+        """
 
     @property
     def away(self) -> bool:
-        """Whether that process has gone: it may have registered with the kubelet instead."""
+        """Whether the vendor plugin has disconnected. It may have registered with the kubelet instead."""
 
     @property
     def front(self) -> Front | None:
-        """Set while that process serves the kubelet itself, and the daemon only stands in front of it."""
+        """The registration in front of the vendor plugin, or ``None`` if numaplace is not attached to it.
+
+        An attached plugin is itself registered with the kubelet, and numaplace only forwards calls to it.
+        """
 
     @property
     def unusable(self) -> Ids:
-        """Devices that are there only for the containers that hold them: another one could not start."""
+        """The devices that are listed only because containers hold them.
+
+        A new container could not start with one of them.
+        """
 
     @property
     def options(self) -> pb.DevicePluginOptions:
-        """What the supply asks of the kubelet, ``pre_start_required`` above all."""
+        """The device plugin options that the supply needs, in particular ``pre_start_required``."""
 
     async def run(self, put: PutDevices) -> None:
-        """Keep the devices up to date until cancelled; the first call says that they are known."""
+        """Call ``put`` as soon as the devices are known, and after each change, until cancelled."""
 
     def reload(self, settings: ResourceSettings) -> None: ...
 
     @property
     def choose(self) -> Choose | None:
-        """The vendor's GetPreferredAllocation; ``None`` if there is no vendor's plugin."""
+        """Calls the vendor plugin's GetPreferredAllocation; ``None`` if there is no vendor plugin."""
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        """Return what the one container gets with its devices; it reaches the kubelet with unknown fields.
+        """Return the response to Allocate for one container. ``PeerError`` fails the pod.
 
-        Devices removed just before are answered for, too. ``PeerError`` fails the pod.
+        Devices that were removed just before the call must be accepted too. Fields of the response that
+        numaplace does not know reach the kubelet unchanged.
         """
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
