@@ -1,8 +1,10 @@
-"""Makes the calls of ``core.placement.bridges``, while no pod waits for the plugin.
+"""Learns which GPUs share an NVLink bridge, by calling the plugin's GetPreferredAllocation.
+
+``core.placement.bridges`` chooses the requests. They are sent only while no pod waits for the plugin.
 
 NVIDIA's plugin crashes on a request for several GPUs if only one GPU of a pair reports their link
-(NVIDIA/k8s-device-plugin#448), although it serves pods with one GPU. So the first failure ends these calls
-for good. An empty file records it, because both the plugin and the daemon may restart.
+(NVIDIA/k8s-device-plugin#448), although it serves pods with one GPU. So the first failure stops these calls
+permanently. An empty file records that, because both the plugin and the daemon may restart.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ class BridgeLearner:
                 await self._give_up(name, error)
 
     def _unknown(self) -> dict[ResourceName, list[Gpus]]:
-        """Return the GPUs with unknown bridges, of the plugins that serve now."""
+        """Return the GPUs whose bridges are unknown, for each resource whose plugin is available."""
         resources, state = self._services.resources, self._services.state.now
         found = {
             name: unknown_gpus(
@@ -79,7 +81,7 @@ class BridgeLearner:
         return {name: gpus for name, gpus in found.items() if gpus}
 
     async def _learn(self, name: ResourceName, gpus: Gpus) -> None:
-        """Learn the bridges among the GPUs, unless the plugin or one of them goes meanwhile."""
+        """Learn the bridges among the GPUs. Stop early if the plugin or one of the GPUs disappears."""
         questions = learn_bridges(name, gpus)
         call = next(questions)
         try:

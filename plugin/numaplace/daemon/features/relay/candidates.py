@@ -1,4 +1,4 @@
-"""The sockets of device plugins that have registered for one resource."""
+"""The sockets of the device plugins that have registered with numaplace for one resource."""
 
 from __future__ import annotations
 
@@ -16,10 +16,13 @@ MAX_CANDIDATES = 8
 
 @dataclass(slots=True)
 class Candidate:
-    """A socket, and what was there when its plugin registered, or when it was connected.
+    """The socket of a plugin that could supply the resource.
 
-    ``devices`` are those of our last run, if it was connected then. ``untried``: since it has registered.
-    ``shared``: the socket is in the kubelet's directory, where its successor may register with the kubelet.
+    - ``identity`` identifies the socket file as of the registration, or of the last connection.
+    - ``devices`` are those that the previous daemon saved, if it was connected to this plugin.
+    - ``untried`` is true if the socket has not been dialled since the plugin registered.
+    - ``shared`` is true if the socket is in the kubelet's directory. The plugin's next process may then
+      register with the kubelet instead, under the same socket name.
     """
 
     socket: Path
@@ -31,13 +34,16 @@ class Candidate:
     shared: bool = False
 
     def present(self) -> SocketIdentity | None:
-        """Return the socket that is there now, unless it may belong to a plugin that serves the kubelet."""
+        """Return the identity of the socket file, or ``None`` if the file is missing or must not be dialled.
+
+        A shared socket that was replaced must not be dialled, because its new plugin may serve the kubelet.
+        """
         found = socket_identity(self.socket)
         return None if self.shared and self.identity not in (None, found) else found
 
 
 class Candidates:
-    """The newest ones, by socket."""
+    """The most recently registered candidates, one for each socket path."""
 
     def __init__(self) -> None:
         self._by_socket = Recent[Path, Candidate](limit=MAX_CANDIDATES)

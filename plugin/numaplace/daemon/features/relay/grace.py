@@ -1,4 +1,4 @@
-"""How long a resource's devices stay as they are while its device plugin is away."""
+"""The grace period in which a resource keeps its devices after its vendor plugin has disconnected."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from numaplace.daemon.features.relay.times import RelayTimes
 
 
 class Grace:
-    """A budget per outage, not per pod: the kubelet admits one pod at a time.
+    """The remaining grace period of one resource. ``now_seconds`` comes from a monotonic clock.
 
-    A plugin that goes again soon has what was left. ``now_seconds`` is of a monotonic clock.
+    The period applies to the whole outage, not to each pod: the kubelet admits one pod at a time, so the
+    pods' waits would add up. A plugin that disconnects again soon after its return gets only the unused
+    remainder.
     """
 
     def __init__(self, times: RelayTimes) -> None:
@@ -20,21 +22,24 @@ class Grace:
         self._admissions_until: float | None = None
 
     def begin(self, now_seconds: float, *, was_there_seconds: float) -> None:
-        """Note that the plugin has gone."""
+        """Start the grace period. The plugin had been connected for ``was_there_seconds``."""
         if was_there_seconds >= self._times.stable:
             self._budget = self._times.grace
         self._until = now_seconds + self._budget
         self._admissions_until = None
 
     def end(self, now_seconds: float) -> None:
-        """Note that it is back. What is left of the grace is still there for its first list."""
+        """Record that the plugin has returned. Calls may still use the remainder to await its first list."""
         self._budget = self.left(now_seconds)
 
     def left(self, now_seconds: float) -> float:
         return max(self._until - now_seconds, 0.0)
 
     def admission_wait(self, now_seconds: float) -> float:
-        """Return how long an admission may wait. The budget runs from the outage's first admission."""
+        """Return how long an admission may wait for the plugin.
+
+        All admissions of an outage share one limit, which starts with the first of them.
+        """
         if self._admissions_until is None:
             self._admissions_until = now_seconds + self._times.admission_wait
         return max(min(self._admissions_until, self._until) - now_seconds, 0.0)

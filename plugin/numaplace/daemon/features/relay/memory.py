@@ -1,7 +1,8 @@
-"""Which device plugins are connected, in a small file, so that our next start finds them at once.
+"""Saves the connected vendor plugins in ``relay.json``, so that the next daemon reconnects at once.
 
-The one state that numaplace keeps on disk: some plugins end when their stream does, and others register only
-when they see a new socket. Without the file, or with a wrong one, it takes until they register by themselves.
+Plugins do not reliably register again after a restart of numaplace: some exit when their stream ends, and
+others register only when they see a new socket. If the file is missing or invalid, a resource's devices are
+unavailable until its plugin registers by itself.
 """
 
 from __future__ import annotations
@@ -26,13 +27,14 @@ from numaplace.util.errors import InputError, cut
 
 VERSION = 2
 LARGEST_BYTES = 16 * 1024 * 1024
-"""Devices of all resources: a list has 4 MiB at most."""
+"""The size limit of the file. It holds the devices of all resources, and one list has at most 4 MiB."""
 
 
 class RememberedVendor(msgspec.Struct, frozen=True):
-    """A plugin that was connected. Its options as bytes.
+    """A connected plugin, as the file stores it.
 
-    ``devices`` are its devices: id, NUMA nodes, whether it was healthy.
+    ``options`` is the serialized ``DevicePluginOptions``. Each of the ``devices`` has an id, its NUMA nodes,
+    and whether it was healthy.
     """
 
     resource: str
@@ -56,7 +58,7 @@ class _Version(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Remembered:
-    """A remembered plugin, fit to be used. ``identity`` is that of its socket."""
+    """A saved plugin in its decoded, validated form. ``identity`` identifies its socket file."""
 
     resource: ResourceName
     socket: Path
@@ -67,7 +69,11 @@ class Remembered:
 
 @dataclass(frozen=True, slots=True)
 class Recalled:
-    """The usable entries of the file, and why others are not. ``earlier_boot``: all were dropped for that."""
+    """The result of reading the file.
+
+    ``vendors`` are the valid entries, and ``problem`` describes the first error. ``earlier_boot`` is true if
+    the file was ignored because it predates the last boot.
+    """
 
     vendors: tuple[Remembered, ...] = ()
     problem: str = ""
@@ -76,9 +82,10 @@ class Recalled:
 
 @dataclass(frozen=True, slots=True)
 class VendorMemory:
-    """The file ``path``. Plugins have their sockets in ``directories``, or anywhere below ``registry``.
+    """Reads and writes the file at ``path``. Both block.
 
-    ``read`` and ``write`` block.
+    A saved socket is valid only if it is directly in one of the ``directories``, or anywhere below
+    ``registry``.
     """
 
     path: Path
@@ -87,7 +94,10 @@ class VendorMemory:
     procfs: Path
 
     def read(self, *, known_nodes: Collection[int]) -> Recalled:
-        """Return the plugins of this boot. After a reboot their devices may lack a driver, or not exist."""
+        """Return the plugins that were saved since the last boot.
+
+        Older entries are ignored, because after a reboot their devices may lack a driver, or not exist.
+        """
         try:
             text = read_regular(self.path, max_bytes=LARGEST_BYTES, follow=False)
             if (version := msgspec.json.decode(text, type=_Version).version) != VERSION:
@@ -131,14 +141,14 @@ class VendorMemory:
         return self.path.lstat().st_mtime >= time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def _boot_id(self) -> str:
-        # It is the same in every container, so ours will do where the host's procfs is not mounted.
+        # The boot id is the same in every container, so /proc works if the host's procfs is not mounted.
         for procfs in (self.procfs, Path("/proc")):
             with suppress(OSError, ValueError):
                 return read_regular(procfs / "sys/kernel/random/boot_id", max_bytes=100).decode().strip()
         return ""
 
     def _usable(self, vendor: RememberedVendor, known_nodes: Collection[int]) -> Remembered:
-        """Check an entry like a registration and a device list; ``InputError`` if it cannot be used."""
+        """Validate an entry as a registration and a device list would be. Raises ``InputError``."""
         socket = Path(vendor.socket)
         in_registry = socket.is_relative_to(self.registry) and all(map(is_file_name, socket.parts[1:]))
         if not in_registry and not (socket.parent in self.directories and is_file_name(socket.name)):

@@ -1,4 +1,8 @@
-"""Registrations that are not used, and why."""
+"""*Parked* registrations: those that numaplace has acknowledged, but does not use.
+
+A registration is parked, for example, if the configuration does not allow its resource. It is kept because a
+reload may allow it, and the plugin would not register again.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ STANDBY = "another device plugin supplies the resource; this one is used when th
 
 @dataclass(frozen=True, slots=True)
 class Parked:
-    """A registration that was answered, and is not used now."""
+    """An unused registration, with the reason."""
 
     resource: ResourceName
     socket: Path
@@ -26,7 +30,7 @@ class Parked:
 
 
 class ParkedRegistrations:
-    """The latest ones, bounded."""
+    """The most recent ``MAX_PARKED`` parked registrations."""
 
     def __init__(self) -> None:
         self._parked = Recent[tuple[ResourceName, Path], Parked](limit=MAX_PARKED)
@@ -38,14 +42,14 @@ class ParkedRegistrations:
         return any(name == resource for name, _ in self._parked)
 
     def add(self, one: Parked) -> bool:
-        """Return whether it, or its reason, is new."""
+        """Add a registration; return whether it is new or its reason has changed."""
         key = one.resource, one.socket
         former = self._parked.get(key)
         self._parked.put(key, one)
         return former is None or former.reason != one.reason
 
     def take_all(self) -> tuple[Parked, ...]:
-        """Return and forget all of them: the rules have changed."""
+        """Remove and return all registrations, so that they can be checked against a new configuration."""
         taken = tuple(self._parked.values())
         self._parked.clear()
         return taken

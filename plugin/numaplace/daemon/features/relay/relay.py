@@ -1,4 +1,9 @@
-"""All device plugins of vendors: who may supply what, and the connections to them."""
+"""Manages all vendor plugins: accepts their registrations, and keeps one connection for each resource.
+
+A *redirected* plugin registers here instead of with the kubelet. If ``RelayRules`` allows its resource, a
+``RelayedResource`` connects to it. Otherwise the registration is *parked*: kept unused, in case a reload
+allows it. Plugins that have registered with the kubelet are handled by the ``Attacher``.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +45,17 @@ from numaplace.util.threads import in_thread
 from numaplace.util.trouble_log import TroubleLog
 
 MAX_ACCEPTED = 64
-"""So many resources may come into being by ``relay.accept`` and ``relay.attach``."""
+"""The limit on resources that ``relay.accept`` and ``relay.attach`` add to the configured ones."""
 MEMORY_FILE = "relay.json"
 MEMORY_PAUSE_SECONDS = 0.3
 
 
 @dataclass(frozen=True, slots=True)
 class RelayContext:
-    """``known_nodes`` returns the NUMA nodes of the node; ``clock`` is monotonic, in seconds.
+    """The relay's dependencies.
 
-    Until ``owned`` is set, the plugins are another daemon's, and the relay only reads ``relay.json``.
+    ``known_nodes`` returns the machine's NUMA nodes. ``clock`` is monotonic, in seconds. Until ``owned`` is
+    set, another daemon is connected to the plugins, and the relay only reads ``relay.json``.
     """
 
     directories: DirectoryWatch
@@ -63,7 +69,7 @@ class RelayContext:
 
 
 class Relay:
-    """Serves device plugins of vendors while ``running`` is open. ``on_names``: ``names`` has grown."""
+    """Serves vendor plugins while ``running`` is open. Calls ``on_names`` when ``names`` may have grown."""
 
     def __init__(self, rules: RelayRules, context: RelayContext, *, on_names: Callable[[], None]) -> None:
         self._rules = rules
@@ -72,9 +78,10 @@ class Relay:
         self._report = RelayReport(context.log, context.metrics, clock=context.clock)
         self._resources: dict[ResourceName, RelayedResource] = {}
         self._disallowed: dict[ResourceName, RelayedResource] = {}
-        """Taken out of the configuration, and still connected.
+        """The resources that a reload has removed from the configuration, while their plugins are connected.
 
-        Their plugins would not register again if a reload allowed them, and AMD's exits with its stream.
+        The connections stay open. The plugins would not register again if a later reload allowed them, and
+        AMD's plugin exits when its stream ends.
         """
         self._parked = ParkedRegistrations()
         self._memory_due = asyncio.Event()
@@ -104,7 +111,7 @@ class Relay:
 
     @property
     def names(self) -> frozenset[ResourceName]:
-        """The resources that plugins may supply: of ``relay.accept`` those that have been registered."""
+        """The resources that plugins may supply. A pattern adds a resource only once a plugin has it."""
         return frozenset(self._resources)
 
     @property
@@ -135,15 +142,15 @@ class Relay:
 
     @property
     def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
-        """What plugins do that they should not: resource, trouble, and what is known about it."""
+        """The plugins' current problems, each as resource, kind and detail."""
         return self._report.troubles
 
     def supply(self, name: ResourceName, numa: NumaLookup | None) -> RelaySupply:
-        """Return a supply of the resource; ``numa`` knows the nodes that the vendor does not publish."""
+        """Return a ``Supply`` for the resource. ``numa`` looks up NUMA nodes that the plugin omits."""
         return RelaySupply(self._add(name), numa, self._context.metrics, self._report)
 
     def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
-        """Supply the plugin's resource from it; ``None`` if there are too many resources."""
+        """Supply the plugin's resource from this plugin. Return ``None`` if there are too many resources."""
         if not self._has_room(plugin.name):
             return None
         resource = self._add(plugin.name)
@@ -152,9 +159,9 @@ class Relay:
         return resource
 
     async def change(self, rules: RelayRules) -> None:
-        """Follow another configuration: park what is no longer allowed, use what was parked for it.
+        """Apply a new configuration: stop using the plugins that it forbids, and use parked ones it allows.
 
-        Connections stay, also those in a directory where the relay no longer listens.
+        Open connections are kept, also those in a directory where the relay no longer listens.
         """
         former, self._rules = self._rules, rules
         for name in [name for name in self._resources if rules.refusal(name)]:
@@ -174,7 +181,7 @@ class Relay:
             self._memory_due.set()
 
     def drop_expired(self) -> bool:
-        """Drop the resources of plugins that have gone for good; return whether ``names`` has changed."""
+        """Drop the resources whose plugins have not returned; return whether ``names`` has changed."""
         for name in [name for name, resource in self._disallowed.items() if not resource.connected]:
             del self._disallowed[name]
             self._drop(name)
@@ -188,7 +195,7 @@ class Relay:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Serve plugins. Those that were connected at our last end are connected first."""
+        """Serve plugins. Those that the previous daemon was connected to are connected first."""
         known = await self._recall() if self._rules.listens else ()
         self._tasks = {}
         for resource in self._resources.values():
@@ -224,7 +231,7 @@ class Relay:
             self._supervised("relay-registry", registry.run),
             self._supervised("relay-forgotten", self._remove_forgotten),
         ]
-        # For a plugin with KUBELET_SOCKET whose hostPath is redirected as well.
+        # For a plugin that is redirected twice: by the variable KUBELET_SOCKET, and by its hostPath.
         if has_room_for_sockets(directory / OWN_FOLDER):
             both = self._registration(directory / OWN_FOLDER, sockets=directory)
             task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
@@ -241,7 +248,7 @@ class Relay:
         return VendorMemory(above / MEMORY_FILE, directories, above / REGISTRY_FOLDER, rules.procfs)
 
     async def _recall(self) -> Sequence[RelayedResource]:
-        """Go on with the plugins of our last run; return their resources."""
+        """Restore the plugins that the previous daemon saved, and return their resources."""
         memory, limit_seconds = self._memory, self._context.times.recall
         read = partial(memory.read, known_nodes=self._context.known_nodes())
         try:
@@ -268,16 +275,21 @@ class Relay:
             self._dropped = [*(other for other in self._dropped if not other.done()), task]
 
     async def _serve(self, server: RegistrationServer, *, after: Collection[RelayedResource]) -> None:
-        """Let plugins register, once those that live are connected: a new socket makes some start anew."""
+        """Start a registration server, after trying to reconnect to the plugins of the resources ``after``.
+
+        The order matters because some plugins restart when they see a new registration socket.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(self._context.times.adopt):
                 await asyncio.gather(*(one.tried.wait() for one in after))
         await server.run()
 
     async def _remove_forgotten(self) -> None:
-        """Remove sockets whose plugins believe that they are registered, as a starting kubelet does.
+        """Remove the sockets of plugins that have not registered since the relay started.
 
-        It removes all of them; here those that have found us, or were found, keep theirs.
+        Such a plugin assumes that it is still registered, and registers again when its socket disappears. A
+        starting kubelet removes all sockets for that reason. Here, plugins that have registered or were
+        restored keep theirs.
         """
         before = {path: socket_identity(path) for path in self._sockets()}
         await asyncio.sleep(self._context.times.forgotten)
@@ -318,6 +330,7 @@ class Relay:
         )
 
     def _consider(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
+        """Pass a registration to its resource, or park it if the resource is not allowed."""
         reason = self._rules.refusal(name)
         if not reason and not self._has_room(name):
             reason = f"{MAX_ACCEPTED} resources have registered through `relay.accept`, which is the limit"
@@ -366,7 +379,7 @@ class Relay:
             resource.look_again()
 
     async def _remember(self) -> None:
-        """Write down who is connected, some time after each change."""
+        """Save the connected plugins in ``relay.json``, shortly after each change."""
         while True:
             await self._memory_due.wait()
             await asyncio.sleep(MEMORY_PAUSE_SECONDS)

@@ -1,4 +1,4 @@
-"""One resource that device plugins of a vendor supply: which of them, and what holds while there is none."""
+"""One resource whose vendor plugins register with numaplace: selects a plugin, and bridges its outages."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
 FLEETING_SECONDS = 1.0
-"""A stream that ends sooner is opened again after a pause only."""
+"""If a stream ends sooner than this, the next connection waits for a back-off."""
 
 _T = TypeVar("_T")
 
@@ -52,11 +52,11 @@ class RelayedResource:
     ) -> None:
         self.name = name
         self.changed = Signal()
-        """After a change of anything that is public here."""
+        """Notified when any public property of this object changes."""
         self.tried = asyncio.Event()
-        """Set once the plugins of our last run are connected, or cannot be."""
+        """Set after the first attempt to connect to the plugins that the previous daemon saved."""
         self.attached: AttachedPlugin | None = None
-        """A plugin that has registered with the kubelet instead. It supplies the resource meanwhile."""
+        """A plugin that has registered with the kubelet instead. While set, it supplies the resource."""
         self._report = report
         self._context = context
         self._on_memorable = on_memorable
@@ -65,6 +65,7 @@ class RelayedResource:
         self._candidates = Candidates()
         self._current: Vendor | None = None
         self._unheard: list[Vendor] = []
+        """Replaced processes, whose streams stay open and are ignored."""
         self._known: tuple[Device, ...] | None = None
         self._before: Remembered | None = None
         self._grace = Grace(context.times)
@@ -78,18 +79,18 @@ class RelayedResource:
 
     @property
     def options(self) -> pb.DevicePluginOptions:
-        """Those of the plugin that is or was connected last."""
+        """The options of the current plugin, or of the last one that was connected."""
         known = self._current or self._before
         return pb.DevicePluginOptions() if known is None else known.options
 
     @property
     def endpoint(self) -> str:
-        """The socket's name of the plugin that is or was connected last; empty before the first one."""
+        """The socket name of the current or last plugin; empty before the first connection."""
         return "" if self._current is None else self._current.socket.name
 
     @property
     def standby(self) -> Sequence[Candidate]:
-        """The plugins that wait until the present one has gone."""
+        """The other registered plugins, which are used only when the current one fails."""
         current = self._current
         if current is None or current.trouble:
             return ()
@@ -97,12 +98,15 @@ class RelayedResource:
 
     @property
     def sockets(self) -> Collection[Path]:
-        """The sockets of all plugins that it knows of."""
+        """The sockets of all known plugins of this resource."""
         return self._candidates.sockets
 
     @property
     def devices(self) -> tuple[Device, ...] | None:
-        """The devices as they are to be published; ``None`` before the first list of all."""
+        """The devices to publish, or ``None`` before the first list.
+
+        All are unhealthy if the plugin hangs, or its grace period is over.
+        """
         if self._known is None or self._serves or self._in_grace:
             return self._known
         return tuple(replace(device, healthy=False) for device in self._known)
@@ -113,22 +117,26 @@ class RelayedResource:
 
     @property
     def redirected(self) -> bool:
-        """Whether a plugin that has registered with numaplace is connected, or is waited for."""
+        """Whether a plugin that has registered with numaplace is connected, or within its grace period."""
         return self.connected or self._in_grace
 
     @property
     def away(self) -> bool:
-        """Whether the plugin has gone, and no other is connected yet."""
+        """Whether the plugin has disconnected, and no other is connected yet."""
         return self._away_at is not None
 
     @property
     def withdrawn(self) -> bool:
-        """Whether the grace is over. The kubelet must get no further list: the plugin may serve it now."""
+        """Whether the plugin has not returned within its grace period.
+
+        numaplace must then send no further device list, because the plugin may have registered with the
+        kubelet.
+        """
         return self.away and not self._in_grace
 
     @property
     def expired(self) -> bool:
-        """Whether no plugin has been connected, or has registered, for a long time, and none is listening."""
+        """Whether no plugin listens, and none has been connected or has registered for ``times.expiry``."""
         if self.connected or self.attached:
             return False
         since = max(self._registered_at, self._away_at or -math.inf)
@@ -138,7 +146,7 @@ class RelayedResource:
 
     @property
     def call_seconds(self) -> float:
-        """Limit of a call that a pod waits for."""
+        """The timeout of a call that a pod waits for."""
         return self._times.call
 
     @property
@@ -152,23 +160,27 @@ class RelayedResource:
 
     @property
     def reason(self) -> str:
-        """Why there is no plugin that serves."""
+        """Why no plugin serves the resource; empty if there is no error to report."""
         return self._refusal if self._current is None else self._current.trouble
 
     @property
     def for_seconds(self) -> float:
-        """How long the present plugin has been connected or away."""
+        """How long the current plugin has been connected, or disconnected."""
         if self._away_at is not None:
             return self._clock() - self._away_at
         return 0.0 if self._current is None else self._clock() - self._current.connected_at
 
     def registered(self, socket: Path, options: pb.DevicePluginOptions, *, shared: bool) -> None:
-        """Note that a plugin has registered. It is connected as soon as that is its turn."""
+        """Record a plugin's registration. ``run`` connects to it unless another plugin keeps the resource.
+
+        ``shared`` is true if the socket is in the kubelet's directory.
+        """
         identity = socket_identity(socket)
         self._registered_at = self._clock()
         current = self._current
         if current is not None and current.lives and (current.socket, current.identity) == (socket, identity):
-            # The same process: some register twice. The kubelet, too, asks for the options once.
+            # Some plugins register twice from the same process. Like the kubelet, keep the options that were
+            # read when it connected.
             if current.options != options:
                 self._report.trouble(self.name, Trouble.OPTIONS)
             return
@@ -179,7 +191,10 @@ class RelayedResource:
         self._sought.set()
 
     def attach(self, plugin: AttachedPlugin | None) -> None:
-        """Supply the resource from this plugin, or no longer. A redirected predecessor is forgotten."""
+        """Supply the resource from an attached plugin, or stop doing so if ``plugin`` is ``None``.
+
+        Attaching discards the state of an earlier plugin that had registered with numaplace.
+        """
         if plugin is not None:
             self._current = self._known = self._before = self._away_at = None
             self._refusal = ""
@@ -188,7 +203,7 @@ class RelayedResource:
         self.changed.notify()
 
     def remembered(self, before: Remembered, *, shared: bool) -> None:
-        """Go on from our last run, as if its plugin had gone just now."""
+        """Restore a plugin that the previous daemon saved, as if it had just disconnected."""
         known = Candidate(
             before.socket, before.options, before.identity, self._clock(), before.devices, shared=shared
         )
@@ -199,7 +214,7 @@ class RelayedResource:
             self._begin_outage(was_there_seconds=math.inf)
 
     def to_remember(self) -> Remembered | None:
-        """Return what our next run is to go on from; ``None`` if there is no plugin, or one stays away."""
+        """Return the plugin to save for the next daemon, if one serves or is within its grace period."""
         current = self._current
         if not (self._serves or self._in_grace):
             return None
@@ -208,19 +223,19 @@ class RelayedResource:
         return Remembered(self.name, current.socket, current.options, self._known or (), current.identity)
 
     def allow(self, *, allowed: bool) -> None:
-        """Follow the configuration. A resource that is not allowed only keeps its present connection."""
+        """Set whether the configuration allows the resource. If not, no new connection is opened."""
         self._allowed = allowed
         if allowed and self._current is not None and self.connected:
             self._report.connected(self.name, self._current, away_seconds=None)
         self._sought.set()
 
     def look_again(self) -> None:
-        """Note that something has changed in the directory of the sockets."""
+        """Retry connecting if no plugin serves, because the directory of the sockets has changed."""
         if not self._serves:
             self._sought.set()
 
     async def run(self) -> None:
-        """Be connected, until cancelled."""
+        """Keep a plugin connected, until cancelled."""
         backoff = Backoff(first_seconds=self._times.first_retry, longest_seconds=self._times.longest_retry)
         try:
             while True:
@@ -241,7 +256,7 @@ class RelayedResource:
                 else:
                     await self._pause(backoff.pause())
         except asyncio.CancelledError:
-            # A plugin that we disconnect has had no outage.
+            # numaplace closes this connection itself, so it must not be reported as an outage.
             if self._current is not None:
                 self._unheard.append(self._current)
                 self._current = None
@@ -253,10 +268,11 @@ class RelayedResource:
             await asyncio.gather(*(vendor.close() for vendor in vendors))
 
     async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
-        """Call the plugin about devices. ``admission``: the kubelet's main loop waits for the response.
+        """Forward a call about the devices ``ids`` to the plugin.
 
-        A plugin that exits during the call is called once more when it is back. ``PeerError`` as the plugin
-        gave it, or when there is no plugin.
+        ``admission`` is true if the kubelet's main loop waits for the response, which shortens the wait for a
+        disconnected plugin. If the plugin exits during the call, the call is repeated once after its return.
+        Raises the plugin's ``PeerError``, or one with UNAVAILABLE if there is no plugin.
         """
         vendor = await self._ready(ids, admission=admission)
         try:
@@ -271,8 +287,9 @@ class RelayedResource:
     ) -> Sequence[DeviceId] | None:
         """Return the plugin's choice, unchecked; ``None`` if it does not choose, is unavailable, or hangs.
 
-        ``available`` reaches the plugin in this order. A restarting plugin is waited for, on the budget that
-        Allocate would otherwise use. ``PeerError`` if the call fails; DEADLINE_EXCEEDED if it is late.
+        ``available`` reaches the plugin in this order. Waiting for a restarting plugin shares its time limit
+        with the Allocate call that follows. Raises ``PeerError`` if the call fails, with DEADLINE_EXCEEDED if
+        it is late.
         """
         if not self.options.get_preferred_allocation_available:
             return None
@@ -291,20 +308,21 @@ class RelayedResource:
 
     @property
     def _in_grace(self) -> bool:
-        """Whether the plugin has gone, and may be back in time. One that hangs is not waited for."""
+        """Whether the plugin has disconnected and its grace period lasts. A hanging plugin gets none."""
         return self._away_at is not None and self._grace.left(self._clock()) > 0
 
     @property
     def _fleeting(self) -> bool:
-        """Whether the last stream has ended as soon as it was there."""
+        """Whether the last stream ended almost as soon as it was opened."""
         if self._current is None or self._away_at is None:
             return False
         return self._away_at - self._current.connected_at < FLEETING_SECONDS
 
     async def _ready(self, ids: Collection[DeviceId], *, admission: bool) -> Vendor:
-        """Return the plugin that is there, once it has listed the devices.
+        """Wait until a connected plugin has listed the devices, and return it. The wait is bounded.
 
-        Intel's plugin refuses its own devices in the moment between its start and its first look.
+        A connection alone is not enough: Intel's plugin rejects its own devices between its start and its
+        first scan.
         """
 
         def found() -> Vendor | None:
@@ -316,17 +334,22 @@ class RelayedResource:
         if self.away:
             now = self._clock()
             await self._wait(found, self._grace.admission_wait(now) if admission else self._grace.left(now))
-        # A plugin that listens is running: it no longer depends on the kubelet.
+        # A plugin that already listens does not need the kubelet's main loop to start it, so an admission can
+        # wait for it for the whole grace period.
         await self._wait(lambda: found() or not self._starting or None, self._grace.left(self._clock()))
         if self._current is None or self._current.ended:
             away = f"its device plugin has been unavailable for {self.for_seconds:.1f} s: {self.reason}"
             raise PeerError(away, code="UNAVAILABLE")
-        # What becomes of a device that it no longer lists is for itself to say.
+        # The plugin may no longer list the devices. It decides itself how to respond to that.
         return self._current
 
     @property
     def _starting(self) -> bool:
-        """Whether a plugin is listening, and has not listed its devices yet, or is still the old daemon's."""
+        """Whether a plugin is expected to be ready soon.
+
+        That is so while it is being connected or has not listed its devices, and before the first attempt to
+        connect, when the previous daemon may still hold it.
+        """
         current = self._current
         if not self.tried.is_set():
             return True
@@ -338,7 +361,10 @@ class RelayedResource:
                 await self.changed.until(condition)
 
     def _wanted(self) -> Sequence[Candidate]:
-        """Return which sockets to try, in this order."""
+        """Return the candidates to dial, newest first.
+
+        While a plugin serves, only a newer process at the same socket path may replace it.
+        """
         current = self._current
         if not self._allowed:
             return ()
@@ -402,7 +428,7 @@ class RelayedResource:
         self._grace.begin(now, was_there_seconds=was_there_seconds)
         if self._grace_over is not None:
             self._grace_over.cancel()
-        # A moment later: it has to be over by then.
+        # Add a millisecond, so that the grace period is certainly over when the timer fires.
         left_seconds = self._grace.left(now) + 0.001
         self._grace_over = asyncio.get_running_loop().call_later(left_seconds, self._end_grace)
 

@@ -1,4 +1,4 @@
-"""What the log, the page and the metrics say about device plugins of vendors: each thing once."""
+"""Reports on vendor plugins in the log, the metrics and ``/relay``. A lasting problem is logged once."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from numaplace.util.trouble_log import TroubleLog
 
 LINES_AT_ONCE = 32
 LINES_PER_SECOND = 0.1
-"""Of names that plugins make up: they fill no log."""
+"""Limits the log lines about names that plugins choose, so that a plugin cannot flood the log."""
 MAX_TROUBLES = 256
 MAX_NAME = 100
 MAX_ERROR = 300
@@ -30,7 +30,10 @@ _T = TypeVar("_T")
 
 
 class Trouble(Enum):
-    """What a device plugin does. The texts follow "a vendor's device plugin"."""
+    """A problem of a vendor plugin.
+
+    Each value completes a sentence that begins "a vendor's device plugin".
+    """
 
     UNREACHABLE = "cannot be reached"
     SLOW = "keeps a pod waiting; the kubelet admits no other one meanwhile"
@@ -47,11 +50,11 @@ class Trouble(Enum):
 
 _CHOICE = (Trouble.CHOICE_LATE, Trouble.CHOICE_FAILED)
 _PASSING = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD, *_CHOICE)
-"""What is over once a plugin is connected anew."""
+"""The problems that end when a plugin reconnects or is detached."""
 
 
 class RelayReport:
-    """Of all resources. ``clock`` is monotonic, in seconds."""
+    """The reports for all relayed resources. ``clock`` is monotonic, in seconds."""
 
     def __init__(self, log: EventLog, metrics: Metrics, *, clock: Callable[[], float]) -> None:
         self._log = log
@@ -63,7 +66,10 @@ class RelayReport:
 
     @property
     def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
-        """Those of now, but for what a resource's state says: resource, trouble, what is known about it."""
+        """The current problems, each as resource, kind and detail.
+
+        A hang is omitted, because the resource's state already shows it.
+        """
         return (
             (resource, trouble, detail)
             for (resource, trouble), detail in self._lasting.items()
@@ -71,7 +77,7 @@ class RelayReport:
         )
 
     def trouble(self, resource: str, trouble: Trouble, detail: str = "", *, endpoint: str = "") -> None:
-        """Note a trouble until it is over. The name may be any: it is cut."""
+        """Record a problem until ``over`` is called. ``resource`` may be any text, and is truncated."""
         key = resource[:MAX_NAME], trouble
         self._lasting[key] = detail
         log = self._logs.setdefault(
@@ -101,7 +107,7 @@ class RelayReport:
         self.over(resource, Trouble.MALFORMED)
 
     def parked(self, resource: ResourceName, endpoint: str, reason: str, *, new: bool) -> None:
-        # Any text may be in a name that is not ours: it is no label.
+        # The plugin can choose any name, so the name must not become a metric label.
         self._metrics.vendor_registered(None, VendorRegistrationResult.PARKED)
         if new and not self._lines.take(self._clock()):
             self._log.warning(
@@ -137,7 +143,7 @@ class RelayReport:
             self._log.warning("plugins_registry of vendors' device plugins", name=name, reason=reason)
 
     def numa_unknown(self, resource: ResourceName, problems: tuple[str, ...]) -> None:
-        """Say what the rule for NUMA nodes met with; nothing when all is well."""
+        """Report the errors of a lookup of NUMA nodes. Without any, clear the earlier report."""
         if problems:
             self.trouble(resource, Trouble.NUMA_UNKNOWN, " ".join(problems[:10]))
         else:
@@ -178,7 +184,7 @@ class RelayReport:
         self._log.info("dropped a resource whose device plugin has not returned", resource=resource)
 
     def answering(self, resource: ResourceName, vendor: Vendor) -> None:
-        """Follow whether the present plugin answers."""
+        """Report when the plugin becomes slow or hangs, and when it recovers."""
         now = {
             Trouble.SLOW: vendor.is_slow and not vendor.trouble,
             Trouble.HANGS: vendor.hangs and not vendor.ended,
@@ -236,7 +242,7 @@ class RelayReport:
         self.trouble(resource, Trouble.LIST_REFUSED, reason)
 
     def list_repaired(self, resource: ResourceName, repairs: tuple[str, ...]) -> None:
-        """Say what was left out of a list. After ``list_refused``: that is over."""
+        """Report the invalid entries that were removed from an accepted list, and clear ``list_refused``."""
         self.over(resource, Trouble.LIST_REFUSED)
         if repairs:
             self.trouble(resource, Trouble.LIST_REPAIRED, "left out: " + ", ".join(repairs))

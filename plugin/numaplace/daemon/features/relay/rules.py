@@ -15,13 +15,16 @@ NOT_CONFIGURED = "not in the configuration: neither a resource with `relay: {}` 
 
 @dataclass(frozen=True, slots=True)
 class RelayRules:
-    """``named`` are the resources with ``relay: {}``, ``accept`` the patterns of others.
+    """The relay's settings.
 
-    ``served`` are the resources that have another source of ours. ``directory`` is what plugins take for the
-    kubelet's. A plugin that keeps its socket in ``kubelet_directory`` registers in a subdirectory there.
-
-    With ``attach``, ``sockets`` has the name patterns that users gave, and ``own_topology`` the resources
-    whose NUMA nodes numaplace changes.
+    - ``directory`` is mounted into redirected plugins in place of the kubelet's directory. A plugin that
+      keeps its socket in ``kubelet_directory`` registers in a subdirectory there instead.
+    - ``named`` are the resources with ``relay: {}``, and ``accept`` has name patterns for further ones.
+    - ``served`` are the resources that numaplace supplies from another device source.
+    - ``attach`` enables attaching to plugins that have registered with the kubelet, except for resources that
+      match ``exclude``.
+    - ``sockets`` has the socket name patterns that the user has configured for attaching.
+    - ``own_topology`` are the resources whose NUMA nodes the configuration changes.
     """
 
     directory: Path
@@ -50,7 +53,7 @@ class RelayRules:
         return self.attach and others and not accepted(self.exclude, name)
 
     def refusal(self, name: ResourceName) -> str:
-        """Return why no plugin may supply the resource; empty if one may."""
+        """Return why plugins may not supply the resource, or an empty string if they may."""
         if name in self.named:
             return ""
         if not is_extended_resource(name):

@@ -1,4 +1,4 @@
-"""A resource whose devices, and what a container gets with them, come from a vendor's device plugin."""
+"""Supplies a resource from a vendor plugin, which provides its devices and the responses to Allocate."""
 
 from __future__ import annotations
 
@@ -23,13 +23,15 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.util.threads import in_thread
 
 LOOKUP_SECONDS = 2.0
-"""A lookup takes milliseconds; after this the devices are served without."""
+"""The timeout for looking up NUMA nodes, which takes milliseconds. The devices are then served without."""
 
 LOOKUP_AGAIN_SECONDS = 10.0
-"""Time to the next lookup for devices whose NUMA nodes could not be read."""
+"""The time until the next lookup for devices whose NUMA nodes could not be read."""
 
 
 class _Offer(NamedTuple):
+    """The plugin's devices and its connection state at one moment."""
+
     devices: tuple[Device, ...]
     away: bool
     withdrawn: bool
@@ -40,7 +42,11 @@ _DETACHED = _Offer((), away=True, withdrawn=True)
 
 
 class RelaySupply:
-    """Implements ``Supply``. The connection to the plugin outlives it: a reload must not end its stream."""
+    """Implements ``Supply`` for a redirected or attached plugin.
+
+    The connection belongs to the ``RelayedResource``, because a reload may replace the supply and must not
+    end the plugin's stream.
+    """
 
     def __init__(
         self, relayed: RelayedResource, numa: NumaLookup | None, metrics: Metrics, report: RelayReport
@@ -81,10 +87,10 @@ class RelaySupply:
         return self._plugin.options
 
     def reload(self, settings: ResourceSettings) -> None:
-        """Nothing of a supply's settings is about plugins of vendors."""
+        """Do nothing: none of these settings applies to a vendor plugin."""
 
     async def run(self, put: PutDevices) -> None:
-        """Pass on the plugin's devices as they change, and when the plugin goes or returns."""
+        """Call ``put`` when the plugin's devices change, and when the plugin disconnects or returns."""
         given = shown = None
         while True:
             given = await self._following(given)
@@ -101,7 +107,11 @@ class RelaySupply:
             put(None if now.withdrawn else now.devices)
 
     async def _following(self, given: _Offer | None) -> _Offer:
-        """Return the next offer that differs; the same again when a file could not be read."""
+        """Wait until the plugin's state differs from the previous one, and return it.
+
+        After a failed lookup of NUMA nodes, return the same state after a pause, so that the lookup is
+        retried.
+        """
 
         def changed() -> _Offer | None:
             plugin = self._plugin
@@ -118,7 +128,7 @@ class RelaySupply:
         return given
 
     async def _located(self, devices: tuple[Device, ...], numa: NumaLookup) -> tuple[Device, ...]:
-        """Return the devices with the NUMA nodes that the vendor leaves out, as far as they are found."""
+        """Return the devices, with NUMA nodes from ``numa`` for those that the plugin lists without any."""
         without = [one.id for one in devices if not one.nodes]
         new = [id_ for id_ in without if id_ not in self._found]
         if new:
@@ -148,7 +158,7 @@ class RelaySupply:
         )
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
-        """Pass it on to a plugin that announces it: others fail it."""
+        """Forward PreStartContainer only if the plugin requires it. Other plugins would return an error."""
         if not self.options.pre_start_required:
             return pb.PreStartContainerResponse()
         return await self._plugin.call(

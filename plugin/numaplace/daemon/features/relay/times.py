@@ -1,4 +1,4 @@
-"""How long the relay waits for what."""
+"""The relay's timeouts and intervals."""
 
 from __future__ import annotations
 
@@ -7,46 +7,50 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class RelayTimes:
-    """Durations in seconds. No other than these decides about a pod."""
+    """Durations in seconds.
+
+    They include every wait of the relay that can decide whether a pod is admitted.
+    """
 
     grace: float = 10.0
-    """So long after a plugin has gone its resource stays registered, with the devices as they were."""
+    """How long a resource stays registered, with unchanged devices, after its plugin has disconnected."""
     admission_wait: float = 2.0
-    """So long admissions wait, per outage, for a plugin that is not listening yet.
+    """How long admissions wait in total, during one outage, for a plugin that is not listening yet.
 
-    The kubelet admits pods in the loop that also restarts containers (``syncLoopIteration``), so the wait may
-    hold up the plugin's restart. It helps only where that has begun, or happens within the plugin's process.
+    The kubelet admits pods in the loop that also restarts containers (``syncLoopIteration``), so this wait
+    can delay the plugin's restart. It helps only if the restart has already begun, or happens within the
+    plugin's process.
     """
     expiry: float = 300.0
-    """A resource of ``relay.accept`` is dropped after so long without a plugin, as the kubelet drops it."""
+    """A resource of ``relay.accept`` is dropped after this long without a plugin, as in the kubelet."""
     stable: float = 10.0
-    """A plugin that goes again before it was there for so long gets no new grace."""
+    """A plugin must stay connected for this long to get a full grace period again."""
     slow: float = 3.0
-    """A call that takes longer is reported, and makes us ask whether the plugin answers anything."""
+    """A call that takes longer is reported, and numaplace probes whether the plugin still responds."""
     silent: float = 60.0
-    """A plugin that answers nothing for so long hangs: the pod that waits for it is refused, others go on."""
+    """If a plugin is unresponsive for this long, the waiting pod is rejected and other admissions go on."""
     call: float = 300.0
-    """Limit of Allocate and PreStartContainer of a plugin that answers other calls.
+    """The timeout of Allocate and PreStartContainer while the plugin still responds to probes.
 
-    The kubelet has none for Allocate; but after 5 minutes it reports itself as unhealthy (kubelet
-    ``syncLoopHealthCheck``), since it admits no other pod meanwhile.
+    The kubelet has no timeout for Allocate, and admits no other pod meanwhile. After 5 minutes it reports
+    itself as unhealthy (``syncLoopHealthCheck``).
     """
     choice: float = 30.0
-    """Limit of GetPreferredAllocation. The kubelet has none; NVIDIA's plugin can need 16 to 30 s."""
+    """The timeout of GetPreferredAllocation. The kubelet has none; NVIDIA's plugin can need 16 to 30 s."""
     connect: float = 5.0
-    """Limit for the options, and for the first list."""
+    """The timeout of GetDevicePluginOptions, and of the wait for the first device list."""
     empty_first: float = 6.0
-    """So long an empty first list is held back: Intel's plugin sends one, and looks every 5 s."""
+    """How long an empty first device list is held back. Intel's plugin sends one, and scans every 5 s."""
     first_retry: float = 0.05
     longest_retry: float = 5.0
     forgotten: float = 10.0
-    """A socket that was there before us and that nobody has registered by then is removed.
+    """A socket that predates the relay's start is removed if its plugin has not registered by this time.
 
-    Some plugins look for nothing but their own socket to see that there is a new kubelet.
+    Some plugins detect a new kubelet only by the removal of their own socket.
     """
     recall: float = 2.0
-    """Limit for reading ``relay.json``."""
+    """The timeout for reading ``relay.json``."""
     write_retry: float = 5.0
-    """Pause after ``relay.json`` could not be written."""
+    """The pause after a failed write of ``relay.json``."""
     adopt: float = 0.5
-    """So long our start waits for the plugins that were connected at our end, before others can register."""
+    """How long a starting relay waits to reconnect to the saved plugins before it accepts registrations."""

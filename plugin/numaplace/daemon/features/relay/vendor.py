@@ -1,7 +1,8 @@
-"""One process of a vendor's device plugin, as long as its ListAndWatch stream lives.
+"""The connection to one process of a vendor plugin: reads its device lists, and detects that it hangs.
 
-There is one stream per process: to some plugins the end of a second one is the end of the process, and others
-send each list to one of them only. So an attached plugin, whose stream the kubelet has, gets none.
+numaplace opens at most one ListAndWatch stream to a process. Some plugins exit when a second stream ends, and
+others send each list on only one of their streams. So it opens none to an attached plugin, which already has
+a stream to the kubelet.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from numaplace.util.pacing import TokenBucket
 
 LISTS_PER_SECOND = 20.0
 LISTS_AT_ONCE = 50
-"""A plugin that sends more has to wait: what it has sent is read no faster."""
+"""The rate limit for reading device lists. A plugin that sends them faster has to wait."""
 
 _DEAD = frozenset({"UNAVAILABLE", "CANCELLED"})
 _UNSURE = frozenset({"UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED"})
@@ -40,7 +41,11 @@ Call = Callable[[VendorConnection], Awaitable[_T]]
 
 @dataclass(frozen=True, slots=True)
 class VendorContext:
-    """What all connections share. ``refused`` and ``repaired`` get texts about lists, for the log."""
+    """The dependencies of a ``Vendor``.
+
+    ``refused`` is called with the reason why a device list was rejected. ``repaired`` is called for each
+    accepted list, with descriptions of the invalid entries that were removed.
+    """
 
     known_nodes: Callable[[], Collection[int]]
     clock: Callable[[], float]
@@ -50,9 +55,10 @@ class VendorContext:
 
 
 class Vendor:
-    """Connected from ``open`` until ``ended`` says why it is not. ``on_change`` follows each change.
+    """One plugin process, connected by ``open`` or ``attach``. ``on_change`` is called after each change.
 
-    ``devices`` are those of the last good list; ``None`` before the first one.
+    ``ended`` is the reason why the connection has ended, or empty. ``devices`` come from the last valid list,
+    and are ``None`` before the first one.
     """
 
     def __init__(
@@ -70,7 +76,7 @@ class Vendor:
         self.ended = ""
         self.hangs = False
         self.is_slow = False
-        """Whether a pod waited for long, and none had an answer since."""
+        """Whether a call has taken longer than ``times.slow``, and none has succeeded since."""
         self.connected_at = context.clock()
         self._ids: Ids = NO_IDS
         self._changed = Signal()
@@ -92,18 +98,19 @@ class Vendor:
 
     @property
     def trouble(self) -> str:
-        """Why it is of no use now; empty if it is."""
+        """Why the plugin cannot be called now; empty if it can."""
         return self.ended or ("the device plugin does not respond" if self.hangs else "")
 
     def has(self, ids: Collection[DeviceId]) -> bool:
-        """Return whether this process has listed the devices; some fail calls about others, or end."""
+        """Return whether this process has listed the devices. Some plugins fail or exit on unknown ids."""
         return self._ids.issuperset(ids)
 
     async def open(self, *, before: tuple[SocketIdentity | None, tuple[Device, ...]] | None = None) -> None:
-        """Connect, and wait for the first list; ``PeerError`` when it does not come to that.
+        """Connect, and wait for the first device list. Raises ``PeerError`` if none arrives.
 
-        ``before`` are the socket of our last run and its devices. If the process is still the same, it has
-        them, and its next list may be long in coming.
+        ``before`` has the socket identity and the devices that the previous daemon saved. If the socket is
+        unchanged, the process is the same, and those devices are used at once: its next list may take a long
+        time.
         """
         connection = self._dial()
         try:
@@ -125,9 +132,10 @@ class Vendor:
         self.connected_at = self._context.clock()
 
     async def attach(self, *, registered_as: ResourceName | None) -> None:
-        """Connect without a stream; ``put`` supplies the devices. ``PeerError`` if it is no device plugin.
+        """Connect without opening a stream. The caller provides the devices through ``put``.
 
-        ``registered_as``: the socket is in ``plugins_registry``, and must name this resource as its own.
+        For a socket in ``plugins_registry``, ``registered_as`` is the resource that GetInfo must report.
+        Raises ``PeerError`` if the socket does not respond as such a device plugin.
         """
         connection, limit_seconds = self._dial(), self._context.times.connect
         try:
@@ -142,7 +150,8 @@ class Vendor:
     def _dial(self) -> VendorConnection:
         if refusal := foreign_listener(self.socket):
             raise PeerError(f"{self.socket.name}: {refusal}", code="UNAVAILABLE")
-        # Before dialling: what is connected to may be newer than this, never older.
+        # Read the identity before dialling. If the socket is replaced in between, the connection is to a
+        # newer process than the identity says, and never to an older one.
         self.identity = socket_identity(self.socket)
         try:
             self._connection = VendorConnection(self.socket)
@@ -151,7 +160,7 @@ class Vendor:
         return self._connection
 
     async def _stay_connected(self, connection: VendorConnection) -> None:
-        """End with the process: after a disconnection, the same socket must respond again."""
+        """Detect the plugin's exit without a stream: after a disconnection, the same socket must respond."""
         try:
             while True:
                 await connection.disconnected()
@@ -162,7 +171,7 @@ class Vendor:
             self._end("the plugin has stopped serving")
 
     async def close(self) -> None:
-        """End the stream, if it is not at its end."""
+        """Cancel the stream and this object's tasks, and close the connection."""
         self._end("closed by numaplace")
         for task in tuple(self._tasks):
             task.cancel()
@@ -171,10 +180,10 @@ class Vendor:
             await self._connection.close()
 
     async def call(self, call: Call[_T]) -> _T:
-        """Return the answer of a call that a pod waits for.
+        """Make a call that a pod waits for, and return its response.
 
-        As long as the plugin answers other calls, this one may take its time. One that answers nothing hangs:
-        ``PeerError`` then, and for whatever follows until it answers again.
+        A slow call may continue while the plugin responds to probes. If it does not, the plugin *hangs*: this
+        call and all later ones raise ``PeerError``, until the plugin responds again.
         """
         if self._connection is None or self.trouble:
             raise PeerError(self.trouble, code="UNAVAILABLE")
@@ -221,7 +230,7 @@ class Vendor:
         raise PeerError(f"no response within {times.choice:g} s", code="DEADLINE_EXCEEDED")
 
     async def _ask_options(self, connection: VendorConnection) -> None:
-        """Take the options as the kubelet does: by asking for them. Those of the registration come second."""
+        """Call GetDevicePluginOptions, as the kubelet does. The registration's options are the fallback."""
         try:
             self.options = await connection.options(timeout_seconds=self._context.times.connect)
         except PeerError as error:
@@ -235,11 +244,11 @@ class Vendor:
         try:
             async for message in connection.lists():
                 self._take(message)
-                while pause_seconds := pace.take(clock()):  # noqa: ASYNC110 - time is what is waited for
+                while pause_seconds := pace.take(clock()):  # noqa: ASYNC110 - waits for time
                     await asyncio.sleep(pause_seconds)
         except PeerError as error:
             reason = str(error)
-        except Exception as error:  # noqa: BLE001 - whatever it sends, it is only this plugin's end
+        except Exception as error:  # noqa: BLE001 - bad data must end only this plugin's stream
             reason = f"its ListAndWatch stream: {error!r}"
         finally:
             self._end(reason)
@@ -248,7 +257,7 @@ class Vendor:
         first, self._lists = not self._lists, self._lists + 1
         if message == self._last_message and not first:
             return
-        # What is too large is not kept: 64 plugins may send it.
+        # An oversized message is not kept, because each of 64 plugins could send one.
         self._last_message = message if len(message) <= LIST_LIMIT_BYTES else b""
         read = self._reader.read(message, known_nodes=self._context.known_nodes())
         if isinstance(read, str):
@@ -288,7 +297,7 @@ class Vendor:
             self._start(self._end_slow_calls(connection))
 
     async def _end_slow_calls(self, connection: VendorConnection) -> None:
-        """End them if the plugin answers nothing; wait until it does again."""
+        """Probe the plugin while calls are slow or it hangs. Fail the slow calls if it does not respond."""
         while self._slow_calls or self.hangs:
             answers = await self._answers(connection)
             if answers is self.hangs:
@@ -302,7 +311,7 @@ class Vendor:
         self._watched_over = False
 
     async def _answers(self, connection: VendorConnection) -> bool:
-        """Return whether the process does anything: an error is an answer, too, and so is its end."""
+        """Return whether a probe ends before its timeout. An error or the plugin's exit also counts."""
         try:
             await connection.options(timeout_seconds=self._context.times.silent)
         except PeerError as error:
@@ -310,7 +319,7 @@ class Vendor:
         return True
 
     async def _wait_for_end(self) -> None:
-        """Wait a moment for the stream's end: if the process has died, it comes with the failed call."""
+        """Wait briefly for the stream to end. If the process has died, that closely follows a failed call."""
         with suppress(TimeoutError):
             async with asyncio.timeout(1.0):
                 await self._changed.until(lambda: self.ended or None)

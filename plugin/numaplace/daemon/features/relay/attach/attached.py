@@ -1,4 +1,4 @@
-"""One process of a device plugin that serves the kubelet, while numaplace is attached to it."""
+"""One process of a vendor plugin that is registered with the kubelet, while numaplace is attached to it."""
 
 from __future__ import annotations
 
@@ -19,13 +19,17 @@ from numaplace.daemon.features.relay.vendor import Call, Vendor
 from numaplace.daemon.resources.front import Front
 
 LAST_CHOICE_SECONDS = 2.0
-"""How long the plugin's preference is still awaited once numaplace leaves."""
+"""How long calls still wait for the plugin's preference after numaplace has begun to detach."""
 
 _T = TypeVar("_T")
 
 
 class AttachedPlugin:
-    """Takes the place of a ``RelayedResource`` for its supply. It is never away: it ends with the process."""
+    """Gives ``RelaySupply`` the interface of a ``RelayedResource`` for an attached plugin.
+
+    ``away`` and ``withdrawn`` are always false, because this object is discarded when the plugin exits.
+    ``front`` is numaplace's registration with the kubelet, as a newer endpoint of the plugin's resource.
+    """
 
     away = withdrawn = False
 
@@ -44,9 +48,12 @@ class AttachedPlugin:
         self.front = Front(kubelet)
         self.survey = survey
         self.rivals: Sequence[Path] = ()
-        """The sockets of the plugins that may have taken the resource over. numaplace is then *passive*."""
+        """The sockets of newer plugins that may have taken over the resource.
+
+        While there are any, numaplace is *passive*: it stays registered, but expects no calls.
+        """
         self.ids_replaced = False
-        """Whether a list had none of the devices before it, and the kubelet has not called since."""
+        """Whether the kubelet's devices were all replaced by others, and it has not called since."""
         self.called_at = -math.inf
         self._report = report
         self._clock = clock
@@ -62,9 +69,10 @@ class AttachedPlugin:
         return self.vendor.options
 
     def take(self, healthy: Collection[Device]) -> bool:
-        """Take the kubelet's healthy devices; return whether they have changed.
+        """Update the devices from the kubelet's healthy ones; return whether they have changed.
 
-        The others stay as unhealthy, because pods may hold them. The kubelet's order is random.
+        Known devices that are missing stay as unhealthy, because pods may hold them. The devices are sorted,
+        because the kubelet reports them in random order.
         """
         known = {device.id: replace(device, healthy=False) for device in self.devices}
         if known and healthy and not any(device.id in known for device in healthy):
@@ -76,14 +84,16 @@ class AttachedPlugin:
         return changed
 
     async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
-        """Forward a call. The kubelet has the ids from this plugin's own list, so nothing is waited for."""
+        """Forward a call at once. The ids come from this plugin's own list, so it already knows them."""
         del ids
         if admission:
             self.called_at = self._clock()
             self.front.bypassed = self.ids_replaced = False
             if self.rivals:
-                # An endpoint has disconnected. If it was this plugin's, the rival must get the calls back.
-                # A kubelet before 1.37 never returns to an endpoint, so there the rival was none.
+                # The kubelet calls numaplace again, so an endpoint has disconnected. If it was this plugin's,
+                # numaplace must leave, so that the newer plugin gets the calls back. A kubelet before 1.37
+                # never returns to an endpoint; there, this call shows that the suspected plugin never served
+                # the resource.
                 self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 
@@ -106,9 +116,10 @@ class AttachedPlugin:
             self._open_choices.remove(limit)
 
     def limit_choices(self) -> None:
-        """Prepare to leave: soon, numaplace chooses without the plugin, also in calls that are open.
+        """Prepare to detach: end all waits for the plugin's preference within ``LAST_CHOICE_SECONDS``.
 
-        A plugin may need 30 s for its preference, which is longer than the daemon has to exit.
+        numaplace then chooses without the plugin, also in calls that are already open. A plugin may need 30 s
+        for its preference, which is longer than the daemon has to exit.
         """
         self._choices_end_at = asyncio.get_running_loop().time() + LAST_CHOICE_SECONDS
         for limit in self._open_choices:

@@ -1,13 +1,15 @@
-"""Decides when numaplace registers in front of a device plugin, and when it leaves.
+"""Decides when numaplace attaches to a device plugin, and when it leaves.
 
-From 1.37 the kubelet keeps several endpoints for a resource (``PluginConnected``, ``PluginDisconnected``).
-It calls the newest one, and an arbitrary remaining one after any of them has disconnected. It keeps the
-devices healthy until the last one disconnects, also if that is numaplace's. An older kubelet also calls the
-newest endpoint, but numaplace has to prepare its return to the plugin (``core.attaching``). So:
+To *attach* is to register as a newer endpoint of the plugin's resource, and to forward the kubelet's calls.
+That registration is a ``Front``. From 1.37 the kubelet keeps several endpoints for a resource
+(``PluginConnected``, ``PluginDisconnected``). It calls the newest one, and an arbitrary remaining one after
+any of them has disconnected. It keeps the devices healthy until the last one disconnects, also if that is
+numaplace's. An older kubelet also calls the newest endpoint, but numaplace has to prepare its return to the
+plugin (``core.attaching``). So:
 
 - Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
   That also makes an old daemon leave before the new one registers. ``starts`` has two more conditions.
-- numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then starts anew.
+- numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then attaches again.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
 - A plugin that registers later takes the calls without notice. Pods then get devices without an Allocate at
   numaplace, which is a *bypass*. If no other plugin can be the cause, numaplace leaves and attaches again.
@@ -69,20 +71,20 @@ from numaplace.util.supervise import end_tasks
 from numaplace.util.threads import in_thread
 
 SETTLE_SECONDS = 0.05
-"""Before each scan: the kubelet finishes the admission, or notices the endpoint that has just gone."""
+"""The pause before each scan, in which the kubelet finishes an admission or notices a closed endpoint."""
 TICK_SECONDS = 1.0
 RESCAN_SECONDS = 30.0
-"""For a kubelet that cannot write its checkpoint."""
+"""The longest time between scans. A kubelet that cannot write its checkpoint causes no file events."""
 SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
-"""Each allocation changes the kubelet's directory, and each scan calls GetAllocatableResources."""
+"""Limits the scans: each allocation triggers one, and each scan calls GetAllocatableResources."""
 UNCALLED_SECONDS = 1.0
-"""An endpoint that was called more recently is not bypassed."""
+"""numaplace concludes that it is bypassed only if the kubelet has not called it for this long."""
 REFUSED_SECONDS, LONGEST_REFUSED_SECONDS = 10.0, 3600.0
 """The pause after a failed registration with the same kubelet. It doubles with each failure in a row."""
 CONNECTIONS_SECONDS = 5.0
 """The interval between two readings of the kubelet's connections."""
 READ_SECONDS = 5.0
-"""The limit for reading those connections, and for a survey."""
+"""The timeout for reading those connections, and for ``take_survey``."""
 RECENT_SECONDS = 3600.0
 """How long a bypass counts as recent."""
 MAX_RECENT = 1000
@@ -113,12 +115,12 @@ class Resources(Protocol):
     def resources(self) -> Mapping[ResourceName, RelayedResource]: ...
 
     def attach(self, plugin: AttachedPlugin) -> RelayedResource | None:
-        """Supply the plugin's resource from it; ``None`` if there are too many resources."""
+        """Supply the plugin's resource from this plugin. Return ``None`` if there are too many resources."""
 
 
 @dataclass(frozen=True, slots=True)
 class AttachContext:
-    """``kubelet`` is a function, because a reload replaces the facts."""
+    """The attacher's dependencies. ``kubelet`` is a function, because a reload replaces its result."""
 
     kubelet: Callable[[], KubeletFacts]
     directories: DirectoryWatch
@@ -127,7 +129,7 @@ class AttachContext:
 
 
 class Attacher:
-    """Attaches while ``run`` runs, and leaves in a pause of the admissions when it is cancelled."""
+    """Attaches to plugins while ``run`` runs. When cancelled, it leaves them between two admissions."""
 
     def __init__(self, relay: Resources, context: AttachContext) -> None:
         self._relay = relay
@@ -153,7 +155,7 @@ class Attacher:
         return {**self._obstacles, **passive}
 
     def just_started(self, resources: Collection[ResourceName]) -> set[ResourceName]:
-        """Return those of the resources whose plugins have just started. This reads nothing."""
+        """Return those of the resources whose plugins have just started. This does no I/O."""
         if not (sockets := self._starts.recent):
             return set()
         wanted = filter(self._is_wanted, resources)
@@ -203,7 +205,8 @@ class Attacher:
 
     async def _pause_before_scan(self, pace: TokenBucket) -> None:
         await asyncio.sleep(SETTLE_SECONDS)
-        # A boot uses up the tokens, and bindings may be waiting for the next plugin.
+        # Skip the rate limit for a plugin that has just started. A boot uses up the tokens, and pod bindings
+        # may be waiting until that plugin is attached.
         if self.just_started(self._devices.keys() - self._attached.keys() - self._obstacles.keys()):
             return
         while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
@@ -217,7 +220,10 @@ class Attacher:
         return socket_identity(self._relay.rules.kubelet_directory / KUBELET_SOCKET)
 
     def _stamp(self) -> object:
-        """Return a value that changes with a scan's inputs. The kubelet checkpoints each device list."""
+        """Return a value that changes whenever a scan could have another result.
+
+        That includes new device lists, because the kubelet writes a checkpoint into its directory for each.
+        """
         changes = []
         for directory in self._directories:
             with suppress(OSError):
@@ -270,7 +276,7 @@ class Attacher:
             return
         self._connections_read_at = self._clock()
         plugins = [plugin for plugin, _ in self._attached.values() if plugin.survey.connections]
-        # All plugins have the same kubelet, and so the same table.
+        # All plugins have the same kubelet, so one file lists all their connections.
         if not plugins or (table := plugins[-1].survey.table) is None:
             return
         watched = frozenset(inode for plugin in plugins for inode in plugin.survey.connections)
@@ -293,7 +299,11 @@ class Attacher:
         return resource is not None and resource.redirected
 
     def _needs_list(self, name: ResourceName) -> bool:
-        """Return whether the kubelet would align by other NUMA nodes than numaplace's model of it."""
+        """Return whether the resource needs a device list from numaplace, which attaching cannot send.
+
+        That is so if the configuration changes the devices' NUMA nodes, and the kubelet aligns. The kubelet
+        would otherwise align by other NUMA nodes than numaplace assumes.
+        """
         return name in self._relay.rules.own_topology and self._context.kubelet().aligns()
 
     async def _scan(self) -> None:
@@ -312,7 +322,7 @@ class Attacher:
         devices = self._devices
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
         if changed or (attached and uncalled):
-            # Also lists the pods, which shows a bypass.
+            # This also requests a PodResources List, which shows whether numaplace is bypassed.
             facts.poller.refresh_allocatable()
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
         vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
@@ -330,7 +340,7 @@ class Attacher:
     def _take_devices(self, allocatable: Allocatable, attached: Collection[AttachedPlugin]) -> bool:
         """Give each plugin its healthy devices; return whether those of any plugin have changed.
 
-        Most scans follow an allocation and find the same capacity, so they skip the work for each device.
+        Most scans follow an allocation and find the same allocatable devices, so they return early.
         """
         known_nodes = self._context.vendors.known_nodes()
         if (allocatable, known_nodes) == self._devices_basis:
@@ -341,7 +351,11 @@ class Attacher:
         return any(changed)
 
     def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
-        """Return whether no endpoint of a numaplace can have kept the devices healthy during the scan."""
+        """Return whether the resource's healthy devices prove that its plugin has registered.
+
+        They do not if a numaplace daemon listens for the resource, or did so when the scan began: its
+        endpoint also keeps them healthy. ``before`` names numaplace's sockets at the start of the scan.
+        """
         directory, prefix = self._relay.rules.kubelet_directory, socket_prefix(name)
         gone = any(one.startswith(prefix) and not (directory / one).exists() for one in before)
         if gone or is_served_by_numaplace(directory, name):
@@ -358,6 +372,7 @@ class Attacher:
         kubelet: SocketIdentity,
         devices: Sequence[Device],
     ) -> UnattachedResource | None:
+        """Attach to the resource's plugin if possible. Return the obstacle, if there is one to report."""
         sockets = owners.by_resource[name]
         refusals = {path: foreign_listener(path) for path in sockets}
         listening = [path for path in sockets if not refusals[path]]
@@ -369,7 +384,8 @@ class Attacher:
             return found and UnattachedResource(name, found.code, found.reason, listening[0].name)
         if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):
             return UnattachedResource(name, NotAttached.UNREACHABLE, reason)
-        # Devices without NUMA nodes, such as KubeVirt's or FUSE's, are all alike.
+        # Devices without NUMA nodes, such as KubeVirt's or FUSE's, are interchangeable, so an unknown socket
+        # is not worth reporting for them.
         if name in self._relay.rules.named or any(device.nodes for device in devices):
             return UnattachedResource(
                 name, NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows"
@@ -411,7 +427,7 @@ class Attacher:
         return self._pause(name, kubelet)
 
     def _pause(self, name: ResourceName, kubelet: SocketIdentity) -> Obstacle | None:
-        """Return an obstacle that ends by itself after some time."""
+        """Return a temporary obstacle, if any: a crash loop, or the pause after a failed registration."""
         if self._crash_loop.must_wait:
             return Obstacle(
                 NotAttached.CRASH_LOOP,
@@ -444,7 +460,7 @@ class Attacher:
         except TimeoutError:
             self._retry = True
             return Obstacle(NotAttached.UNREACHABLE, "reading the plugins' sockets timed out")
-        # A socket that the user has named is certain.
+        # If the user has configured the socket, it is certain to be the right one.
         if survey.surplus and name not in self._relay.rules.sockets:
             names = listed(path.name for path in survey.surplus)
             reason = f"the node has more plugins than resources, so a second plugin may serve it: {names}"
@@ -485,13 +501,13 @@ class Attacher:
         return None
 
     async def _hold(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
-        """Forward calls until the front has ended and its endpoint has left the kubelet."""
+        """Keep the plugin's connection open until the front has ended and has left the kubelet."""
         front = plugin.front
         try:
             await front.changed.until(lambda: front.ended or None)
         finally:
             front.end("numaplace stops")
-            # The daemon may stop while the endpoint leaves for another reason.
+            # If the daemon stops while the front is already leaving, detaching must still finish.
             await to_the_end(self._detach(plugin, resource))
 
     async def _detach(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:

@@ -18,11 +18,14 @@ from pathlib import Path
 RECORD = "attached-crashes"
 CRASHES_IN_A_LOOP = 3
 STABLE_SECONDS = 600.0
-"""The kubelet resets a container's restart back-off after the same time."""
+"""How long a daemon must run to count as stable. The kubelet resets restart back-offs after the same time."""
 
 
 class CrashLoop:
-    """The count in the file ``record``. Create it after the previous daemon has released the plugins."""
+    """Keeps the count in the file ``record``.
+
+    Create it after the previous daemon has released the plugins.
+    """
 
     def __init__(self, record: Path, clock: Callable[[], float]) -> None:
         self._record = record

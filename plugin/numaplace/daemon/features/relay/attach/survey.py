@@ -1,8 +1,8 @@
 """Finds signs that a resource has a second plugin, at a socket whose name numaplace does not know.
 
 The device plugin API has no call for a socket's resource, so the evidence is indirect. Before attaching,
-numaplace counts plugins and resources (``SocketOwners.surplus``). After a bypass, each socket that is new and
-unknown is a suspect.
+numaplace counts plugins and resources (``SocketOwners.surplus``). If a pod later gets devices without a call
+to numaplace, each new socket with an unknown name may belong to a second plugin.
 """
 
 from __future__ import annotations
@@ -30,10 +30,13 @@ class Survey:
     table: Path | None
     """The file that lists the kubelet's connections; ``None`` if numaplace cannot see them."""
     connections: frozenset[int]
-    """The connections to the plugin. One is the kubelet's, and numaplace has not opened its own yet."""
+    """The inodes of the connections to the plugin. One is the kubelet's; numaplace has none yet."""
 
     def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
-        """Return the listening sockets that are new, unless they belong to other resources or to drivers."""
+        """Return the listening sockets that are new since the survey, and may serve the same resource.
+
+        Sockets that are known to belong to other resources or to drivers are omitted.
+        """
         present = plugin_sockets(rules.kubelet_directory)
         new = [path for path in present if socket_identity(path) != self.sockets.get(path)]
         return sorted(filter(has_listener, socket_owners(other_resources, new, named=rules.sockets).unknown))
@@ -46,7 +49,10 @@ def take_survey(
     allocatable: Collection[ResourceName],
     redirected: Mapping[ResourceName, Collection[Path]],
 ) -> Survey:
-    """Survey the sockets; this blocks. ``redirected`` are the plugins that have registered with numaplace."""
+    """Record the plugins' sockets and the kubelet's connections to ``plugin``. This blocks.
+
+    ``redirected`` has the sockets of the plugins that have registered with numaplace, by resource.
+    """
     directory = rules.kubelet_directory
     connections = kubelet_connections(directory / KUBELET_SOCKET, rules.procfs)
     sockets = {path: socket_identity(path) for path in plugin_sockets(directory)}

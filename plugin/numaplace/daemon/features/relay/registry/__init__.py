@@ -1,1 +1,1 @@
-"""The kubelet's plugin watcher (pluginregistration/v1), towards device plugins of vendors."""
+"""Implements the kubelet's plugin watcher (pluginregistration/v1) for vendors' device plugins."""

@@ -1,8 +1,8 @@
-"""A connection to a plugin's registration service, for as long as one attempt takes.
+"""A connection to a plugin's registration service, which lasts for one registration attempt.
 
-The socket file is opened before it is connected to, by ``/proc/self/fd``. So what is checked is what is
-called, whoever replaces the file meanwhile, and its path may be longer than the 107 bytes that Linux
-connects to: a plugin may have bound it by another, shorter path.
+The socket file is opened first, and then dialled through ``/proc/self/fd``. That has two benefits. The socket
+that was checked is the one that is called, even if the file is replaced meanwhile. And its path may exceed
+Linux's limit of 107 bytes, which happens if the plugin has bound it through a shorter mount path.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
     from numaplace.adapters.kubelet.api.pluginregistration_pb2_grpc import RegistrationAsyncStub
 
 FOREIGN = "FOREIGN"
-"""Code of a ``PeerError``: the socket belongs to a user who is not trusted."""
+"""The code of a ``PeerError`` for a socket whose owner is not trusted."""
 REPLACED = "REPLACED"
-"""Code of a ``PeerError``: another socket, or none, is there by now."""
+"""The code of a ``PeerError`` for a socket that was removed or replaced since it was found."""
 
 
 class RegistryConnection:
-    """Each call has ``deadline_seconds``; ``PeerError`` if it fails."""
+    """The two calls of a registration. Each has ``deadline_seconds``, and raises ``PeerError`` on failure."""
 
     def __init__(self, stub: RegistrationAsyncStub, *, deadline_seconds: float) -> None:
         self._stub = stub
@@ -41,9 +41,10 @@ class RegistryConnection:
         return await answer_of(call, what="GetInfo")
 
     async def tell_registered(self) -> None:
-        """Say that the plugin is registered. Nothing here says that it is not.
+        """Tell the plugin that it is registered.
 
-        At a negative status the SR-IOV plugin stops its server for good, and others exit.
+        numaplace never sends a negative status: the SR-IOV plugin would stop its server permanently, and
+        other plugins would exit.
         """
         status = pb.RegistrationStatus(plugin_registered=True)
         call = self._stub.NotifyRegistrationStatus(status, timeout=self._deadline_seconds)
@@ -54,7 +55,10 @@ class RegistryConnection:
 async def connected(
     socket: PluginSocket, *, trusted_users: Collection[int], deadline_seconds: float
 ) -> AsyncIterator[RegistryConnection]:
-    """Connect with the first call. ``PeerError`` if it is another socket by now, or not a trusted user's."""
+    """Yield a connection to the socket, which is dialled with the first call.
+
+    Raises ``PeerError`` if the socket was removed or replaced, or its owner is not trusted.
+    """
     with _opened(socket.path) as file:
         status = os.fstat(file)
         if identity_of(status) != socket.identity:
@@ -68,7 +72,7 @@ async def connected(
 
 
 def is_trusted_socket(path: Path, trusted_users: Collection[int]) -> bool:
-    """Return whether there is a socket at the path, no link to one; ``PeerError`` if it is not trusted."""
+    """Return whether the path is a socket, and not a link. Raises ``PeerError`` for an untrusted owner."""
     try:
         status = path.lstat()
     except OSError:

@@ -1,4 +1,4 @@
-"""The plugin sockets of a directory and its subfolders, found with bounded work."""
+"""Finds the plugin sockets in a directory and its subdirectories, with bounded work."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from typing import NamedTuple
 from numaplace.adapters.kubelet.sockets import SocketIdentity
 
 MAX_ENTRIES = 1024
-"""So many files and folders are looked at; a listing has no order."""
+"""The number of directory entries that a scan reads. Listings have no order, so any may be skipped."""
 MAX_FOLDERS = 32
-"""Each is followed by inotify."""
+"""The number of directories that a scan reads. Each needs an inotify watch."""
 
 
 class PluginSocket(NamedTuple):
-    """A socket file. ``name`` is its path within the directory, fit for a log."""
+    """A socket file. ``name`` is its path relative to the scanned directory, escaped for the log."""
 
     path: Path
     name: str
@@ -27,7 +27,7 @@ class PluginSocket(NamedTuple):
 
 @dataclass(slots=True)
 class Found:
-    """What is in the directory. ``troubles`` has a sentence for each kind of what is left out."""
+    """The result of a scan. ``troubles`` has one warning for each kind of entry that was ignored."""
 
     folders: list[Path]
     sockets: list[PluginSocket] = field(default_factory=list)
@@ -35,10 +35,11 @@ class Found:
 
 
 def look_into(directory: Path) -> Found:
-    """Return what is there now; ``OSError`` if the directory itself cannot be read.
+    """Scan the directory. Raises ``OSError`` if the directory itself cannot be read.
 
-    As in the kubelet (``pluginmanager/pluginwatcher``), subfolders count, and names that begin with a dot do
-    not. Symbolic links, which the kubelet follows, are not: they lead to a place that the vendor sees.
+    As in the kubelet (``pluginmanager/pluginwatcher``), subdirectories are searched, and names that begin
+    with a dot are ignored. Unlike the kubelet, this does not follow symbolic links: their targets are paths
+    in the plugin's container.
     """
     found = Found([directory])
     left = MAX_ENTRIES

@@ -1,4 +1,4 @@
-"""What a plugin says of itself in GetInfo, and whether it is a device plugin that can be used."""
+"""Checks a plugin's response to GetInfo: numaplace can use only device plugins of a supported version."""
 
 from __future__ import annotations
 
@@ -19,8 +19,9 @@ DEVICE_PLUGIN = "DevicePlugin"
 class RegisteredPlugin:
     """A device plugin that has registered.
 
-    ``endpoint`` is the socket to call it at, ``socket`` the one it was found at: mostly the same. Both are
-    paths here, of whatever length. ``identity`` is that of ``socket``.
+    ``socket`` is where it was found, and ``identity`` identifies that file. ``endpoint`` is the socket for
+    device plugin calls, which is usually the same. Both are paths as numaplace sees them, and may exceed the
+    length limit of a socket address.
     """
 
     resource: ResourceName
@@ -30,9 +31,9 @@ class RegisteredPlugin:
 
 
 def refusal(info: pb.PluginInfo) -> str:
-    """Return why the plugin cannot be used; empty if it can.
+    """Return why the plugin cannot be used, or an empty string if it can.
 
-    Whether its resource may have this name is for others to say: here it only has to be one.
+    The resource name only has to be well formed. ``RelayRules`` decides whether the resource is allowed.
     """
     if info.type != DEVICE_PLUGIN:
         return f"unsupported plugin type {shown(info.type)}: expected {DEVICE_PLUGIN}"
@@ -45,15 +46,16 @@ def refusal(info: pb.PluginInfo) -> str:
 
 
 def endpoint_name(info: pb.PluginInfo, socket: PluginSocket) -> str:
-    """Return the name, in the socket's folder, of the socket to call the plugin at.
+    """Return the file name of the plugin's endpoint, which must be in the directory of ``socket``.
 
-    The plugin gives a path as it sees it, which is another file here or none: its last part is what counts.
+    The plugin reports a path in its own container. That path is missing or another file for numaplace, so
+    only its last component is used.
     """
     name = info.endpoint.rpartition("/")[2]
     return name if is_file_name(name) else socket.path.name
 
 
 def brief(text: str) -> str:
-    """Return a sentence with a peer's text in it, for a log: printable, and cut."""
+    """Return text from a plugin in a form that is safe to log: printable, and truncated."""
     short = text if len(text) <= 200 else f"{text[:200]}…"
     return short if short.isprintable() else ascii(short)

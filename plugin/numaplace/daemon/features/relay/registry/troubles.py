@@ -1,4 +1,4 @@
-"""Troubles of places, each said once."""
+"""Reports each problem of a socket or directory only once."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ MAX_REMEMBERED = 256
 
 
 class Troubles:
-    """``on_trouble`` gets a place and a sentence: once for each place and kind of trouble."""
+    """Calls ``on_trouble`` with a location and a message, once for each location and kind of problem."""
 
     def __init__(self, on_trouble: Callable[[str, str], None]) -> None:
         self._on_trouble = on_trouble
@@ -23,6 +23,6 @@ class Troubles:
         self._said.put(key, None)
 
     def over(self, where: str) -> None:
-        """Say it again if it happens there again."""
+        """Forget the problems of this location, so that they are reported again if they recur."""
         for key in [key for key in self._said if key[0] == where]:
             del self._said[key]

@@ -1,9 +1,9 @@
-"""The plugin watcher: finds vendors' device plugins by their sockets, asks them, and confirms registration.
+"""The plugin watcher: finds vendor plugins by their sockets, calls GetInfo, and confirms the registration.
 
-Follows kubelet ``pluginmanager`` (``pluginwatcher``, ``operationexecutor``) where it does not say otherwise.
-A plugin that cannot be used is not told so, and not told that it can: it waits, as it does before a kubelet
-is there. That holds for plugins of other types, too, which are none of ours. A negative status would stop the
-SR-IOV plugin's server for good.
+It follows the kubelet's ``pluginmanager`` (``pluginwatcher``, ``operationexecutor``), with one main
+difference. A plugin that cannot be used, including one that is not a device plugin, gets no registration
+status at all. It keeps waiting, as it would without a kubelet. A negative status would stop the SR-IOV
+plugin's server permanently.
 """
 
 from __future__ import annotations
@@ -30,23 +30,26 @@ from numaplace.util.pacing import Backoff, TokenBucket
 MAX_SOCKETS = 64
 ATTEMPTS_AT_ONCE = MAX_SOCKETS
 ATTEMPTS_PER_SECOND = 20.0
-"""Of all plugins together: one that makes new sockets without end costs no more."""
+"""The limit for all plugins together. It bounds the cost of a plugin that keeps creating sockets."""
 LOOK_PAUSE_SECONDS = 0.05
-"""Between two looks into the directory, however often it changes."""
+"""The shortest pause between two scans of the directory, however often it changes."""
 POLL_SECONDS = 1.0
 DEADLINE_SECONDS = 5.0
 FIRST_PAUSE_SECONDS = 0.1
-"""The socket's file is there a moment before the plugin listens."""
+"""The first retry is early, because a socket file appears a moment before its plugin listens."""
 LONGEST_PAUSE_SECONDS = 30.0
 _NO_SERVICE = "UNIMPLEMENTED"
 _NOBODY = "no response at this socket"
 _QUIET_FAILURES: Mapping[str, float] = {REPLACED: math.inf, "UNAVAILABLE": 3}
-"""From which failure on it is a trouble; a socket that is replaced is looked at again anyway."""
+"""For these error codes, the number of failures from which a warning is logged.
+
+Other codes are logged at once. A replaced socket is never logged, because the next scan finds the new one.
+"""
 
 
 @dataclass(slots=True)
 class _Attended:
-    """A socket that has a task. ``settled``: nothing more is to be done about it."""
+    """A socket, and the task that registers its plugin. ``settled`` is true when no attempt will follow."""
 
     socket: PluginSocket
     task: asyncio.Task[None] | None = None
@@ -56,13 +59,16 @@ class _Attended:
 
 
 class RegistryWatch:
-    """Watches the directory while ``run`` runs.
+    """Registers the plugins whose sockets appear in the directory, while ``run`` runs.
 
-    The directory is made if it is missing, for its owner only, and never removed: plugins hold a mount of it.
-    ``on_plugin`` gets a plugin once for each socket that it makes, before it is told that it is registered.
-    ``on_trouble`` gets the name of a socket within the directory, or the directory's path, and a sentence,
-    once for each. ``clock`` is monotonic, in seconds. ``trusted_users`` own sockets that are called: root
-    and our own user if not given.
+    A missing directory is created, with access for its owner only. It is never removed, because plugins have
+    mounted it.
+
+    - ``on_plugin`` is called once for each new socket, before the plugin is told that it is registered.
+    - ``on_trouble`` is called once for each problem, with the socket's relative name or the directory's path,
+      and a message.
+    - Only sockets of ``trusted_users`` are called. The default is root and the daemon's own user.
+    - ``clock`` is monotonic, in seconds.
     """
 
     def __init__(
@@ -96,14 +102,14 @@ class RegistryWatch:
 
     @property
     def troubles(self) -> dict[str, str]:
-        """What is wrong now: a sentence for each socket that is not registered, or for the directory."""
+        """The current problems: a message for each socket that is not registered, and for the directory."""
         sockets = {one.socket.name: one.trouble for one in self._attended.values() if one.trouble}
         if self._left_out:
             sockets[str(self._directory)] = "; ".join(self._left_out.values())
         return sockets
 
     async def run(self) -> None:
-        """Watch until cancelled. Sockets that are there already are asked anew."""
+        """Watch until cancelled. Plugins whose sockets already exist are registered again."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 while True:
@@ -140,9 +146,9 @@ class RegistryWatch:
                 one.task = tasks.create_task(self._attend(one), name=f"plugin {socket.name}")
 
     def _chosen(self, sockets: Collection[PluginSocket]) -> Collection[PluginSocket]:
-        """Return those that get a place: settled ones keep theirs, then the newest come first.
+        """Return at most ``MAX_SOCKETS`` sockets to handle: first the settled ones, then the newest.
 
-        Plugins that are killed leave their sockets behind.
+        Old sockets are the least likely to work, because killed plugins leave theirs behind.
         """
 
         def order(socket: PluginSocket) -> tuple[bool, int]:
@@ -153,7 +159,7 @@ class RegistryWatch:
         return sorted(sockets, key=order)[:MAX_SOCKETS]
 
     def _follow(self, folders: Collection[Path]) -> None:
-        """Follow these, each again: a directory may have been replaced."""
+        """Watch exactly these directories. Each watch is renewed, in case its directory was replaced."""
         for folder in self._followed.difference(folders):
             self._directories.unfollow(folder, self._on_change)
         for folder in folders:
@@ -165,7 +171,7 @@ class RegistryWatch:
             self._changed.set()
 
     async def _attend(self, one: _Attended) -> None:
-        """Ask the plugin until it has answered, and tell it until it knows."""
+        """Retry the registration until it succeeds, or the plugin turns out to be unusable."""
         backoff = Backoff(first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS)
         failures = 0
         while not one.settled:
@@ -206,9 +212,10 @@ class RegistryWatch:
         self._troubles.over(one.socket.name)
 
     def _plugin(self, one: _Attended, info: pb.PluginInfo) -> RegisteredPlugin:
-        """Return the plugin: its own socket is called if the other that it names is not there.
+        """Return the plugin with the endpoint at which it will be called.
 
-        Nor is one called by which another plugin has registered: some vendors' plugins serve one client.
+        The plugin's registration socket is used instead of the endpoint that it names, if that endpoint is
+        missing, or already belongs to another registered plugin. Some vendor plugins serve only one client.
         """
         path = one.socket.path
         endpoint = path.with_name(endpoint_name(info, one.socket))

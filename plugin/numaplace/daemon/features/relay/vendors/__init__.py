@@ -1,1 +1,1 @@
-"""The kubelet's side of the device-plugin API, towards device plugins of vendors."""
+"""Implements the kubelet's side of the device plugin API for vendors' plugins."""

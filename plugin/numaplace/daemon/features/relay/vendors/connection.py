@@ -1,7 +1,7 @@
-"""A connection to one device plugin of a vendor.
+"""The gRPC client for one vendor plugin.
 
-Messages pass with fields that are not known here, and errors keep their gRPC code. Where the kubelet gives a
-call no time limit, the caller here has one.
+Messages keep the fields that numaplace does not know, and errors keep their gRPC code. Every call but
+ListAndWatch has a timeout, also where the kubelet sets none.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from numaplace.adapters.kubelet.sockets import reachable_path
 from numaplace.core.model.names import DeviceId
 
 LARGEST_LIST_BYTES = 32 * 1024 * 1024
-"""A larger message ends the stream. One above the kubelet's limit is received, and not used."""
+"""A larger message ends the stream. A smaller one above the kubelet's limit is received, and ignored."""
 
 _SERVICE = "/v1beta1.DevicePlugin/"
 _CALLS = ("GetDevicePluginOptions", "Allocate", "PreStartContainer", "GetPreferredAllocation")
@@ -33,7 +33,10 @@ _M = TypeVar("_M", bound=Message)
 
 
 class VendorConnection:
-    """Open from its making to ``close``; connects with the first call. ``OSError``: no such directory."""
+    """A channel that connects with its first call, and stays open until ``close``.
+
+    The constructor raises ``OSError`` if the socket's directory does not exist.
+    """
 
     def __init__(self, path: Path) -> None:
         self._name = path.name
@@ -65,7 +68,7 @@ class VendorConnection:
             await self._channel.wait_for_state_change(ChannelConnectivity.READY)
 
     async def lists(self) -> AsyncIterator[bytes]:
-        """Yield the messages of one ListAndWatch stream as they are; ``PeerError`` when it breaks."""
+        """Yield the undecoded messages of one ListAndWatch stream. Raises ``PeerError`` if it fails."""
         method: aio.UnaryStreamMultiCallable[pb.Empty, bytes] = self._channel.unary_stream(
             _SERVICE + "ListAndWatch", request_serializer=pb.Empty.SerializeToString
         )
@@ -95,7 +98,7 @@ class VendorConnection:
         *,
         timeout_seconds: float,
     ) -> Sequence[DeviceId]:
-        """Return the vendor's choice, whatever it is; ``PeerError`` if the call fails."""
+        """Return the plugin's choice without validating it. Raises ``PeerError`` if the call fails."""
         request = pb.PreferredAllocationRequest(
             container_requests=[
                 pb.ContainerPreferredAllocationRequest(
@@ -110,12 +113,12 @@ class VendorConnection:
             timeout_seconds=timeout_seconds,
         )
         if not answer.container_responses:
-            # No preference, as for the kubelet (``callGetPreferredAllocationIfAvailable``).
+            # The kubelet also treats this as no preference (``callGetPreferredAllocationIfAvailable``).
             return []
         return cast(list[DeviceId], list(answer.container_responses[0].deviceIDs))
 
     async def _call(self, method: str, request: Message, answer: _M, *, timeout_seconds: float) -> _M:
-        """Return the answer; ``PeerError`` for none, and for one that the kubelet would not take."""
+        """Return the response. Raises ``PeerError`` if the call fails or the kubelet would reject it."""
         raw = await answer_of(self._calls[method](request, timeout=timeout_seconds), what=method)
         what = f"{method}: the response of {self._name}"
         if len(raw) > LIST_LIMIT_BYTES:

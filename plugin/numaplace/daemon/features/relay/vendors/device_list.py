@@ -1,4 +1,4 @@
-"""A vendor's ListAndWatch messages, made fit for the kubelet."""
+"""Decodes a vendor plugin's ListAndWatch messages, and removes invalid entries from them."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId
 
 REMEMBERED_BYTES = 256 * 1024
-"""Of a longer message nothing is kept: 64 plugins may send them."""
+"""The devices of a larger message are not cached, because each of 64 plugins could send one."""
 
 _Read = tuple[Device | None, bool]
-"""A device, ``None`` without an id; and whether all its NUMA nodes are there."""
+"""A decoded device, or ``None`` if its id is empty; and whether all its NUMA nodes exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class VendorList:
-    """The devices of a message, and what was wrong with it: one sentence each, for the log."""
+    """The valid devices of a message. ``repairs`` describes the removed entries, for the log."""
 
     devices: tuple[Device, ...]
     repairs: tuple[str, ...] = ()
 
 
 class VendorLists:
-    """Reads the messages of one plugin.
+    """Decodes the messages of one plugin.
 
-    Each has all devices; few of them have changed, or are again as they were before. So a device that the
-    last two messages described with the same bytes is not read again: it is the same object.
+    Each message lists all devices, but few of them change, and those often change back. So the devices of the
+    last two messages are cached by their bytes, and an unchanged device is returned as the same object.
     """
 
     def __init__(self) -> None:
@@ -43,12 +43,15 @@ class VendorLists:
         self._before: dict[bytes, _Read] = {}
 
     def read(self, message: bytes, *, known_nodes: Collection[int]) -> VendorList | str:
-        """Return the devices, or why the message is not taken.
+        """Return the devices, or the reason why the whole message is rejected.
 
-        The kubelet takes -1 and unknown ids for NUMA nodes of their own, under which no pod is aligned, and a
-        message above 4 MiB ends its stream; an id that is given twice or empty is one device that it counts
-        and cannot allocate. So such NUMA ids and empty ids are left out, and of two devices with one id the
-        last one counts, as it does in the kubelet.
+        These inputs would harm the kubelet:
+
+        - It treats -1 and unknown ids as further NUMA nodes, on which no pod can be aligned. They are
+          removed.
+        - It counts an empty or duplicate device id as a device that it cannot allocate. Empty ids are
+          removed. Of two devices with the same id the last one is kept, as in the kubelet.
+        - A message above 4 MiB ends its stream, so such a message is rejected.
         """
         if len(message) > LIST_LIMIT_BYTES:
             return f"a list of {len(message)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}"
@@ -95,6 +98,6 @@ def _read(message: pb.Device, known_nodes: frozenset[int]) -> _Read:
 
 @lru_cache(maxsize=256)
 def _nodes(topology: bytes, known_nodes: frozenset[int]) -> tuple[tuple[int, ...], bool]:
-    """Return the known NUMA nodes, and whether these are all: hundreds of devices share a few topologies."""
+    """Return the NUMA nodes that exist, and whether all do. Cached, because many devices share a topology."""
     given = {node.ID for node in pb.TopologyInfo.FromString(topology).nodes}
     return tuple(sorted(given & known_nodes)), given <= known_nodes

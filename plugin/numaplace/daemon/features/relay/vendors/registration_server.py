@@ -1,9 +1,9 @@
-"""The kubelet's Registration service, where device plugins of vendors register.
+"""Implements the kubelet's Registration service, so that vendor plugins can register with numaplace.
 
-A refusal makes plugins exit, give up for ever or ask thousands of times a minute. So only what is malformed
-is refused, and the answer comes at once: whether the plugin can be used is found out afterwards.
-
-Follows kubelet ``cm/devicemanager/plugin/v1beta1/server.go`` where it does not say otherwise.
+A plugin whose registration is rejected may exit, give up permanently, or retry thousands of times a minute.
+So only malformed requests are rejected, and the response is immediate. The relay decides afterwards whether
+it can use the plugin. In other respects this follows the kubelet's
+``cm/devicemanager/plugin/v1beta1/server.go``.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBuckets
 
 CALLS_PER_SECOND = 20.0
-"""So many registrations of one resource are answered a second; the others wait."""
+"""The rate limit for registrations of one resource. Further calls wait."""
 CALLS_AT_ONCE = 20
 STREAMS_PER_CONNECTION = 16
 POLL_SECONDS = 1.0
@@ -48,7 +48,7 @@ POLL_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class VendorRegistration:
-    """What a device plugin asks for. ``endpoint`` is the name of its socket in the directory."""
+    """A plugin's registration request. ``endpoint`` is the file name of its socket."""
 
     resource: ResourceName
     endpoint: str
@@ -56,7 +56,7 @@ class VendorRegistration:
 
 
 def malformed(request: pb.RegisterRequest) -> str:
-    """Return why no kubelet could use the request; empty if one could."""
+    """Return why any kubelet would reject the request, or an empty string if it is well formed."""
     endpoint, name = request.endpoint, request.resource_name
     if request.version != VERSION:
         return f"unsupported API version {shown(request.version)}: expected {VERSION}"
@@ -68,12 +68,16 @@ def malformed(request: pb.RegisterRequest) -> str:
 
 
 class RegistrationServer:
-    """Serves at ``kubelet.sock`` of the directory while ``run`` runs.
+    """Serves ``kubelet.sock`` in the directory while ``run`` runs.
 
-    The directory is made if it is missing, for root only, and never replaced: plugins hold a mount of it.
-    ``on_register`` gets each well-formed registration, ``on_refused`` the resource's name and the reason of
-    each other one, ``on_flood`` the resource of one that has to wait. ``on_lost`` is called when another
-    process has taken the socket. ``clock`` is monotonic, in seconds.
+    A missing directory is created, with access for root only. It is never replaced, because plugins have
+    mounted it.
+
+    - ``on_register`` is called with each well-formed registration.
+    - ``on_refused`` is called with the resource name and the reason for each malformed one.
+    - ``on_flood`` is called with the resource name of a registration that the rate limit delays.
+    - ``on_lost`` is called when another process has taken over the socket.
+    - ``clock`` is monotonic, in seconds.
     """
 
     def __init__(
@@ -99,7 +103,7 @@ class RegistrationServer:
         return self._listening
 
     async def run(self) -> None:
-        """Serve until cancelled, with a new socket when it is removed; ``OSError`` if there can be none."""
+        """Serve until cancelled, and recreate the socket if it is removed. Raises if that is impossible."""
         make_private(self._directory)
         self._directories.follow(self._directory, self._on_change)
         try:
@@ -110,9 +114,9 @@ class RegistrationServer:
             self._directories.unfollow(self._directory, self._on_change)
 
     async def _serve(self) -> None:
-        """Serve until the socket is another one. It takes the place of one that is there already."""
+        """Replace any existing socket, and serve until the new one is itself removed or replaced."""
         path = self._directory / KUBELET_SOCKET
-        # A plugin that sees the socket dials it: it has to listen before it has this name.
+        # Plugins dial as soon as they see the socket. So it listens under a temporary name first.
         bound = _temporary_socket(self._directory)
         server = new_server(streams_per_connection=STREAMS_PER_CONNECTION)
         add_RegistrationServicer_to_server(self._service, server)
@@ -135,13 +139,13 @@ class RegistrationServer:
                         path.unlink()
 
     async def _wait_while_taken(self) -> None:
-        """Wait while another process serves there: the next daemon, that has been started before our end."""
+        """Wait while another process listens on the socket, such as the next daemon during an upgrade."""
         path = self._directory / KUBELET_SOCKET
         if socket_identity(path) is not None and not foreign_listener(path):
             self._on_lost()
             while socket_identity(path) is not None and not foreign_listener(path):
                 await self._look_again()
-        # It may have been the directory that has gone.
+        # The whole directory may have been removed.
         make_private(self._directory)
         self._directories.follow(self._directory, self._on_change)
 
@@ -184,7 +188,7 @@ class _Service(RegistrationServicer):
         return pb.Empty()
 
     async def _pace(self, name: str) -> None:
-        """Wait for the resource's turn: a plugin in a loop holds up no other one."""
+        """Apply the rate limit. Each resource has its own, so a looping plugin delays no other."""
         while pause_seconds := self._paces.take(name, self._clock()):
             if name:
                 self._on_flood(name)
